@@ -79,7 +79,8 @@ impl ChatParty {
         let addresses = [server.address(tls), server.fallback_address(tls)];
         let proxy = FaultProxy::start(addresses[0]).map_err(|e| e.to_string())?;
         let jid = format!("{localpart}@{DOMAIN}");
-        let (address, ca_cert) = (proxy.address(), server.ca_file());
+        let address = proxy.address();
+        let ca_cert = server.ca_file();
         let login = LoginParams { address, tls, jid: &jid, password: &password, ca_cert };
         let driver = ClientDriver::start(program, login)?;
         Ok(Self { name, jid, driver, proxy, addresses, sent: Vec::new(), pings: 0 })

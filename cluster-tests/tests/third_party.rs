@@ -6,13 +6,11 @@
 //! `prosody`. By default, the test uses the first three. `prosody` checks the steps themselves.
 
 use std::collections::BTreeMap;
-use std::env;
-use std::thread;
 use std::time::Instant;
-use stentor_cluster_tests::clients;
+use std::{env, thread};
 use stentor_cluster_tests::driver::ClientProgram;
-use stentor_cluster_tests::member_kills;
 use stentor_cluster_tests::scenario::{self, StepOutcome};
+use stentor_cluster_tests::{clients, member_kills};
 use stentor_testkit::process;
 use stentor_testkit::server::{self, OfferedMechanisms, TestCluster, TestServer};
 
@@ -131,17 +129,17 @@ fn while_members_die(clients: &InstalledClients, pairs: &[(&'static str, &'stati
             match member_kills::run_scenario(&mut cluster, &there) {
                 Ok(told) => {
                     for (((a, _), (b, _)), steps) in there.iter().zip(told) {
-                        steps
-                            .into_iter()
-                            .for_each(|(step, outcome)| say(&format!("{a} + {b}"), step, outcome));
+                        for (step, outcome) in steps {
+                            say(&format!("{a} + {b}"), step, outcome);
+                        }
                     }
                 }
                 Err(reason) => say(KILLED, "play", StepOutcome::Failed(reason)),
             }
             if outcomes.iter().any(|outcome| matches!(outcome, StepOutcome::Failed(_))) {
-                member_kills::MEMBERS
-                    .iter()
-                    .for_each(|name| println!("--- log of {name}:\n{}", cluster.log_tail(name)));
+                for name in member_kills::MEMBERS.iter() {
+                    println!("--- log of {name}:\n{}", cluster.log_tail(name));
+                }
             }
         }
         Err(outcome) => say(KILLED, "start", outcome),

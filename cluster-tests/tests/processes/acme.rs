@@ -41,7 +41,8 @@ impl PebbleCa {
     /// Its own certificate is that of the cluster's first host. Those that it issues last for these seconds.
     fn start(cluster: &TestCluster, seconds: u64) -> Self {
         let [directory, management, dns, resolver, nobody] = [(); 5].map(|()| free_address().unwrap());
-        let (folder, port_80) = (cluster.folder(), FaultProxy::start(nobody).unwrap());
+        let folder = cluster.folder();
+        let port_80 = FaultProxy::start(nobody).unwrap();
         port_80.pause_new_connections();
         let settings = json!({ "pebble": {
             "listenAddress": directory, "managementListenAddress": management,
@@ -159,10 +160,15 @@ fn ordering_member(cluster: &TestCluster, members: &[&'static str]) -> Option<&'
 fn prepare(members: &[&'static str], seconds: u64) -> Result<(TestCluster, PebbleCa, String)> {
     require("pebble")?;
     let mut cluster = server::cluster(members)?;
-    let (pebble, secret) = (PebbleCa::start(&cluster, seconds), cluster.run(&["cluster", "key"])?);
-    members.iter().for_each(|member| write_secret(&cluster, member, &secret));
+    let pebble = PebbleCa::start(&cluster, seconds);
+    let secret = cluster.run(&["cluster", "key"])?;
+    for member in members.iter() {
+        write_secret(&cluster, member, &secret);
+    }
     cluster.federate("listen = []\nlisten_tls = []\nauthorities = ['../root.pem']");
-    ["h.example", "rooms.h.example"].into_iter().for_each(|name| pebble.resolve(name));
+    for name in ["h.example", "rooms.h.example"] {
+        pebble.resolve(name);
+    }
     Ok((cluster, pebble, secret))
 }
 
@@ -229,8 +235,8 @@ fn one_member_orders_and_another_answers() -> Result {
 
 fn log_in(cluster: &TestCluster, member: &str, domain: &str) -> Result {
     cluster.run_json(member, &["user", "add", &format!("juliet@{domain}"), "--password", PASSWORD])?;
-    let (address, root) =
-        (cluster.client_address(member, TlsMode::Direct), cluster.folder().join("root.pem"));
+    let address = cluster.client_address(member, TlsMode::Direct);
+    let root = cluster.folder().join("root.pem");
     TestClient::log_in_at(domain, address, &root, ("juliet", PASSWORD), "x")?.leave()
 }
 
@@ -249,7 +255,9 @@ fn stored_domain_fails_and_recovers(
         Ok(cluster.full_log(orders).contains("could not get a certificate"))
     })?;
 
-    ["s.example", "rooms.s.example", "pubsub.s.example"].into_iter().for_each(|name| pebble.resolve(name));
+    for name in ["s.example", "rooms.s.example", "pubsub.s.example"] {
+        pebble.resolve(name);
+    }
     cluster.run_json(member, &["certificate", "renew", "s.example"])?;
     wait_for(cluster, member, "s.example", "source", &json!("acme"))?;
     assert_eq!(failing(cluster)?, 0);
@@ -263,8 +271,8 @@ fn secret_changes(
     [dead, orders, other]: [&str; 3],
     old: &str,
 ) -> Result {
-    let (new, before) =
-        (cluster.run(&["cluster", "key"])?, entry(cluster, orders, HOST)?["encrypted_by"].clone());
+    let new = cluster.run(&["cluster", "key"])?;
+    let before = entry(cluster, orders, HOST)?["encrypted_by"].clone();
     write_secret(cluster, orders, &format!("{new}\n{old}"));
     cluster.run_json(orders, &["reload"])?;
     let files = ["chain.pem", "key.pem"].map(|file| cluster.folder().join(file).display().to_string());

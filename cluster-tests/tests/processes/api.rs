@@ -17,7 +17,8 @@ const SENDERS: usize = 6;
 
 /// The status and the body of the answer.
 fn call_api(port: SocketAddr, token: &str, operation: &str, input: &Value) -> Result<(u16, Value)> {
-    let (body, mut response) = (input.to_string(), String::new());
+    let body = input.to_string();
+    let mut response = String::new();
     let head = format!("POST /api/v1/{operation} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n");
     let mut exchange = || {
         let mut stream = TcpStream::connect(port)?;
@@ -35,7 +36,8 @@ fn call_api(port: SocketAddr, token: &str, operation: &str, input: &Value) -> Re
 }
 
 fn message(sender: usize) -> Value {
-    let (from, to) = (format!("u{sender}@{DOMAIN}"), format!("boss@{DOMAIN}"));
+    let from = format!("u{sender}@{DOMAIN}");
+    let to = format!("boss@{DOMAIN}");
     json!({ "from": from, "to": to, "text": "once", "idempotency_key": "k" })
 }
 

@@ -50,7 +50,9 @@ fn office_does_its_chores_and_a_user_helps_herself() {
          terms_url = 'https://example.org/terms'\n[admin]\nlisten = ['{admin}']\n"
     );
     let server = StandaloneServer::with(&settings).expect("it runs");
-    ["juliet", "romeo"].into_iter().for_each(|name| server.add_user(name, PASSWORD).expect("a new account"));
+    for name in ["juliet", "romeo"] {
+        server.add_user(name, PASSWORD).expect("a new account");
+    }
     let [juliet, romeo, room] =
         ["juliet@", "romeo@", "lounge@rooms."].map(|start| format!("{start}{DOMAIN}"));
     let run = |words: &[&str]| server.run_command(words).expect("it is done");
@@ -65,7 +67,8 @@ fn office_does_its_chores_and_a_user_helps_herself() {
     let slot = format!(
         "<iq type='get' id='2' to='upload.{DOMAIN}'><request xmlns='urn:xmpp:http:upload:0' filename='a' size='4'/></iq>"
     );
-    let (slot, link) = (run(&["stanza", "send", &juliet, &slot]), run(&["console"]));
+    let slot = run(&["stanza", "send", &juliet, &slot]);
+    let link = run(&["console"]);
     let mut node = child_command("node");
     node.arg(folder.join("office.mjs")).arg(link.lines().next().unwrap_or_default());
     node.args([&format!("https://{web}"), DOMAIN, PASSWORD, &slot]);

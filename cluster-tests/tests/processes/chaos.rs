@@ -24,7 +24,8 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 fn chaos(arguments: &str) -> Result<(Command, TempDir)> {
     // PostgreSQL may run as another user, who must be able to enter the folder.
     let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir();
-    let (folder, mut command) = (folder.map_err(|e| e.to_string())?, process::child_command(SCRIPT));
+    let folder = folder.map_err(|e| e.to_string())?;
+    let mut command = process::child_command(SCRIPT);
     command
         .envs([NO_INSTALL])
         .env("STENTOR_PROGRAM", process::built_program("stentor")?)

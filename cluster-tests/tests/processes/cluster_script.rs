@@ -276,7 +276,8 @@ fn killing_the_script_stops_its_cluster() -> Result {
     run.wait_for("how to go on", |output| output.contains("cluster kill ") && output.ends_with('\n'))?;
     hint_shows_a_takeover(&script, &fs::read_to_string(run.output.path()).map_err(|e| e.to_string())?)?;
 
-    let (home, database) = (script.home(), script.database()?);
+    let home = script.home();
+    let database = script.database()?;
     assert_eq!(processes_with(&format!("--config {}/", home.display())).len(), 3, "its members");
     assert!(!processes_with(&format!("-D {}/", database.display())).is_empty(), "its database");
     // The processes are killed as by `kill -9`.
@@ -348,7 +349,8 @@ fn survives_its_primary(store: &str, change: &str) -> Result {
     has_account("dave@localhost")?;
     assert_eq!(script.run(&["stentor", "1", "user", "list"])?.matches("@localhost").count(), 4);
 
-    let (home, database) = (script.home(), script.database()?);
+    let home = script.home();
+    let database = script.database()?;
     // The script is killed as by `kill -9`.
     drop(run);
     wait_until_removed(&[&home, &database])

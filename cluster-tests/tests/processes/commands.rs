@@ -7,8 +7,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use stentor_cluster_tests::clients;
-use stentor_cluster_tests::scripted_scenario;
+use stentor_cluster_tests::{clients, scripted_scenario};
 use stentor_testkit::process::{child_command, free_address};
 use stentor_testkit::server::{DOMAIN, OfferedMechanisms, StandaloneServer, TestServer, TlsMode};
 
@@ -106,7 +105,8 @@ fn server_has_all_that_the_compliance_suites_ask() -> Result {
     server.add_user("alice", "alice")?;
     server.add_user("bob", "bob")?;
     server.run_command(&["user", "befriend", &alice, &bob])?;
-    let (starttls, tls) = (server.address(TlsMode::Starttls), server.address(TlsMode::Direct));
+    let starttls = server.address(TlsMode::Starttls);
+    let tls = server.address(TlsMode::Direct);
     command.arg(starttls.ip().to_string());
     command.args([starttls.port(), tls.port(), web.port(), components.port()].map(|port| port.to_string()));
     let table = scripted_scenario::run_script(command.arg(DOMAIN).arg(server.ca_file()), &server)?;

@@ -86,7 +86,8 @@ fn jid(name: &str) -> String {
 
 fn log_in(server: &dyn TestServer, program: &ClientProgram, name: &str) -> Result<ClientDriver> {
     server.add_user(name, name)?;
-    let (address, ca_cert) = (server.address(TlsMode::Starttls), server.ca_file());
+    let address = server.address(TlsMode::Starttls);
+    let ca_cert = server.ca_file();
     let login = LoginParams { address, tls: TlsMode::Starttls, jid: &jid(name), password: name, ca_cert };
     let mut driver = ClientDriver::start(program, login)?;
     driver.expect(&json!({"event": "online"}))?;

@@ -126,7 +126,8 @@ fn a_new_password_ends_sessions_everywhere(cluster: &TestCluster) -> Result {
         Ok(cluster.run_json(name, &["status"])?.get("sessions").and_then(Value::as_u64))
     };
     for number in [2, 3, 4] {
-        let (asked, of) = (at(number + 1), at(number));
+        let asked = at(number + 1);
+        let of = at(number);
         let before = streams(cluster, of)?.ok_or("no number of sessions")?;
         let jid = accounts::jid(number as u32);
         cluster.run_json(asked, &["user", "passwd", &jid, "--password", "another"])?;
@@ -303,7 +304,9 @@ fn one_is_drained(cluster: &mut TestCluster, index: usize) -> Result {
 
 /// All members die. One that starts later has all accounts.
 fn one_starts_alone(cluster: &mut TestCluster) -> Result {
-    MEMBERS.iter().for_each(|name| cluster.kill(name));
+    for name in MEMBERS.iter() {
+        cluster.kill(name);
+    }
     cluster.start(&["b"])?;
     let all = (0..CLIENTS).step_by(30);
     all.map(accounts::jid).try_for_each(|jid| cluster.run_json("b", &["user", "show", &jid]).map(drop))

@@ -105,7 +105,8 @@ fn killing_the_connected_member_loses_no_message() -> Result {
         sender.try_send("<enable xmlns='urn:xmpp:sm:3'/>")?;
         senders.push((member, sender));
     }
-    let (mut refused, mut sent) = (BTreeSet::new(), 1);
+    let mut refused = BTreeSet::new();
+    let mut sent = 1;
     for number in 0..MESSAGES {
         if number == MESSAGES / 2 {
             let at = senders.iter().position(|(member, _)| *member == owner).ok_or("no sender")?;
@@ -146,7 +147,8 @@ fn killing_the_connected_member_loses_no_message() -> Result {
 fn a_component_connects_to_any_member() -> Result {
     let python = clients::slixmpp_python()?;
     let mut cluster = server::cluster(&MEMBERS)?;
-    let (secret, domain) = (cluster.folder().join("component"), format!("echo.{DOMAIN}"));
+    let secret = cluster.folder().join("component");
+    let domain = format!("echo.{DOMAIN}");
     std::fs::write(&secret, "secret").map_err(|e| e.to_string())?;
     let mut ports = Vec::new();
     for member in MEMBERS {
@@ -200,7 +202,8 @@ fn log_in(cluster: &TestCluster, member: &str, account: &str) -> Result<TestClie
 
 /// Waits until the server has acknowledged this number of stanzas. Returns the ids of those that it refused.
 fn acknowledged(client: &mut TestClient, count: usize) -> Result<BTreeSet<String>> {
-    let (begun, mut refused) = (Instant::now(), BTreeSet::new());
+    let begun = Instant::now();
+    let mut refused = BTreeSet::new();
     while begun.elapsed() < TIMEOUT {
         client.try_send("<r xmlns='urn:xmpp:sm:3'/>")?;
         while let Ok(received) = client.receive() {

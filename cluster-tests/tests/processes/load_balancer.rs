@@ -53,8 +53,8 @@ fn start_members(cluster: &mut TestCluster, front: ListenAddresses) -> [ListenAd
     run(Command::new("chmod").arg("600").arg(&secret)).expect("for nobody else");
     cluster.federate("listen_tls = []");
     let addresses = MEMBERS.map(|name| {
-        let (starttls, direct) =
-            (cluster.client_address(name, TlsMode::Starttls), cluster.client_address(name, TlsMode::Direct));
+        let starttls = cluster.client_address(name, TlsMode::Starttls);
+        let direct = cluster.client_address(name, TlsMode::Direct);
         let addresses =
             ListenAddresses { starttls, direct, web: cluster.web_address(name), ..ListenAddresses::free() };
         cluster.set(name, "LISTEN__LOAD_BALANCERS", &format!("['{BALANCER}']"));

@@ -61,7 +61,8 @@ fn contacts_see_each_others_pictures() {
     let [(a, _, picture_of_a), (b, _, picture_of_b)] = USERS;
     server.run_command(&["user", "befriend", &jid(a), &jid(b)]).unwrap();
     let log_in = |name: &str| {
-        let (address, ca_cert) = (server.address(TlsMode::Starttls), server.ca_file());
+        let address = server.address(TlsMode::Starttls);
+        let ca_cert = server.ca_file();
         let login = LoginParams { address, tls: TlsMode::Starttls, jid: &jid(name), password: name, ca_cert };
         ClientDriver::start(&program, login).unwrap()
     };

@@ -5,9 +5,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use stentor_cluster_tests::accounts;
 use stentor_cluster_tests::load::LoadProcess;
-use stentor_cluster_tests::verdict;
+use stentor_cluster_tests::{accounts, verdict};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::server::{self, INITIAL_CA_FOLDER, TestCluster, TestServer, TlsMode};
 

@@ -59,7 +59,8 @@ fn check_account(client: &mut TestClient) -> Result {
 }
 
 fn check_rooms(client: &mut TestClient) -> Result {
-    let (service, room) = (format!("rooms.{DOMAIN}"), |number| format!("room{number}@rooms.{DOMAIN}"));
+    let service = format!("rooms.{DOMAIN}");
+    let room = |number| format!("room{number}@rooms.{DOMAIN}");
     let (_, list) =
         send_iq(client, "get", &service, "<query xmlns='http://jabber.org/protocol/disco#items'/>")?;
     assert_eq!(items(&list, "jid"), numbered(5, room));
@@ -92,7 +93,8 @@ fn check_nodes(client: &mut TestClient) -> Result {
 #[test]
 fn restored_data_set_serves_clients() -> Result {
     let folder = tempfile::tempdir().map_err(|e| e.to_string())?;
-    let (load, backup) = (built_program("stentor-load")?, folder.path().join("backup"));
+    let load = built_program("stentor-load")?;
+    let backup = folder.path().join("backup");
     let sizes = "--accounts 30 --active 9 --contacts 2 --messages 4 --rooms 5 --nodes 3 --large 20";
     run(child_command(&load).args(["seed", "--domain", DOMAIN]).args(sizes.split(' ')).arg(&backup))?;
     let mut server = StandaloneServer::with_plain("[web]\nlisten = []\n")?;

@@ -102,7 +102,10 @@ impl SensorClient {
                 }
                 Ok(answer) => last = format!("{answer:?}"),
                 // The member of this client is dead.
-                Err(error) => (self.client, last) = (None, error),
+                Err(error) => {
+                    self.client = None;
+                    last = error;
+                }
             }
         }
         Err(format!("{last} came to {request}"))
@@ -203,7 +206,8 @@ impl SubscriberClient {
             self.send(&request(&format!("subscribe{node}"), &subscribe))?;
         }
         // Each node sends its own answer.
-        let (mut left, end) = (self.nodes.len(), Instant::now() + TIMEOUT);
+        let mut left = self.nodes.len();
+        let end = Instant::now() + TIMEOUT;
         while left > 0 && Instant::now() < end {
             let Some(response) = self.receive()?.filter(|response| response.name == "iq") else { continue };
             match response.attribute("type") {
@@ -219,7 +223,8 @@ impl SubscriberClient {
         if self.client.is_none() {
             self.log_in(context)?;
         }
-        let (all, end) = (self.nodes.len() * READINGS as usize, Instant::now() + TIMEOUT);
+        let all = self.nodes.len() * READINGS as usize;
+        let end = Instant::now() + TIMEOUT;
         let mut count = 0;
         while count < all && Instant::now() < end {
             let Some(stanza) = self.receive()? else { continue };

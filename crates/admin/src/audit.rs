@@ -144,11 +144,13 @@ impl<'a> PendingAudit<'a> {
                     created = made,
                     "the operator ran a command"
                 );
-                (*outcome, *created) = (AuditOutcome::Done, name);
+                *outcome = AuditOutcome::Done;
+                *created = name;
             }
             Err(why) => {
                 tracing::info!(command, by, account, room, detail, error = %why, "a command of the operator failed");
-                (*outcome, *error) = (AuditOutcome::Failed, Some(truncate_text(why.message)));
+                *outcome = AuditOutcome::Failed;
+                *error = Some(truncate_text(why.message));
             }
         }
         if self.about.effect != OperationEffect::Stops || *outcome == AuditOutcome::Failed {
@@ -180,6 +182,7 @@ impl<'a> PendingAudit<'a> {
 /// Logs an operation for which the caller lacks the rights. It is not stored, since a reader could push the other
 /// entries of its domain out of the log that way.
 pub(crate) fn log_rejection(metadata: &OperationMetadata, caller: &Caller, error: &ControlError) {
-    let (command, by) = (metadata.command(), caller.identity.to_string());
+    let command = metadata.command();
+    let by = caller.identity.to_string();
     tracing::info!(command, by, %error, "a command was refused");
 }

@@ -150,7 +150,9 @@ impl Caller {
         if self.may_call(metadata) {
             return Ok(());
         }
-        let (command, needed, role) = (metadata.command(), metadata.role, self.role);
+        let command = metadata.command();
+        let needed = metadata.role;
+        let role = self.role;
         let error = ControlError::forbidden(match metadata.is_local {
             true => format!("`{command}` works only on the server's own machine"),
             false => format!("`{command}` needs the role {needed}, but you have the role {role}"),

@@ -3,7 +3,9 @@
 use clap::ValueEnum;
 use serde_json::Value;
 use stentor_engine::EntityKey;
-use stentor_entities::protocol::{InternalElement, push::PushRequest, scripts::ScriptServiceRequest};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::push::PushRequest;
+use stentor_entities::protocol::scripts::ScriptServiceRequest;
 use stentor_entities::scripts::ScriptAction;
 use stentor_jobs::webhooks::DueScriptAction;
 use stentor_runtime::CallHandler;
@@ -24,7 +26,9 @@ impl AdminContext {
         let context = self.clone();
         self.webhooks
             .set_action_executor(Box::new(move |due| Box::pin(context.clone().run_script_action(due))));
-        let (jobs, thread, commands) = (self.jobs.clone(), Handle::current(), ad_hoc::request_handler(self));
+        let jobs = self.jobs.clone();
+        let thread = Handle::current();
+        let commands = ad_hoc::request_handler(self);
         Box::new(move |request| match (request.kind(), request.from()) {
             (StanzaKind::Message, Some(from)) => jobs.block_lists.on_notification(from),
             // Entities and the services' places limit these tasks.

@@ -28,7 +28,8 @@ impl AdminContext {
         self.check_domain(caller, &target).inspect_err(refused)?;
         self.check_level(metadata)?;
         self.check_rank(metadata, caller, &target).await.inspect_err(refused)?;
-        let (context, caller) = (self.clone(), caller.clone());
+        let context = self.clone();
+        let caller = caller.clone();
         let running = tokio::spawn(async move { context.execute(metadata, &caller, call, target).await });
         running.await.map_err(|_| ControlError::failed())?
     }

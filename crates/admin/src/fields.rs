@@ -113,8 +113,10 @@ fn field(name: &str, schema: &Value, is_required: bool) -> InputField {
     let one = items.unwrap_or(schema);
     // An optional value is its own schema or null.
     let one = list(one.get("anyOf")).next().unwrap_or(one);
-    let (kind, format) = (kind(one), one.get("format").map(text).unwrap_or_default());
-    let (is_list, is_setting) = (items.is_some(), schema.get("x-setting").is_some());
+    let kind = kind(one);
+    let format = one.get("format").map(text).unwrap_or_default();
+    let is_list = items.is_some();
+    let is_setting = schema.get("x-setting").is_some();
     InputField { name: name.to_owned(), description, kind, format, is_list, is_required, default, is_setting }
 }
 
@@ -150,7 +152,8 @@ mod tests {
                 fields.iter().map(|it| (&*it.name, it.kind.clone(), it.is_required)).collect();
             assert_eq!(found, expected, "{name}");
         };
-        let (address, text) = (FieldKind::Address, FieldKind::Text);
+        let address = FieldKind::Address;
+        let text = FieldKind::Text;
         check("user.add", &[("jid", address.clone(), true), ("password", FieldKind::Secret, false)]);
         check("domain.remove", &[("domain", text.clone(), true), ("wait", FieldKind::Flag, false)]);
         let names = ["owner", "admin", "member", "outcast", "none"].map(str::to_owned).to_vec();

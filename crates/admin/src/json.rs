@@ -28,13 +28,18 @@ pub(crate) fn read(body: &[u8]) -> OperationResult<Map<String, Value>> {
 
 /// Counts the brackets and commas outside strings.
 fn check_shape(text: &[u8]) -> OperationResult<()> {
-    let (mut depth, mut values, mut is_in_string) = (0_usize, 0, false);
+    let mut depth = 0_usize;
+    let mut values = 0;
+    let mut is_in_string = false;
     let mut bytes = text.iter();
     while let Some(byte) = bytes.next() {
         match (byte, is_in_string) {
             (b'"', _) => is_in_string = !is_in_string,
             (b'\\', true) => _ = bytes.next(),
-            (b'{' | b'[', false) => (depth, values) = (depth + 1, values + 1),
+            (b'{' | b'[', false) => {
+                depth = depth + 1;
+                values = values + 1;
+            }
             (b'}' | b']', false) => depth = depth.saturating_sub(1),
             (b',', false) => values += 1,
             _ => {}

@@ -80,7 +80,8 @@ impl<T: Send> CursorPage<T> {
         };
         let mut walk = EntityWalk::new(context, WalkTarget::Hosts, scope)
             .after_host(first.as_ref().map_or("", BareJid::as_str));
-        let (mut entries, mut hosts) = (Vec::new(), Vec::from_iter(first.map(EntityKey::User)));
+        let mut entries = Vec::new();
+        let mut hosts = Vec::from_iter(first.map(EntityKey::User));
         loop {
             for host in &hosts {
                 let next = match limit.saturating_sub(entries.len()) {

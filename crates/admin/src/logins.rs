@@ -65,8 +65,8 @@ impl AdminContext {
         let now = Self::now();
         let secret = format!("{}.{}", now + milliseconds, HEXLOWER.encode(&random));
         let name = record_name(kind, &secret).ok_or_else(ControlError::failed)?;
-        let (oldest, valid) =
-            (self.registry_records(kind, "", EXPIRED_LOGINS_BATCH_SIZE).await?, format!("{kind} {now:020}"));
+        let oldest = self.registry_records(kind, "", EXPIRED_LOGINS_BATCH_SIZE).await?;
+        let valid = format!("{kind} {now:020}");
         let expired =
             oldest.iter().filter(|record| *record.key < *valid).map(|record| (record.key.to_string(), None));
         let value = serde_json::json!(LoginRecord { v: VERSION, holder: principal }).to_string();
@@ -237,7 +237,8 @@ mod tests {
 
     #[test]
     fn secret_names_a_record_until_it_ends() {
-        let (past, future) = (AdminContext::now() - 1, AdminContext::now() + 60_000);
+        let past = AdminContext::now() - 1;
+        let future = AdminContext::now() + 60_000;
         assert_eq!(record_name(LOGIN, &format!("{past}.a")), None);
         assert_eq!(record_name(LOGIN, "a"), None);
         let secret = format!("{future}.a");

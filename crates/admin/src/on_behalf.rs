@@ -1,7 +1,8 @@
 //! Requests in an account's name. The account answers them as it answers its clients, so they have the same rules.
 
 use stentor_engine::{CommandReply, EntityCommand};
-use stentor_entities::protocol::{InternalElement, operators::OnBehalfRequest};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::operators::OnBehalfRequest;
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition};
 
@@ -10,7 +11,8 @@ use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
 impl AdminContext {
     /// Sends a request, and returns its result or its error.
     pub(crate) async fn send_iq_as(&self, account: &BareJid, request: &Stanza) -> OperationResult<Stanza> {
-        let (bytes, bytes_max) = (request.to_bytes(), self.config().limits.stanza_bytes_max);
+        let bytes = request.to_bytes();
+        let bytes_max = self.config().limits.stanza_bytes_max;
         if bytes.len() as u64 > bytes_max {
             return Err(ControlError::refused(format!("a stanza has at most {bytes_max} bytes")));
         }

@@ -28,8 +28,8 @@ pub struct CallerQuotas {
 impl CallerQuotas {
     /// Shares in which each token and each tenant has this rate.
     pub fn new(requests_per_second: u64) -> Self {
-        let (calls, large_calls) =
-            (CallPermitPool::new(CONCURRENT_CALLS_MAX), CallPermitPool::new(CONCURRENT_LARGE_CALLS_MAX));
+        let calls = CallPermitPool::new(CONCURRENT_CALLS_MAX);
+        let large_calls = CallPermitPool::new(CONCURRENT_LARGE_CALLS_MAX);
         Self {
             rate_limits: ApiRateLimits::new(requests_per_second),
             calls,
@@ -73,7 +73,8 @@ impl CallPermitPool {
 
     /// A holder gets a place while it has fewer than are free. Tenants leave a quarter of all places to the others.
     fn try_acquire(self: &Arc<Self>, caller: &Caller) -> Option<CallPermit> {
-        let (holder, mut held) = (caller.quota_key(), self.held.lock());
+        let holder = caller.quota_key();
+        let mut held = self.held.lock();
         let reserved = if caller.domain.is_some() { self.size.div_ceil(4) } else { 0 };
         let free = self.size.saturating_sub(reserved + held.values().sum::<usize>());
         let own = held.get(&holder).copied().unwrap_or_default();
@@ -103,7 +104,8 @@ impl AdminContext {
         let CallerQuotas { rate_limits, calls, large_calls, .. } = &*self.quotas;
         caller.domain.iter().try_for_each(|domain| rate_limits.admit_tenant(domain, Instant::now()))?;
         let busy = || ControlError::too_many_requests("too many operations are under way; try again");
-        let (permit, large_calls) = (calls.try_acquire(&caller).ok_or_else(busy)?, Arc::clone(large_calls));
+        let permit = calls.try_acquire(&caller).ok_or_else(busy)?;
+        let large_calls = Arc::clone(large_calls);
         let permits = RequestPermits { _permit: permit, large_calls, large: OnceLock::new() };
         Ok(Caller { permits: Some(Arc::new(permits)), ..caller })
     }

@@ -75,7 +75,9 @@ impl ApiRateLimits {
     }
 
     pub(crate) fn set_rate(&self, per_second: u64) {
-        [&self.tokens, &self.tenants].into_iter().for_each(|it| it.lock().cost = cost(per_second));
+        for it in [&self.tokens, &self.tenants] {
+            it.lock().cost = cost(per_second);
+        }
     }
 
     /// Counts a request of a caller who is limited to this domain.
@@ -107,7 +109,8 @@ impl ApiRateLimits {
 
     /// Decides about a request before its token is checked. The error is the reason, for the caller.
     pub(crate) fn admit(&self, text: &str, address: IpAddr, now: Instant) -> Result<(), &'static str> {
-        let (name, mut tokens) = (digest(text), self.tokens.lock());
+        let name = digest(text);
+        let mut tokens = self.tokens.lock();
         if !tokens.paid_at.contains_key(&name) {
             let is_spent = self.addresses.lock().is_exhausted(&address, now);
             return if is_spent { Err("too many wrong tokens have come from your address") } else { Ok(()) };
@@ -118,7 +121,8 @@ impl ApiRateLimits {
 
     /// Notes whether the token of an admitted request was right.
     pub(crate) fn record_token_check(&self, text: &str, address: IpAddr, is_valid: bool, now: Instant) {
-        let (name, mut tokens) = (digest(text), self.tokens.lock());
+        let name = digest(text);
+        let mut tokens = self.tokens.lock();
         if !is_valid {
             tokens.paid_at.remove(&name);
             self.addresses.lock().charge(address, now);
@@ -146,7 +150,8 @@ mod tests {
 
     #[test]
     fn each_token_has_its_own_rate() {
-        let (limits, now) = (ApiRateLimits::new(10), Instant::now());
+        let limits = ApiRateLimits::new(10);
+        let now = Instant::now();
         assert_eq!(count_admitted(&limits, "a", now), 10 * API_BURST_WINDOW.as_secs());
         assert_eq!(count_admitted(&limits, "b", now), 10 * API_BURST_WINDOW.as_secs());
         assert_eq!(count_admitted(&limits, "a", now + Duration::from_secs(1)), 10);
@@ -154,7 +159,8 @@ mod tests {
 
     #[test]
     fn each_tenant_has_its_own_rate() {
-        let (limits, now) = (ApiRateLimits::new(10), Instant::now());
+        let limits = ApiRateLimits::new(10);
+        let now = Instant::now();
         let count_admitted =
             |domain| std::iter::from_fn(|| limits.admit_tenant(domain, now).ok()).count() as u64;
         assert_eq!(
@@ -165,7 +171,8 @@ mod tests {
 
     #[test]
     fn wrong_tokens_do_not_stop_a_known_one() {
-        let (limits, now) = (ApiRateLimits::new(10), Instant::now());
+        let limits = ApiRateLimits::new(10);
+        let now = Instant::now();
         limits.record_token_check("a", [192, 0, 2, 1].into(), true, now);
         assert_eq!(
             count_admitted(&limits, "wrong", now),

@@ -128,7 +128,8 @@ impl AdminContext {
             return Err(ControlError::forbidden("this account also needs the code of its authenticator app"));
         }
         let _turn = self.quotas.totp_lock.lock().await;
-        let ([_, name], now) = (record_names(jid), Self::now());
+        let [_, name] = record_names(jid);
+        let now = Self::now();
         let last: TotpUsage = self.registry_record(&name).await?.unwrap_or_default();
         if now < last.barred_until {
             let message =

@@ -94,7 +94,8 @@ impl IdempotentRequest {
         context: &AdminContext,
         stanza: &Stanza,
     ) -> OperationResult<SubmissionResult> {
-        let (bytes, bytes_max) = (stanza.to_bytes(), context.config().limits.stanza_bytes_max);
+        let bytes = stanza.to_bytes();
+        let bytes_max = context.config().limits.stanza_bytes_max;
         if bytes.len() as u64 > bytes_max {
             return Err(ControlError::refused(format!("a stanza has at most {bytes_max} bytes")));
         }

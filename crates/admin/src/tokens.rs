@@ -50,7 +50,8 @@ impl ApiToken {
         let (id, rest) = random.split_at(ID_BYTES);
         let id = HEXLOWER.encode(id);
         let text = format!("{}{id}_{}", Self::PREFIX, HEXLOWER.encode(rest));
-        let (created, digest) = (AdminContext::now(), digest(&text));
+        let created = AdminContext::now();
+        let digest = digest(&text);
         Ok((Self { v: VERSION, id, name, role, domain, created, expires: None, digest }, text))
     }
 

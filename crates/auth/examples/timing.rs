@@ -51,7 +51,8 @@ fn main() {
 }
 
 fn report(mechanism: &str, step: &str, [mut unknown, mut known]: [Vec<f64>; 2]) {
-    let (a, b) = (summary(&mut unknown), summary(&mut known));
+    let a = summary(&mut unknown);
+    let b = summary(&mut known);
     let t = (b.mean - a.mean) / ((a.variance + b.variance) / a.count).sqrt();
     println!(
         "{mechanism:13} {step:9}  unknown {:6.0} ns  known {:6.0} ns  difference of medians {:4.0} ns  t {t:6.1}",

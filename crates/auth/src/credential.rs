@@ -198,7 +198,8 @@ impl ScramKeys {
     pub(crate) fn verify_proof(&self, proves: impl Fn(&SecretKey) -> bool) -> Option<&SecretKey> {
         let own = (&self.stored_key, &self.server_key);
         let other = self.sasl_prepared.as_ref().map_or(own, |pair| (&pair.stored_key, &pair.server_key));
-        let (is_own, is_other) = (proves(own.0), proves(other.0));
+        let is_own = proves(own.0);
+        let is_other = proves(other.0);
         if is_own { Some(own.1) } else { is_other.then_some(other.1) }
     }
 }

@@ -93,7 +93,8 @@ mod tests {
             let proof = HashAlgorithm::Sha256.hmac(b"secret", &[b"Initiator", data]);
             [b"juliet\0", proof.as_bytes()].concat()
         };
-        let (bound, plain) = (offer(Some([7; 32])), offer(None));
+        let bound = offer(Some([7; 32]));
+        let plain = offer(None);
         let names =
             |offer: &MechanismOffer| offer.token_mechanisms().map(Mechanism::name).collect::<Vec<_>>();
         assert_eq!(names(&bound), ["HT-SHA-256-EXPR", "HT-SHA-256-NONE"]);

@@ -170,9 +170,13 @@ impl MechanismOffer {
             return;
         }
         let mut list = |open: [&str; 3], names: &[&str], item: [&str; 2], close: &str| {
-            open.iter().for_each(|part| out.push_str(part));
+            for part in open.iter() {
+                out.push_str(part);
+            }
             for name in names {
-                [item[0], name, item[1]].iter().for_each(|part| out.push_str(part));
+                for part in [item[0], name, item[1]].iter() {
+                    out.push_str(part);
+                }
             }
             out.push_str(close);
         };

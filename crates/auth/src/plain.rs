@@ -88,7 +88,8 @@ impl PasswordCheck {
 
     /// Checks the password. This takes the same time for an account that does not exist.
     pub fn run(self) -> PasswordVerdict {
-        let (salt, iterations) = (self.keys.salt.clone(), self.keys.iterations);
+        let salt = self.keys.salt.clone();
+        let iterations = self.keys.iterations;
         let derived = ScramKeys::derive(self.hash, self.password.as_bytes(), salt, iterations);
         let proven =
             self.keys.verify_proof(|stored_key| stored_key.constant_time_eq(derived.stored_key.as_bytes()));

@@ -30,7 +30,8 @@ fn cpu_time() -> Option<u64> {
 
 /// The total time that `work` takes for all of `inputs`.
 fn timed<I, T>(inputs: Vec<I>, mut work: impl FnMut(I) -> T) -> Duration {
-    let (start, wall) = (cpu_time(), Instant::now());
+    let start = cpu_time();
+    let wall = Instant::now();
     for input in inputs {
         black_box(work(black_box(input)));
     }

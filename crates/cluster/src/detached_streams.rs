@@ -77,7 +77,8 @@ impl DetachedStreams {
         {
             self.record_ended(now, user.clone(), session, *stream);
         }
-        let (attachment, resumable) = (attachment.number(), reason != SessionEndReason::Closed);
+        let attachment = attachment.number();
+        let resumable = reason != SessionEndReason::Closed;
         let told = attach.into_iter().chain([FromSession::Detached { attachment, resumable }]);
         told.map(move |event| EntityEvent::Session(session, event))
     }
@@ -234,7 +235,8 @@ mod tests {
         let user = user();
         let slots = HashSet::from([user.slot()]);
         let of = session(OTHER, 3);
-        let (alone, others) = (table([OTHER].into()), table([OTHER, MemberId(3)].into()));
+        let alone = table([OTHER].into());
+        let others = table([OTHER, MemberId(3)].into());
         let mut awaits = PendingAttachments::default();
         awaits.begin(1, [of.serial].into(), [].into());
         let mut streams = DetachedStreams::default();
@@ -252,7 +254,8 @@ mod tests {
             let before = moved(5 + 999, &mut streams);
             (told, before, moved(5 + 999, &mut streams))
         };
-        let (lost, none) = (SessionEndReason::Lost, PendingAttachments::default());
+        let lost = SessionEndReason::Lost;
+        let none = PendingAttachments::default();
         assert_eq!(ends(1, lost, &none, &others), (vec!["detached"], 1, 0), "once");
         assert_eq!(ends(0, lost, &none, &others), (vec!["detached"], 0, 0), "it is over");
         for reason in [SessionEndReason::Closed, SessionEndReason::ByServer] {
@@ -275,7 +278,9 @@ mod tests {
             streams.expire(5 + until);
             assert!(!streams.has_ended(), "it is long ago");
         }
-        (0..2 * ENDED_STREAMS_MAX).for_each(|_| is_lost(&mut streams, 9));
+        for _ in 0..2 * ENDED_STREAMS_MAX {
+            is_lost(&mut streams, 9);
+        }
         assert_eq!(streams.on_slots_moved(6, &slots).len(), ENDED_STREAMS_MAX);
     }
 }

@@ -136,7 +136,8 @@ impl SlotRouter {
     /// The first event for an entity that is loaded in this slot, if it needs one. If the slot gathers, the entity
     /// also gets [`EntityEvent::ReattachComplete`] when [`SlotRouter::finish_gathering`] opens the slot.
     pub fn taken_over(&self, slot: Slot) -> Option<TakeoverState> {
-        let (awaits_reattach, is_graceful) = (self.is_gathering(slot), self.given.contains_key(&slot));
+        let awaits_reattach = self.is_gathering(slot);
+        let is_graceful = self.given.contains_key(&slot);
         (awaits_reattach || is_graceful).then(|| TakeoverState {
             awaits_reattach,
             is_graceful,
@@ -177,7 +178,8 @@ impl SlotRouter {
             return slot_changes;
         }
         for slot in Slot::all() {
-            let (before, after) = (self.table.owner(slot), table.owner(slot));
+            let before = self.table.owner(slot);
+            let after = table.owner(slot);
             if before == after {
                 continue;
             }
@@ -204,7 +206,9 @@ impl SlotRouter {
                 slot_changes.removed_members.insert(*id);
                 if member.is_draining {
                     // The member drained, and left only after all others had its last messages. So it is not lost.
-                    self.given.values_mut().for_each(|giver| *giver = giver.filter(|giver| giver != id));
+                    for giver in self.given.values_mut() {
+                        *giver = giver.filter(|giver| giver != id);
+                    }
                 }
             }
         }

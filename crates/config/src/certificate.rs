@@ -123,7 +123,8 @@ impl<'a> FileChecker<'a> {
 
     pub(super) fn report(&mut self, severity: DiagnosticSeverity, key: &str, message: String, allowed: &str) {
         let setting = format!("{}.{key}", self.name);
-        let (location, allowed) = (self.location(key), allowed.to_owned());
+        let location = self.location(key);
+        let allowed = allowed.to_owned();
         self.diagnostics.push(ConfigDiagnostic { severity, location, setting, message, allowed });
     }
 
@@ -294,7 +295,8 @@ impl<'a> FileChecker<'a> {
         key: PrivateKeyDer<'static>,
     ) {
         let provider = rustls::crypto::ring::default_provider();
-        let (certificate, key_file) = (certificate.display(), key_file.display());
+        let certificate = certificate.display();
+        let key_file = key_file.display();
         if let Err(error) = provider.key_provider.load_private_key(key.clone_key()) {
             let bits = chain.first().and_then(rsa_bits).filter(|bits| !RSA_BITS.contains(bits));
             let why = bits.map_or_else(|| error.to_string(), |bits| format!("RSA of {bits} bits"));

@@ -142,8 +142,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         }
     }
     let known: BTreeSet<_> = components.domains().collect();
-    let (named, given) =
-        (components.names.keys().cloned().collect(), components.rights.keys().cloned().collect());
+    let named = components.names.keys().cloned().collect();
+    let given = components.rights.keys().cloned().collect();
     let delegated = components.delegated.keys().cloned().collect();
     let counted = components.connections_max.keys().cloned().collect();
     for (name, domains) in [
@@ -212,9 +212,10 @@ impl ValueRule<ComponentPrivileges> for ComponentRightsRule {
     }
 
     fn format_value(&self, privileges: &ComponentPrivileges) -> String {
-        let (roster, iq) = (ACCESS.format_value(&privileges.roster), ACCESS.format_value(&privileges.iq));
-        let (message, presence) =
-            (MESSAGE.format_value(&privileges.message), PRESENCE.format_value(&privileges.presence));
+        let roster = ACCESS.format_value(&privileges.roster);
+        let iq = ACCESS.format_value(&privileges.iq);
+        let message = MESSAGE.format_value(&privileges.message);
+        let presence = PRESENCE.format_value(&privileges.presence);
         let push = privileges.has_pushes;
         format!("{{roster = {roster}, push = {push}, message = {message}, iq = {iq}, presence = {presence}}}")
     }

@@ -16,7 +16,8 @@ pub(super) fn validity_problem(
     now: SystemTime,
 ) -> Option<String> {
     let validity = certificate.validity();
-    let (begins, ends) = (validity.not_before, validity.not_after);
+    let begins = validity.not_before;
+    let ends = validity.not_after;
     let file = path.display();
     if seconds(now) < begins.timestamp() {
         Some(format!("{file} is not valid before {begins}"))
@@ -30,7 +31,8 @@ pub(super) fn validity_problem(
 /// Renewals begin in the last third of a certificate's life. In the last sixth, they have failed for some time.
 fn is_renewal_overdue(certificate: &X509Certificate<'_>, now: SystemTime) -> bool {
     let validity = certificate.validity();
-    let (begins, ends) = (validity.not_before.timestamp(), validity.not_after.timestamp());
+    let begins = validity.not_before.timestamp();
+    let ends = validity.not_after.timestamp();
     ends.saturating_sub(seconds(now)) < WARNING_SECONDS_MAX.min(ends.saturating_sub(begins) / 6)
 }
 

@@ -92,7 +92,8 @@ impl ConfigSection for LdapSettings {
 
     /// The preset gives the filters and attributes that are not written.
     fn apply_dependent_defaults(&mut self, table: &ConfigTable) {
-        let (preset, schema) = (LdapSchema::from_preset(self.schema.preset), &mut self.schema);
+        let preset = LdapSchema::from_preset(self.schema.preset);
+        let schema = &mut self.schema;
         for (key, field, value) in [
             ("user_filter", &mut schema.user_filter, preset.user_filter),
             ("disabled_filter", &mut schema.disabled_filter, preset.disabled_filter),
@@ -217,7 +218,8 @@ mod tests {
         let more =
             "name_attribute = 'mail'\npreset = 'active-directory'\nbind_dn = 'a@b'\nbind_password_file = 'p'";
         let settings = parse(&format!("{MINIMAL_CONFIG}{more}")).unwrap();
-        let (base, name_attribute) = ("dc=example,dc=org".to_owned(), "mail".to_owned());
+        let base = "dc=example,dc=org".to_owned();
+        let name_attribute = "mail".to_owned();
         assert_eq!(
             settings.schema,
             LdapSchema { base, name_attribute, ..LdapSchema::from_preset(LdapPreset::ActiveDirectory) }

@@ -373,7 +373,9 @@ impl Config {
         SectionRule.apply(ReloadMode::Live, &mut config, &mut new.clone());
         if !self.has_uploads() {
             // The server has started without a place for files.
-            config.host_settings().for_each(|host| host.upload.file_bytes_max = 0);
+            for host in config.host_settings() {
+                host.upload.file_bytes_max = 0;
+            }
         }
         config
     }
@@ -437,11 +439,21 @@ impl Config {
         if let Some(cluster) = &mut self.cluster {
             cluster.resolve(base);
         }
-        self.webhooks.iter_mut().for_each(|webhook| webhook.resolve(base));
-        self.scripts.iter_mut().for_each(|script| script.resolve(base));
-        self.push_apps.iter_mut().for_each(|app| app.resolve(base));
-        self.components.secrets.values_mut().for_each(|path| *path = base.join(&path));
-        self.federation.authorities.iter_mut().for_each(|path| *path = base.join(&path));
+        for webhook in self.webhooks.iter_mut() {
+            webhook.resolve(base);
+        }
+        for script in self.scripts.iter_mut() {
+            script.resolve(base);
+        }
+        for app in self.push_apps.iter_mut() {
+            app.resolve(base);
+        }
+        for path in self.components.secrets.values_mut() {
+            *path = base.join(&path);
+        }
+        for path in self.federation.authorities.iter_mut() {
+            *path = base.join(&path);
+        }
         for host in self.host_settings() {
             for path in [&mut host.certificate, &mut host.key] {
                 // An empty path was reported already. It must not become the folder.
@@ -451,7 +463,9 @@ impl Config {
             }
             host.client_authorities = host.client_authorities.as_ref().map(|path| base.join(path));
             login::resolve(&mut host.login, base);
-            host.client_crls.iter_mut().for_each(|path| *path = base.join(&path));
+            for path in host.client_crls.iter_mut() {
+                *path = base.join(&path);
+            }
         }
     }
 }

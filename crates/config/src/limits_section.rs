@@ -63,8 +63,9 @@ pub struct LimitsConfig {
 impl Default for LimitsConfig {
     /// The defaults of users, addresses and sessions.
     fn default() -> Self {
-        let (user, address, session) =
-            (UserLimits::default(), AddressLimits::default(), SessionLimits::default());
+        let user = UserLimits::default();
+        let address = AddressLimits::default();
+        let session = SessionLimits::default();
         let nodes = NodeLimits::default();
         let (bytes_per_second, burst_bytes) = session.rate.unwrap_or_default();
         Self {

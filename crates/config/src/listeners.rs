@@ -159,7 +159,8 @@ mod tests {
         let c2s = "listen.c2s 127.0.0.2:5222";
         let near = ["federation.listen 127.0.0.2:5269", "federation.listen_tls 127.0.0.2:5270"];
         let far = ["federation.listen 0.0.0.0:5269", "federation.listen_tls 0.0.0.0:5270"];
-        let (near_web, far_web) = ("web.listen 127.0.0.2:5443", "web.listen 0.0.0.0:5443");
+        let near_web = "web.listen 127.0.0.2:5443";
+        let far_web = "web.listen 0.0.0.0:5443";
         check(private, &[c2s, near_web, near[0], near[1]]);
         check(&format!("{private}\n[web]"), &[c2s, far_web, near[0], near[1]]);
         check(&format!("{private}\n[federation]"), &[c2s, near_web, far[0], far[1]]);

@@ -183,7 +183,9 @@ pub(super) fn resolve(login: &mut LoginSettings, base: &Path) {
         &mut login.jwt.key_file,
         &mut login.http.secret_file,
     ];
-    paths.into_iter().flatten().for_each(|path| *path = base.join(&path));
+    for path in paths.into_iter().flatten() {
+        *path = base.join(&path);
+    }
 }
 
 /// The mistakes that keep a provider from being built. `root` is the configuration as it is written.

@@ -89,7 +89,8 @@ impl<C: NamedSection> ValueRule<Vec<C>> for NamedSectionListRule {
             match new.iter_mut().find(|other| other.name() == table.name()) {
                 Some(other) => {
                     SectionRule.compare(&name, ReloadMode::Live, table, other, diff);
-                    let (old, new) = (table.content_digest(), other.content_digest());
+                    let old = table.content_digest();
+                    let new = other.content_digest();
                     diff.applied.extend((old != new).then(|| change(name, &old, &new)));
                 }
                 None => diff.applied.push(change(name, "defined", "not defined")),

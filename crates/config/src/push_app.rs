@@ -61,7 +61,9 @@ impl PushAppConfig {
         let PushAppSettings { key_file, authority, .. } = &mut self.calls;
         // An empty path was reported already. It must not become the folder.
         let named = [key_file].into_iter().chain(authority).filter(|path| !path.as_os_str().is_empty());
-        named.for_each(|path| *path = base.join(&path));
+        for path in named {
+            *path = base.join(&path);
+        }
     }
 }
 

@@ -18,8 +18,10 @@ pub(super) struct UnclosedDelimiter {
 /// `text`, with lists and tables in values closed that are still open at the next statement, or at the end of the
 /// text.
 pub(super) fn close_values(text: &str) -> (String, Vec<UnclosedDelimiter>) {
-    let (mut closed, mut found) = (String::with_capacity(text.len()), Vec::new());
-    let (mut copied, mut offset) = (0, 0);
+    let mut closed = String::with_capacity(text.len());
+    let mut found = Vec::new();
+    let mut copied = 0;
+    let mut offset = 0;
     let mut section = SectionTracker::default();
     while let Some(rest) = text.get(offset..).filter(|rest| !rest.is_empty()) {
         let line = rest.lines().next().unwrap_or_default();
@@ -225,7 +227,8 @@ impl<'a> TableHeader<'a> {
 /// `text`, with the headers repaired that are on the `broken` lines, counted from one. If a header cannot be
 /// repaired, the settings below it are left out, since their table is unknown. Also returns the changed lines.
 pub(super) fn close_headers(text: &str, broken: &BTreeSet<usize>) -> (String, BTreeSet<usize>) {
-    let (mut mended, mut changed) = (String::with_capacity(text.len()), BTreeSet::new());
+    let mut mended = String::with_capacity(text.len());
+    let mut changed = BTreeSet::new();
     let mut is_left_out = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         let end = if line.ends_with('\n') { "\n" } else { "" };
@@ -261,7 +264,8 @@ mod tests {
             let found: Vec<_> = found.iter().map(|open| (open.offset, &*open.setting, open.what)).collect();
             assert_eq!(found, open, "{text}");
         };
-        let (list, table) = (what(b'['), what(b'{'));
+        let list = what(b'[');
+        let table = what(b'{');
         for whole in [
             "",
             "a = 1",

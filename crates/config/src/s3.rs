@@ -127,7 +127,8 @@ pub(super) fn probe_bucket(config: &S3Config) -> Option<ConfigDiagnostic> {
             (DiagnosticSeverity::Error, "the region of the bucket, and its endpoint")
         }
     };
-    let (setting, allowed) = ("s3.bucket".to_owned(), allowed.to_owned());
+    let setting = "s3.bucket".to_owned();
+    let allowed = allowed.to_owned();
     Some(ConfigDiagnostic {
         severity,
         location: SourceLocation::Whole,

@@ -120,10 +120,11 @@ impl ScriptConfig {
     pub fn digest(&self) -> String {
         let mut domains = self.domains.clone();
         domains.sort_unstable();
-        let (services, role) =
-            (Vec::from_iter(self.services.keys().cloned()).join(","), self.role.unwrap_or_default());
-        let (text, options, allows) =
-            (self.text.replace("\r\n", "\n"), &self.options, self.allows_on_failure);
+        let services = Vec::from_iter(self.services.keys().cloned()).join(",");
+        let role = self.role.unwrap_or_default();
+        let text = self.text.replace("\r\n", "\n");
+        let options = &self.options;
+        let allows = self.allows_on_failure;
         digest(&format!("{} {allows} {role} {services} {options}\n{text}", domains.join(",")))
     }
 
@@ -249,12 +250,13 @@ pub(super) fn load(config: &mut Config, root: &ConfigTable) -> Vec<ConfigDiagnos
                 }
                 Err(_) => Err("is not UTF-8".to_owned()),
             };
-            compiled
-                .err()
-                .into_iter()
-                .for_each(|why| file_checker.report(DiagnosticSeverity::Error, "file", why, ""));
+            if let Some(why) = compiled.err() {
+                file_checker.report(DiagnosticSeverity::Error, "file", why, "");
+            }
         }
-        script.secret_file.iter().for_each(|path| check_secrets(&mut file_checker, path));
+        if let Some(path) = &script.secret_file {
+            check_secrets(&mut file_checker, path);
+        }
         if script.authority.is_some() {
             file_checker.check_ca_files("authority", script.authority.as_slice());
         }

@@ -77,7 +77,8 @@ pub(super) trait ValueRule<T>: Sync {
 
     /// Adds the differences to `diff`.
     fn compare(&self, path: &str, reload: ReloadMode, old: &mut T, new: &mut T, diff: &mut ConfigDiff) {
-        let (old, new) = (self.format_value(old), self.format_value(new));
+        let old = self.format_value(old);
+        let new = self.format_value(new);
         if old != new {
             let change = SettingChange { setting: path.to_owned(), old, new };
             match reload {

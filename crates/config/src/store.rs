@@ -227,7 +227,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
 }
 
 fn check_tls(store: &StoreConfig, root: &ConfigTable, reader: &mut ConfigReader) {
-    let (protection, is_written) = (store.effective_tls(), root.node(&["store", "tls"]).is_some());
+    let protection = store.effective_tls();
+    let is_written = root.node(&["store", "tls"]).is_some();
     let contradicts = |mode: Option<_>| mode.map_or(store.tls == StoreTls::Off, |mode| mode != store.tls);
     let (key, what, allowed) = match protection {
         _ if is_written && store.modes_in_url().any(|(_, mode)| contradicts(*mode)) => {

@@ -83,7 +83,8 @@ fn default_with_hosts_of(config: &Config) -> Config {
 /// The default settings of a provider, with those of `given` that have no default.
 fn with_examples_of(given: LoginSettings) -> LoginSettings {
     let mut login = LoginSettings { authority: given.authority, ..LoginSettings::default() };
-    let (user_claim, session_seconds) = (login.jwt.user_claim, login.jwt.session_seconds);
+    let user_claim = login.jwt.user_claim;
+    let session_seconds = login.jwt.session_seconds;
     login.jwt = stentor_logins::JwtSettings { user_claim, session_seconds, ..given.jwt };
     login.http = stentor_logins::HttpLoginSettings { protocol: login.http.protocol, ..given.http };
     login.ldap.bind_dn = given.ldap.bind_dn;
@@ -130,10 +131,8 @@ fn written(example: &str) -> Vec<String> {
 /// The settings of members have an example of their own.
 #[test]
 fn the_examples_have_every_setting() {
-    let (of_member, of_shared) = (
-        written(MEMBER),
-        ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"],
-    );
+    let of_member = written(MEMBER);
+    let of_shared = ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"];
     let only_of_members = |name: &String| {
         name.starts_with("cluster.")
             || name.strip_prefix("store.").is_some_and(|key| of_shared.contains(&key))

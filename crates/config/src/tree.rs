@@ -147,7 +147,8 @@ const UNCLOSED: [&str; 2] = ["unclosed array", "unclosed inline table"];
 
 /// Reads `text`. Places are those of `written`, whose lines begin in the same way.
 fn read(text: &str, written: &str) -> (ConfigTable, Vec<ConfigDiagnostic>) {
-    let (line_index, written) = (LineIndex::new(text), LineIndex::new(written));
+    let line_index = LineIndex::new(text);
+    let written = LineIndex::new(written);
     let location = |span: Range<usize>| written.nearest(line_index.location(&span));
     let (document, errors) = DeTable::parse_recoverable(text);
     let diagnostic = |found: toml::de::Error| {

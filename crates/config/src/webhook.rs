@@ -209,7 +209,8 @@ pub fn read_webhook_secrets(text: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Stri
         if line.is_empty() || line.starts_with(b"#") {
             continue;
         }
-        let (number, line) = (index + 1, stentor_files::unquoted(line));
+        let number = index + 1;
+        let line = stentor_files::unquoted(line);
         let key = STANDARD.decode(line.strip_prefix(b"whsec_").unwrap_or(line)).map(Zeroizing::new);
         let key = key.map_err(|_| format!("has no base64 in line {number}"))?;
         if !(24..=64).contains(&key.len()) {
@@ -243,7 +244,8 @@ pub(super) fn check_secrets(file_checker: &mut FileChecker<'_>, path: &Path) {
 pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let mut diagnostics = Vec::new();
     for (index, webhook) in config.webhooks.iter().enumerate() {
-        let (name, path) = (format!("webhook.{index}"), &webhook.secret_file);
+        let name = format!("webhook.{index}");
+        let path = &webhook.secret_file;
         let mut file_checker =
             FileChecker::new(&name, root.get("webhook").and_then(|webhooks| webhooks.item(index)));
         check_secrets(&mut file_checker, path);

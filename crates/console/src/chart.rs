@@ -35,7 +35,8 @@ pub(crate) fn curve(values: &[Option<f64>], steps: usize) -> ChartCurve {
         value.map(|value| (x(index, values.len(), steps), HEIGHT - value / top * HEIGHT))
     };
     let points: Vec<_> = values.iter().enumerate().map(point).collect();
-    let (mut line, mut area) = (String::new(), String::new());
+    let mut line = String::new();
+    let mut area = String::new();
     for run in points.split(Option::is_none) {
         let (Some(Some((first, _))), Some(Some((last, _)))) = (run.first(), run.last()) else { continue };
         let path = path(run.iter().flatten().copied());
@@ -53,7 +54,9 @@ pub(crate) fn bands(series: &[Vec<f64>], steps: usize) -> Vec<String> {
     let mut edge: Vec<_> = (0..count).map(|index| (x(index, count, steps), 0.0)).collect();
     let band = |shares: &Vec<f64>| {
         let upper = edge.clone();
-        edge.iter_mut().zip(shares).for_each(|((_, y), share)| *y += share * HEIGHT);
+        for ((_, y), share) in edge.iter_mut().zip(shares) {
+            *y += share * HEIGHT;
+        }
         let outline = path(upper.into_iter().chain(edge.iter().rev().copied()));
         if outline.is_empty() { outline } else { format!("M{outline}Z") }
     };

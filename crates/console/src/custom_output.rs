@@ -55,7 +55,8 @@ fn add_custom(
     input: &Value,
     output: &Value,
 ) -> Option<()> {
-    let (jid, entries) = (at(input, &["jid"]).as_str().unwrap_or_default(), at(output, &["entries"]));
+    let jid = at(input, &["jid"]).as_str().unwrap_or_default();
+    let entries = at(output, &["entries"]);
     let action = |label, metadata, more: &[(&str, &str)]| {
         request.action(label, metadata, &[&[("jid", jid)], more].concat())
     };
@@ -169,11 +170,15 @@ fn tone(step: &str) -> StatusTone {
 }
 
 fn trace(page: &mut ConsolePage, TraceReport { messages, notes, .. }: TraceReport) {
-    notes.iter().for_each(|note| page.add(NoticeBox::new(StatusTone::Warn, sentence(note))));
+    for note in notes.iter() {
+        page.add(NoticeBox::new(StatusTone::Warn, sentence(note)));
+    }
     if messages.is_empty() {
         page.add(NoticeBox::new(StatusTone::Plain, "No message between them is known."));
     }
-    messages.into_iter().rev().for_each(|message| page.add(MessageTimeline { message }));
+    for message in messages.into_iter().rev() {
+        page.add(MessageTimeline { message });
+    }
 }
 
 pub(crate) fn space(request: &ConsoleRequest, name: &str, space: &SpaceReport) -> TableCard {

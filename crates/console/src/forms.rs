@@ -60,8 +60,8 @@ impl OperationForm {
         for field in fields.iter_mut().filter(|field| is_new_password(entry, field)) {
             field.description += &format!(". At least {} characters", request.password_length_min());
         }
-        let (is_reading, has_dry_run) =
-            (is_reading(entry), fields.iter().any(|field| field.name == "dry_run"));
+        let is_reading = is_reading(entry);
+        let has_dry_run = fields.iter().any(|field| field.name == "dry_run");
         let inputs = form_context.inputs(fields, values);
         let has_choice = !form_context.is_named
             && form_context.domains.len() > 1
@@ -130,7 +130,8 @@ fn safe_return_path(address: &str) -> &str {
 }
 
 fn page(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> ConsolePage {
-    let ((title, intro), back) = (titles::heading(entry), safe_return_path(values.get("_back")));
+    let (title, intro) = titles::heading(entry);
+    let back = safe_return_path(values.get("_back"));
     match section_of(&request.path) {
         own if !own.is_empty() && values.get("_back").is_empty() => {
             ConsolePage { intro, ..ConsolePage::new(own, title) }
@@ -165,7 +166,8 @@ pub(crate) async fn show(
     entry: &'static OperationEntry,
     may_run: bool,
 ) -> OperationResult<FormOutcome> {
-    let (entry, values) = (require_allowed(request, entry)?, &request.query);
+    let entry = require_allowed(request, entry)?;
+    let values = &request.query;
     let required: Vec<_> = entry.fields().into_iter().filter(|field| field.is_required).collect();
     let is_complete = required.iter().all(|field| !values.get(&field.name).is_empty());
     // Such an operation may read the whole store, or is in the audit log. So it waits for its button.
@@ -188,8 +190,8 @@ pub(crate) async fn submit(
     values: FormValues,
 ) -> FormOutcome {
     let form_context = FormContext::load(request, entry, &values).await;
-    let (mut page, form) =
-        (page(request, entry, &values), OperationForm::new(request, entry, &form_context, &values));
+    let mut page = page(request, entry, &values);
+    let form = OperationForm::new(request, entry, &form_context, &values);
     let is_dry_run = form.has_dry_run && values.get("dry_run") == "true";
     let (input, output) = match call(request, entry, &form_context, &values, is_dry_run).await {
         Ok(called) => called,

@@ -36,7 +36,8 @@ pub(crate) struct FormContext {
 
 impl FormContext {
     pub(crate) async fn load(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> Self {
-        let (fields, domains) = (entry.fields(), request.domains().await);
+        let fields = entry.fields();
+        let domains = request.domains().await;
         let chosen =
             ["_domain", "host"].map(|name| values.get(name).to_owned()).into_iter().find(|it| !it.is_empty());
         let named =

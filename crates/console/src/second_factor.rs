@@ -49,8 +49,9 @@ pub(crate) async fn handle_request(
     let CallerIdentity::Account(jid) = &login.caller.identity else {
         return Err(ControlError::not_found("only a login with a password has a second factor"));
     };
-    let (mut page, mut status, mut secret) =
-        (ConsolePage::new("", "Second factor"), StatusCode::OK, new_secret()?);
+    let mut page = ConsolePage::new("", "Second factor");
+    let mut status = StatusCode::OK;
+    let mut secret = new_secret()?;
     if let Some(body) = body {
         let values = read_form(request, body, LOGIN_BYTES_MAX, None).await?;
         if !login.is_valid_csrf_token(values.get("_proof")) {
@@ -61,7 +62,8 @@ pub(crate) async fn handle_request(
             tracing::info!(account = %jid, "an administrator has set up a second factor");
             return Ok(with_login(redirect(PATH), request, &context.log_in(&login.caller).await?));
         };
-        (status, secret) = (error_status(&error), values.get("secret").to_owned());
+        status = error_status(&error);
+        secret = values.get("secret").to_owned();
         page.add(NoticeBox::new(StatusTone::Bad, sentence(&error.message)));
     }
     if context.second_factor_since(jid).await?.is_some() {

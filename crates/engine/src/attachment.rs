@@ -201,7 +201,8 @@ impl Attachment {
     /// The user has enabled stream management. Later outbound stanzas are counted.
     pub fn on_enabled(&mut self, stream: Option<StreamId>) {
         if let Some(pending_enable) = self.pending_enable.take() {
-            let (unmanaged, copies) = (pending_enable.unmanaged, UnackedQueue::new());
+            let unmanaged = pending_enable.unmanaged;
+            let copies = UnackedQueue::new();
             self.managed = Some(Box::new(ManagedStream { stream, unmanaged, copies }));
         }
     }
@@ -254,7 +255,9 @@ impl Attachment {
         let Some(managed) = &mut self.managed else { return Ok(()) };
         let mut taken = Vec::new();
         managed.copies.acknowledge(h, |copy| taken.extend(copy.entry))?;
-        taken.into_iter().for_each(|entry| self.record_delivered(entry));
+        for entry in taken {
+            self.record_delivered(entry);
+        }
         Ok(())
     }
 

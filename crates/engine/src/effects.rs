@@ -1,9 +1,8 @@
 //! The effects of an event, as data.
 
-use crate::{Broadcast, EntityKey, LogId, RequestId};
 use crate::{
-    Collection, CommandReply, EntityEvent, LogAppend, PeerCommand, Precondition, SessionKey, StoreQuery,
-    StoreWrite, ToSession,
+    Broadcast, Collection, CommandReply, EntityEvent, EntityKey, LogAppend, LogId, PeerCommand, Precondition,
+    RequestId, SessionKey, StoreQuery, StoreWrite, ToSession,
 };
 use bytes::Bytes;
 use std::fmt;
@@ -104,7 +103,8 @@ impl Effects {
 
     /// Writes a record, whatever its earlier value.
     pub fn put(&mut self, collection: Collection, key: impl Into<Box<str>>, value: impl Into<Bytes>) {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = value.into();
         self.writes.push(StoreWrite::Put { collection, key, value, expect: Precondition::Any });
     }
 

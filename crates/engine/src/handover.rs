@@ -68,7 +68,9 @@ impl ResourceProperties {
 impl<'a> FromIterator<(&'a str, &'a str)> for ResourceProperties {
     fn from_iter<T: IntoIterator<Item = (&'a str, &'a str)>>(all: T) -> Self {
         let mut switches = Self::default();
-        all.into_iter().for_each(|(name, value)| switches.set(name, Some(value)));
+        for (name, value) in all {
+            switches.set(name, Some(value));
+        }
         switches
     }
 }

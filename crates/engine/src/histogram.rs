@@ -60,9 +60,14 @@ mod tests {
 
     #[test]
     fn buckets_include_their_bound_and_all_below() {
-        let (one, other) = (Histogram::default(), Histogram::default());
-        [0, 500, 501].into_iter().for_each(|it| one.observe(Duration::from_micros(it)));
-        [1, 31].into_iter().for_each(|it| other.observe(Duration::from_secs(it)));
+        let one = Histogram::default();
+        let other = Histogram::default();
+        for it in [0, 500, 501] {
+            one.observe(Duration::from_micros(it));
+        }
+        for it in [1, 31] {
+            other.observe(Duration::from_secs(it));
+        }
         one.add(&other);
         let buckets: Vec<_> = one.buckets().collect();
         for expected in [(0.0005, 2), (0.001, 3), (0.5, 3), (1.0, 4), (30.0, 4), (f64::INFINITY, 5)] {

@@ -124,7 +124,9 @@ impl<T> LaneScheduler<T> {
     /// The next batch of a lane, if a set is [ready](LaneScheduler::ready) and the lane has no batch under way.
     pub fn next_batch(&mut self, lane: usize) -> Option<WriteBatch> {
         let lane = self.lanes.get_mut(lane).filter(|lane| lane.in_flight.is_empty())?;
-        let (mut sets, mut passed, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut sets = Vec::new();
+        let mut passed = Vec::new();
+        let mut bytes = 0;
         let mut busy = self.busy.clone();
         while sets.len() < self.sets_max && bytes < BATCH_BYTES_MAX {
             let Some((tag, slot, set)) = self.waiting.pop_front() else { break };
@@ -133,16 +135,22 @@ impl<T> LaneScheduler<T> {
                 continue;
             }
             bytes += set.writes.iter().map(StoreWrite::bytes).sum::<usize>();
-            let (owner, epoch, ticket) = (set.owner.clone(), set.epoch, set.ticket);
+            let owner = set.owner.clone();
+            let epoch = set.epoch;
+            let ticket = set.ticket;
             lane.in_flight.push((slot, CommitOutcome { tag, owner, epoch, ticket, result: Ok(()) }));
             lane.offers.extend(set.offer_made().cloned());
             sets.push(set);
         }
-        passed.into_iter().rev().for_each(|passed| self.waiting.push_front(passed));
+        for passed in passed.into_iter().rev() {
+            self.waiting.push_front(passed);
+        }
         if sets.is_empty() {
             return None;
         }
-        lane.in_flight.iter().for_each(|(slot, _)| self.busy.set(*slot, true));
+        for (slot, _) in lane.in_flight.iter() {
+            self.busy.set(*slot, true);
+        }
         lane.batches += 1;
         Some(WriteBatch { number: lane.batches, sets })
     }
@@ -155,7 +163,9 @@ impl<T> LaneScheduler<T> {
         rejected: &[(EntityKey, CommitError)],
     ) -> Vec<CommitOutcome<T>> {
         let Some(lane) = self.lanes.get_mut(lane) else { return Vec::new() };
-        lane.in_flight.iter().for_each(|(slot, _)| self.busy.set(*slot, false));
+        for (slot, _) in lane.in_flight.iter() {
+            self.busy.set(*slot, false);
+        }
         let mut summarize: Vec<_> =
             lane.in_flight.drain(..).map(|(_, commit_outcome)| commit_outcome).collect();
         let offers = lane.offers.drain(..);
@@ -165,10 +175,12 @@ impl<T> LaneScheduler<T> {
         self.rejected.extend(rejected.iter().cloned());
         let result_for =
             |owner: &EntityKey| self.rejected.get(owner).map_or(Ok(()), |error| Err(error.clone()));
-        summarize
-            .iter_mut()
-            .for_each(|commit_outcome| commit_outcome.result = result_for(&commit_outcome.owner));
-        offers.filter(|offer| result_for(offer.sender()).is_err()).for_each(|offer| offer.reject());
+        for commit_outcome in summarize.iter_mut() {
+            commit_outcome.result = result_for(&commit_outcome.owner);
+        }
+        for offer in offers.filter(|offer| result_for(offer.sender()).is_err()) {
+            offer.reject();
+        }
         for (tag, slot, set) in std::mem::take(&mut self.waiting) {
             match result_for(&set.owner) {
                 Ok(()) => self.waiting.push_back((tag, slot, set)),

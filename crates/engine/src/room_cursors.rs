@@ -151,7 +151,8 @@ impl RoomCursors {
     /// The place of the room's line, without its end. As an error, the place at which a new one belongs.
     fn find_line(&self, room: &[u8]) -> Result<Range<usize>, usize> {
         let text = |range: Range<usize>| self.0.as_bytes().get(range).unwrap_or_default();
-        let (mut low, mut high) = (0, self.0.len());
+        let mut low = 0;
+        let mut high = self.0.len();
         while low < high {
             let middle = low.midpoint(high);
             let start = memrchr(b'\n', text(low..middle)).map_or(low, |at| low + at + 1);

@@ -238,7 +238,9 @@ impl<E: Entity> Shell<E> {
         if !effects.writes.is_empty() || offer_role.is_some() {
             let offer_role = offer_role.or_else(|| self.make_offer(&effects.outgoing));
             self.issued += 1;
-            let (owner, epoch, ticket) = (self.key.clone(), self.epoch, self.issued);
+            let owner = self.key.clone();
+            let epoch = self.epoch;
+            let ticket = self.issued;
             out.push(ShellOutput::Write(WriteSet {
                 owner,
                 epoch,
@@ -309,11 +311,15 @@ struct LostEntityCleanup {
 
 impl LostEntityCleanup {
     fn drop_held(&mut self, held: VecDeque<(u64, OutgoingEffect)>, out: &mut Vec<ShellOutput>) {
-        held.into_iter().for_each(|(_, effect)| self.handle_outgoing(effect, out));
+        for (_, effect) in held {
+            self.handle_outgoing(effect, out);
+        }
     }
 
     fn apply_effects(&mut self, effects: Effects, out: &mut Vec<ShellOutput>) {
-        effects.outgoing.into_iter().for_each(|outgoing| self.handle_outgoing(outgoing, out));
+        for outgoing in effects.outgoing {
+            self.handle_outgoing(outgoing, out);
+        }
     }
 
     fn handle_outgoing(&mut self, effect: OutgoingEffect, out: &mut Vec<ShellOutput>) {

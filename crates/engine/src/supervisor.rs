@@ -77,7 +77,8 @@ pub struct EntitySupervisor<E> {
 impl<E: Entity> EntitySupervisor<E> {
     /// A keeper for an entity in this epoch of its slot, behind this gate.
     pub fn new(key: EntityKey, epoch: Epoch, gate: Arc<MailboxGate>) -> Self {
-        let (shell, events_since_idle) = (None, None);
+        let shell = None;
+        let events_since_idle = None;
         Self {
             key,
             epoch,
@@ -187,7 +188,8 @@ impl<E: Entity> EntitySupervisor<E> {
         f: impl FnOnce(&mut Shell<E>, &mut Vec<ShellOutput>),
     ) -> Option<EntityFailure> {
         let shell = self.shell.as_mut()?;
-        let (before, pending) = (out.len(), shell.pending());
+        let before = out.len();
+        let pending = shell.pending();
         if catch_unwind(AssertUnwindSafe(|| f(shell, out))).is_ok() {
             return None;
         }

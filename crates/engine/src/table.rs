@@ -189,7 +189,9 @@ impl RoutingTable {
     pub fn with_diff(&self, difference: RoutingTableDiff) -> Option<Self> {
         let RoutingTableDiff { version, members, slots, digest } = difference;
         let mut table = Self { version, members, slots: self.slots.clone() };
-        slots.into_iter().for_each(|(slot, owner)| table.set(slot, owner));
+        for (slot, owner) in slots {
+            table.set(slot, owner);
+        }
         (table.digest() == digest).then_some(table)
     }
 

@@ -5,14 +5,17 @@ use crate::administration::ledger::Ledger;
 use crate::catalog::{self, DomainCatalog};
 use crate::groups::{self, GroupService};
 use crate::keystore::{self, Keystore};
-use crate::pubsub::{model::address, node::NodeRelay};
+use crate::pubsub::model::address;
+use crate::pubsub::node::NodeRelay;
 use crate::registry::{self, AdminRegistry};
 use crate::webhooks::{WebhookQueue, webhook_name};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
 use std::sync::Arc;
-use stentor_engine::{Effects, Entity, EntityEvent, EntityKey, Epoch, SessionHandover};
-use stentor_engine::{InjectedBugs, Now, QueryResult, RetireReason, SessionKey, StoreQuery};
+use stentor_engine::{
+    Effects, Entity, EntityEvent, EntityKey, Epoch, InjectedBugs, Now, QueryResult, RetireReason,
+    SessionHandover, SessionKey, StoreQuery,
+};
 
 /// An entity of any kind.
 pub struct AnyEntity(Box<dyn DynEntity>);

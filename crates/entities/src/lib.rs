@@ -39,10 +39,10 @@ pub use domains::{
     OPERATOR_TENANT, RemovalStep, RoomCreators, ServedDomain, UploadLimits, VirtualHost, catalog, erasure,
 };
 pub use hosts::{
-    ComponentConfig, ComponentPrivileges, DelegationTable, HostService, IqAccess, NamespaceDelegation,
-    PresenceAccess, RouteTarget, ServicesByHost,
+    ComponentConfig, ComponentPrivileges, DelegationTable, FederationConfig, HostService, Hosts, IqAccess,
+    NamespaceDelegation, NodeLimits, PresenceAccess, PublicHttpConfig, RouteTarget, ServicesByHost,
+    UserLimits,
 };
-pub use hosts::{FederationConfig, Hosts, NodeLimits, PublicHttpConfig, UserLimits};
 pub use kinds::AnyEntity;
 pub use pubsub::node::ServiceNode;
 pub use pubsub::service::NodeService;

@@ -191,7 +191,8 @@ mod tests {
             |text| text.trim_end().to_owned(),
         ];
         for (number, change) in changes.iter().enumerate() {
-            let (certificate, key) = (change(&certificate), change(&key));
+            let certificate = change(&certificate);
+            let key = change(&key);
             let both = format!("{key}{certificate}{certificate}");
             let read = certificates(both.as_bytes());
             assert_eq!(read, Ok(vec![certificate_der.clone(); 2]), "change {number}");

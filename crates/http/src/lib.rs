@@ -20,13 +20,12 @@ mod source;
 pub use challenges::AcmeChallengeSource;
 pub use metrics::{Metric, MetricKind};
 pub use public::{
-    AccessKeyReader, AccountLinkError, AccountLinkFuture, BoshHandler, BoshResponseFuture, BucketError,
-    ConnectionFactory, ConnectionPurpose, HttpIo, InvitationBackend, InvitationDetails, PasswordResetBackend,
+    AccessKeyReader, AccountFileUsage, AccountLinkError, AccountLinkFuture, BoshHandler, BoshResponseFuture,
+    BucketError, ConnectionFactory, ConnectionPurpose, ExtraRoutes, HttpIo, InvitationBackend,
+    InvitationDetails, OperatorBranding, PageLanguage, PageLayout, PasswordResetBackend,
     PasswordResetRequest, PublicHttpServer, PublicSite, RemovedAccountLookup, S3AccessKey, S3Bucket,
-    SignupRequest, SiteDomain, SiteDomainSource, UploadLocation, UploadQuota, UploadQuotaSource,
-    UploadSettings, UploadSlotCheck, check_bucket,
+    SignupRequest, SiteDomain, SiteDomainSource, UploadAdmin, UploadAdminError, UploadLocation, UploadQuota,
+    UploadQuotaSource, UploadSettings, UploadSlotCheck, UploadedFile, UsageRanking, check_bucket,
 };
-pub use public::{AccountFileUsage, UploadAdmin, UploadAdminError, UploadedFile, UsageRanking};
-pub use public::{ExtraRoutes, OperatorBranding, PageLanguage, PageLayout};
 pub use server::PlainHttpServer;
 pub use source::{LocalFuture, OpsSource};

@@ -1,11 +1,10 @@
 //! The administrators' server: its thread and its three resources.
 
 use std::future::Future;
-use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
-use std::thread;
+use std::{io, thread};
 
 use actix_http::HttpService;
 use actix_service::{IntoServiceFactory as _, ServiceFactoryExt as _, fn_service, map_config};

@@ -129,11 +129,12 @@ impl ImportSpool {
             self.database.prepare_cached("SELECT rowid, heads FROM pieces WHERE owner = ? AND rank = ?")?;
         let mut all = Vec::new();
         for found in select.query_map(params![owner_key(owner), rank::MESSAGES], |row| row.try_into())? {
-            let ((row, heads), mut start): ((i64, Vec<u8>), u32) = (found?, 0);
+            let (row, heads): (i64, Vec<u8>) = found?;
+            let mut start: u32 = 0;
             for numbers in heads.as_chunks::<8>().0.as_chunks::<4>().0 {
                 let [position, hash, at, rest] = numbers.map(u64::from_le_bytes);
-                let (length, [has_id, is_archived, is_pending]) =
-                    ((rest >> 3) as u32, [4, 2, 1].map(|bit| rest & bit != 0));
+                let length = (rest >> 3) as u32;
+                let [has_id, is_archived, is_pending] = [4, 2, 1].map(|bit| rest & bit != 0);
                 let location = SpoolLocation {
                     row,
                     byte_range: Some((start, length)),
@@ -147,7 +148,9 @@ impl ImportSpool {
         all.sort_unstable_by_key(|message_header| {
             (message_header.hash, message_header.location.row, message_header.location.byte_range)
         });
-        let (mut row_cache, mut repeated, mut failure) = (RowCache::default(), Vec::new(), Ok(()));
+        let mut row_cache = RowCache::default();
+        let mut repeated = Vec::new();
+        let mut failure = Ok(());
         // Sources have a waiting message both in the queue and in the archive.
         all.dedup_by(|second, first| {
             let mut is_same =
@@ -167,7 +170,8 @@ impl ImportSpool {
             }
             let is_pending = first.location.is_pending || second.location.is_pending;
             *first = if first.is_archived { *first } else { *second };
-            (first.location.is_pending, first.location.is_plain) = (is_pending, !is_pending);
+            first.location.is_pending = is_pending;
+            first.location.is_plain = !is_pending;
             true
         });
         all.sort_unstable_by_key(|message_header| {

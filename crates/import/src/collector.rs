@@ -124,7 +124,8 @@ impl<'a> ImportCollector<'a> {
 
     fn put(&self, owner: &TransferOwner, record: TransferRecord, placement: PiecePlacement) -> Result {
         self.previous_import.load_host(owner, &self.spool)?;
-        let (json, kind) = (to_json(&record), MigrationReport::kind(owner, &record));
+        let json = to_json(&record);
+        let kind = MigrationReport::kind(owner, &record);
         if matches!(record, TransferRecord::Message(TransferMessage { at: 0, .. })) {
             self.report_changed(
                 owner,

@@ -183,7 +183,8 @@ impl<R: Read> ErlangParser<R> {
     }
 
     fn parse_string(&mut self) -> SyntaxResult<Vec<u8>> {
-        let (quote, mut bytes) = (self.0.take()?, Vec::new());
+        let quote = self.0.take()?;
+        let mut bytes = Vec::new();
         loop {
             match self.0.take()? {
                 b'\\' => self.parse_escape(&mut bytes)?,

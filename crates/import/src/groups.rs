@@ -47,7 +47,9 @@ impl SharedGroup {
 
     fn host(&self) -> &str {
         let mut counts = BTreeMap::new();
-        self.members.keys().for_each(|member| *counts.entry(domain_of(member)).or_insert(0_usize) += 1);
+        for member in self.members.keys() {
+            *counts.entry(domain_of(member)).or_insert(0_usize) += 1;
+        }
         let most = counts.into_iter().max_by_key(|(_, count)| *count).map(|(domain, _)| domain);
         self.host.as_deref().or(most).unwrap_or_default()
     }
@@ -112,7 +114,8 @@ struct GroupImporter<'a> {
 impl GroupImporter<'_> {
     /// Adds a group whose members see each other.
     fn add_group(&mut self, key: &str, shared: &SharedGroup) -> Result {
-        let (collector, host) = (self.collector, shared.host());
+        let collector = self.collector;
+        let host = shared.host();
         let id = Some(TransferGroup::id_from_name(&shared.name))
             .filter(|id| !id.is_empty() && id.len() < GROUP_NAME_BYTES_MAX - 8);
         let id = id.unwrap_or_else(|| "group".to_owned());
@@ -178,7 +181,8 @@ impl GroupImporter<'_> {
             for (other, name) in
                 displayed.members.iter().filter(|(other, _)| *other != member && is_selected(member, other))
             {
-                let (name, groups) = (name.clone(), vec![displayed.label.clone()]);
+                let name = name.clone();
+                let groups = vec![displayed.label.clone()];
                 let contact = TransferContact { name, groups, ..TransferContact::new(other, "both") };
                 self.collector
                     .add(&TransferOwner::Account(member.clone()), TransferRecord::Contact(contact))?;

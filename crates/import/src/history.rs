@@ -77,7 +77,8 @@ impl<'a> ImportHistoryCache<'a> {
         spool: &ImportSpool,
     ) -> Result<bool> {
         self.load_host(owner, spool)?;
-        let (key, fingerprint) = (owner_key(owner), fingerprint.cast_signed());
+        let key = owner_key(owner);
+        let fingerprint = fingerprint.cast_signed();
         let sql = "INSERT INTO pieces (owner, rank, hash) SELECT owner, ?, 0 FROM known \
                    WHERE owner = ? AND fingerprint = ?";
         if spool.database.prepare_cached(sql)?.execute(params![rank::UNCHANGED, key, fingerprint])? == 1 {

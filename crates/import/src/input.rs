@@ -48,7 +48,8 @@ impl<R: Read> ParserInput<R> {
 
     /// A value on the first level begins. The limits count from here.
     pub(crate) fn begin_value(&mut self) {
-        (self.bytes, self.values) = (0, 0);
+        self.bytes = 0;
+        self.values = 0;
     }
 
     /// Counts a value at this depth.
@@ -85,7 +86,8 @@ impl<R: Read> ParserInput<R> {
     pub(crate) fn take_run(&mut self, is_wanted: impl Fn(u8) -> bool) -> &[u8] {
         let rest = self.buffer.get(self.position..).unwrap_or_default();
         let length = rest.iter().position(|byte| *byte == b'\n' || !is_wanted(*byte)).unwrap_or(rest.len());
-        (self.position, self.bytes) = (self.position + length, self.bytes + length);
+        self.position = self.position + length;
+        self.bytes = self.bytes + length;
         rest.get(..length).unwrap_or_default()
     }
 
@@ -96,7 +98,8 @@ impl<R: Read> ParserInput<R> {
         let rest = self.buffer.get(self.position..)?.strip_prefix(before)?;
         let (text, rest) = rest.split_at_checked(memchr::memchr3(b'"', b'\\', b'\n', rest)?)?;
         let length = rest.starts_with(after).then_some(before.len() + text.len() + after.len())?;
-        (self.position, self.bytes) = (self.position + length, self.bytes + length);
+        self.position = self.position + length;
+        self.bytes = self.bytes + length;
         Some(text)
     }
 
@@ -104,8 +107,9 @@ impl<R: Read> ParserInput<R> {
     #[inline]
     pub(crate) fn take(&mut self) -> SyntaxResult<u8> {
         let Some(byte) = self.peek(0)? else { return Err(SyntaxError::Truncated(self.line)) };
-        (self.position, self.bytes, self.line) =
-            (self.position + 1, self.bytes + 1, self.line + u64::from(byte == b'\n'));
+        self.position = self.position + 1;
+        self.bytes = self.bytes + 1;
+        self.line = self.line + u64::from(byte == b'\n');
         if self.bytes > VALUE_BYTES_MAX { Err(SyntaxError::LimitExceeded(self.line)) } else { Ok(byte) }
     }
 

@@ -151,7 +151,8 @@ impl<R: Read> LuaParser<R> {
     }
 
     fn parse_table(&mut self, depth: usize) -> SyntaxResult<LuaValue> {
-        let (mut list, mut pairs) = (Vec::new(), Vec::new());
+        let mut list = Vec::new();
+        let mut pairs = Vec::new();
         self.0.take()?;
         while !self.0.accept(b'}')? {
             match self.parse_field(depth + 1)? {
@@ -197,7 +198,8 @@ impl<R: Read> LuaParser<R> {
         if let Some(text) = self.0.take_between(b"\"", b"\"") {
             return Ok(LuaValue::Text(SmallVec::from_slice(text)));
         }
-        let (quote, mut bytes) = (self.0.take()?, SmallVec::new());
+        let quote = self.0.take()?;
+        let mut bytes = SmallVec::new();
         loop {
             bytes.extend_from_slice(self.0.take_run(|byte| byte != quote && byte != b'\\'));
             match self.0.take()? {

@@ -60,7 +60,8 @@ impl SerializedBatch {
 
     /// The JSON of the whole portion.
     pub fn to_json(&self) -> String {
-        let (source, contents) = (self.batch.source.clone(), self.batch.contents.clone());
+        let source = self.batch.source.clone();
+        let contents = self.batch.contents.clone();
         let empty = ImportBatch { source, contents, pieces: Vec::new(), renewal: None, ..self.batch };
         // Only a hash and a number come before the pieces.
         let empty = to_json(&empty);
@@ -112,7 +113,8 @@ impl<'a> OwnerImportPlan<'a> {
     /// The temporary file has failed.
     pub fn new(spool: &'a Mutex<ImportSpool>, owner: &TransferOwner, now: u64) -> Result<Self> {
         let locked = spool.lock();
-        let (key, known) = (owner_key(owner), locked.imported_owner(owner)?);
+        let key = owner_key(owner);
+        let known = locked.imported_owner(owner)?;
         let listed = locked.rows(owner, &(0..=u8::MAX))?;
         let (messages, duplicates) = locked.messages(owner)?;
         let duplicates = [false, true]
@@ -124,10 +126,16 @@ impl<'a> OwnerImportPlan<'a> {
         let newest = messages.iter().filter_map(archived_at).filter(|at| *at <= now).max();
         let since = newest.unwrap_or(0).saturating_sub(OVERLAP_MILLIS);
         let before = known.as_ref().map_or(0, |known| known.contents.since);
-        let (since, mut has_lost_archive) = (since.max(before), before > 0);
+        let since = since.max(before);
+        let mut has_lost_archive = before > 0;
 
-        let (mut rows, mut kinds, mut files) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut digests, mut all, mut last, mut is_unchanged) = (BTreeMap::new(), 0_u64, None, false);
+        let mut rows = Vec::new();
+        let mut kinds = Vec::new();
+        let mut files = Vec::new();
+        let mut digests = BTreeMap::new();
+        let mut all = 0_u64;
+        let mut last = None;
+        let mut is_unchanged = false;
         for (rank, hash, location) in listed {
             let kind = kind_for_rank(rank);
             match rank {
@@ -159,7 +167,8 @@ impl<'a> OwnerImportPlan<'a> {
         let sql = "SELECT hash FROM fingerprints WHERE owner = ?";
         let fingerprint =
             locked.database.prepare_cached(sql)?.query_row([&key], |row| row.get(0)).optional()?;
-        let (origin, fingerprint) = (locked.origin, fingerprint.map(i64::cast_unsigned));
+        let origin = locked.origin;
+        let fingerprint = fingerprint.map(i64::cast_unsigned);
         drop(locked);
         let mut credentials = None;
         if let Some((record, hash)) = last {
@@ -206,7 +215,9 @@ impl<'a> OwnerImportPlan<'a> {
         let owner = &self.contents.owner;
         for (waits, count) in [false, true].into_iter().zip(self.duplicates) {
             let reason = || format!("{}: an earlier one has the same id", message_kind(owner, waits));
-            (0..count).for_each(|_| report.record_omitted(owner, &reason()));
+            for _ in 0..count {
+                report.record_omitted(owner, &reason());
+            }
         }
     }
 
@@ -229,7 +240,8 @@ impl<'a> OwnerImportPlan<'a> {
         let Some(from) = self.taken else { return Ok(None) };
         let batch = ImportBatch { source: self.source.clone(), from: from as u64, ..ImportBatch::default() };
         let mut written = SerializedBatch { batch, archived: 0, pieces: "[".to_owned() };
-        let (spool, mut row_cache) = (self.spool.lock(), RowCache::default());
+        let spool = self.spool.lock();
+        let mut row_cache = RowCache::default();
         for (number, place) in self.rows.iter().skip(from).take(BATCH_PIECES_MAX).enumerate() {
             if written.pieces.len() >= BATCH_BYTES {
                 break;

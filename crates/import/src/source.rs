@@ -104,7 +104,8 @@ pub fn read(
     collector.skips_logouts = options.skips_logouts;
     // With several sources, each has only a part of an account.
     collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE).filter(|_| sources.len() == 1);
-    let (mut has_files, mut origin) = (false, BTreeSet::new());
+    let mut has_files = false;
+    let mut origin = BTreeSet::new();
     for source in sources {
         let before = collector.spool.added();
         let path = if let ImportSource::Path(path) = &source { path.canonicalize().ok() } else { None };

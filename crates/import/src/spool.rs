@@ -128,9 +128,10 @@ fn merge(first: &mut TransferRecord, second: &mut TransferRecord) -> MergeWinner
             second.groups.append(&mut first.groups);
             second.groups.sort();
             second.groups.dedup();
-            (second.is_to, second.is_from) = (first.is_to || second.is_to, first.is_from || second.is_from);
-            (second.asks, second.is_approved) =
-                (first.asks || second.asks, first.is_approved || second.is_approved);
+            second.is_to = first.is_to || second.is_to;
+            second.is_from = first.is_from || second.is_from;
+            second.asks = first.asks || second.asks;
+            second.is_approved = first.is_approved || second.is_approved;
         }
         (TransferRecord::LastLogout { at: first, .. }, TransferRecord::LastLogout { at: second, .. })
             if *first > *second =>
@@ -232,11 +233,13 @@ impl ImportSpool {
             return self.put_message(owner, message, &json, placement.position);
         }
         let (rank, node, part, key) = piece_key(owner, &record);
-        let (owner, node) = (owner_key(owner), node.to_owned());
+        let owner = owner_key(owner);
+        let node = node.to_owned();
         let order =
             if part == rank::ITEMS { (placement.position.cast_signed(), self.added.get()) } else { (0, 0) };
         let insert = |sql, json: &str, (position, tie): (i64, i64)| {
-            let (hash, is_derived) = (stable_hash(json).cast_signed(), placement.is_derived);
+            let hash = stable_hash(json).cast_signed();
+            let is_derived = placement.is_derived;
             let values = params![owner, rank, node, part, key, position, tie, is_derived, hash, json];
             self.database.prepare_cached(sql)?.execute(values)
         };

@@ -72,7 +72,8 @@ impl ArchiveTable<'_> {
         let Self { table, filter, keys, time, order } = *self;
         let exact: Vec<_> = keys.iter().map(|key| (*key, database.binary_expression(key))).collect();
         let columns: Vec<_> = exact.iter().map(|(key, exact)| format!("{exact} AS \"{key}\"")).collect();
-        let (mut selects, mut is_plain) = (Vec::new(), true);
+        let mut selects = Vec::new();
+        let mut is_plain = true;
         database.for_each_row(
             &format!("SELECT DISTINCT {} FROM {table} WHERE {filter}", columns.join(", ")),
             &mut |row| {

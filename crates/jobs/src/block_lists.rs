@@ -10,7 +10,8 @@ use std::time::Duration;
 use stentor_config::BlockListConfig;
 use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
 use stentor_entities::HostRules;
-use stentor_entities::protocol::{InternalElement, operators::OnBehalfRequest};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::operators::OnBehalfRequest;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, Stanza, ns};
 use tokio::sync::Notify;
@@ -114,7 +115,8 @@ impl BlockListFetcher<'_> {
 
     /// All entries of a list, page by page (XEP-0059).
     async fn fetch_entries(&self, source: &BlockListConfig) -> ControlResult<BTreeSet<u64>> {
-        let (mut entries, mut after) = (BTreeSet::new(), None::<String>);
+        let mut entries = BTreeSet::new();
+        let mut after = None::<String>;
         loop {
             let query = ElementBuilder::new("pubsub", ns::PUBSUB)
                 .open("items", ns::PUBSUB)
@@ -179,7 +181,8 @@ impl BlockListFetcher<'_> {
 
     /// Fetches the lists whose services have sent a notification, and those that are due.
     async fn fetch_all(&mut self, is_in_charge: bool) -> ControlResult<Duration> {
-        let (lists, sources) = (&self.context.block_lists, self.context.block_lists.sources());
+        let lists = &self.context.block_lists;
+        let sources = self.context.block_lists.sources();
         let notified = std::mem::take(&mut *lists.notified.lock());
         let is_named = |name: &String| sources.iter().any(|source| source.name == *name);
         self.failures.retain(|name, _| is_in_charge && is_named(name));

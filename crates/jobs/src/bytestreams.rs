@@ -113,7 +113,9 @@ impl BytestreamProxy {
             drop(asked);
         }
         let mut all = self.pending.lock();
-        all.get_mut(&name).into_iter().for_each(|pair| pair.retain(|it| !it.is_closed()));
+        if let Some(pair) = all.get_mut(&name) {
+            pair.retain(|it| !it.is_closed());
+        }
         if all.get(&name).is_some_and(Vec::is_empty) {
             all.remove(&name);
         }
@@ -121,7 +123,9 @@ impl BytestreamProxy {
 
     /// The answer to a client's request: for the address (4), or for the activation (6.3.5).
     pub async fn handle_request(&self, request: &Stanza) -> Option<Stanza> {
-        let (query, from, proxy) = (request.payload()?, request.from()?, request.to()?);
+        let query = request.payload()?;
+        let from = request.from()?;
+        let proxy = request.to()?;
         if request.iq_type() == IqType::Get {
             let (host, port) = self.settings.public();
             let query = ElementBuilder::new("query", ns::BYTESTREAMS).open("streamhost", ns::BYTESTREAMS);
@@ -179,7 +183,8 @@ async fn read_request(socket: &mut TcpStream) -> io::Result<TransferHash> {
     // Only the method without a login is offered.
     socket.write_all(&[5, if methods.contains(&0) { 0 } else { 0xff }]).await?;
     expect(methods.contains(&0))?;
-    let (mut head, mut transfer_hash) = ([0; 5], [0; 40]);
+    let mut head = [0; 5];
+    let mut transfer_hash = [0; 40];
     socket.read_exact(&mut head).await?;
     expect(head == [5, 1, 0, 3, 40])?;
     socket.read_exact(&mut transfer_hash).await?;
@@ -190,7 +195,8 @@ async fn read_request(socket: &mut TcpStream) -> io::Result<TransferHash> {
 
 /// Copies both ways, until both sides have ended or are silent.
 async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: TransferPermit) {
-    let ((from_one, to_one), (from_other, to_other)) = (one.split(), other.split());
+    let (from_one, to_one) = one.split();
+    let (from_other, to_other) = other.split();
     // The time at which the last bytes were paid for.
     let paid = Mutex::new(Instant::now());
     let copy = async |mut from: tokio::net::tcp::ReadHalf<'_>, mut to: tokio::net::tcp::WriteHalf<'_>| {

@@ -63,7 +63,8 @@ impl JobContext {
         let Some(served) = hosts.domains.find(domain).filter(|it| it.host.state != DomainState::Open) else {
             return Ok(());
         };
-        let (host, state) = (&served.host.domain, state_name(served.host.state));
+        let host = &served.host.domain;
+        let state = state_name(served.host.state);
         Err(ControlError::refused(format!("{host} is not open: `stentor domain list` shows it as {state}")))
     }
 

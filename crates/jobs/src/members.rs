@@ -89,12 +89,14 @@ pub async fn request_from_all_members<T: DeserializeOwned>(
         let answers =
             runtime_handle.request_each(others().map(|(id, _)| (*id, request.encode())).collect()).await;
         let named = others().zip(answers).map(|((_, other), answer)| {
-            let (name, answer) = (&other.info.name, answer.and_then(|it| serde_json::from_slice(&it).ok()));
+            let name = &other.info.name;
+            let answer = answer.and_then(|it| serde_json::from_slice(&it).ok());
             Ok((name.clone(), answer.filter(is_acceptable).ok_or_else(|| format!("the member {name}"))?))
         });
         named.collect::<Result<_, String>>()
     };
-    let (end, mut silent) = (Instant::now() + time, "the store".to_owned());
+    let end = Instant::now() + time;
+    let mut silent = "the store".to_owned();
     while Instant::now() < end {
         match timeout_at(end, ask_once()).await {
             Ok(Ok(answers)) => return Ok(answers),

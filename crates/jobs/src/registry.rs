@@ -52,7 +52,8 @@ impl JobContext {
         after: &str,
         limit: usize,
     ) -> ControlResult<Vec<StoredRecord>> {
-        let (after, before) = (Some(format!("{prefix} {after}").into()), Some(format!("{prefix}!").into()));
+        let after = Some(format!("{prefix} {after}").into());
+        let before = Some(format!("{prefix}!").into());
         let query = StoreQuery::RecordsBetween {
             collection: RECORDS,
             after,

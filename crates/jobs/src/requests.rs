@@ -45,7 +45,8 @@ impl JobContext {
         kind: IqType,
         payload: &Element,
     ) -> ControlResult<Option<Element>> {
-        let (address, is_account) = (key.jid(), matches!(key, EntityKey::User(_)));
+        let address = key.jid();
+        let is_account = matches!(key, EntityKey::User(_));
         let mut request = Stanza::iq(kind, "operator");
         if !is_account {
             request.set_from(Some(address.to_domain().to_jid()));

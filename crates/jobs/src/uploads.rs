@@ -29,7 +29,8 @@ impl JobContext {
 impl Job for UploadCleanupJob {
     async fn run_round(&mut self) -> ControlResult<Duration> {
         // Old files are deleted even if the count fails. A full disk may be the reason.
-        let (counted, begun) = (self.run_standby().await, Instant::now());
+        let counted = self.run_standby().await;
+        let begun = Instant::now();
         if self.last_cleanup.is_none_or(|last_cleanup| last_cleanup.elapsed() >= UPLOAD_CLEANUP_INTERVAL) {
             self.files.clean().await?;
             self.last_cleanup = Some(begun);

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use futures_util::future::try_join_all;
 use serde::de::DeserializeOwned;
 use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery};
-use stentor_entities::admin_tasks::{AdminCommand, parse_response, purge::has_rows};
+use stentor_entities::admin_tasks::purge::has_rows;
+use stentor_entities::admin_tasks::{AdminCommand, parse_response};
 use stentor_entities::{Hosts, erasure};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
@@ -78,7 +79,8 @@ impl<'a> EntityWalk<'a> {
     }
 
     async fn users(&mut self) -> ControlResult<Vec<EntityKey>> {
-        let (administration, after) = (&self.context.administration, self.after.as_deref().and_then(address));
+        let administration = &self.context.administration;
+        let after = self.after.as_deref().and_then(address);
         let mut attempts = RetryAttempts::default();
         let listed = loop {
             let listed = match self.owners {
@@ -96,7 +98,8 @@ impl<'a> EntityWalk<'a> {
                 Err(error) => attempts.wait_or_fail(error).await?,
             }
         };
-        (self.is_finished, self.after) = (listed.len() < WALK_PAGE_SIZE, listed.last().cloned());
+        self.is_finished = listed.len() < WALK_PAGE_SIZE;
+        self.after = listed.last().cloned();
         let is_meant =
             |user: &BareJid| user.local().is_some() && self.scope.is_none_or(|it| it == user.domain());
         Ok(listed.iter().filter_map(|user| address(user)).filter(is_meant).map(EntityKey::User).collect())

@@ -81,7 +81,9 @@ impl ArchivePair {
     /// Fills both archives: the first client writes all messages to the second.
     async fn fill(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let [sender, receiver] = self.accounts;
-        let (to, mut sent, mut arrived) = (run.target.bare_jid(receiver), 0, 0);
+        let to = run.target.bare_jid(receiver);
+        let mut sent = 0;
+        let mut arrived = 0;
         let mut text = String::new();
         while arrived < self.messages {
             if let Some(link) = self.links.first_mut() {
@@ -114,7 +116,8 @@ impl ArchivePair {
             if reader.requested_at.is_none() && reader.quota > 0 {
                 reader.quota -= 1;
                 reader.requested_at = Some(Instant::now());
-                let (max, from) = (self.page, reader.page_anchor());
+                let max = self.page;
+                let from = reader.page_anchor();
                 let _ = write!(
                     link.begin_stanza(),
                     "<iq type='set' id='page'><query xmlns='urn:xmpp:mam:2' queryid='page'>\
@@ -138,7 +141,8 @@ impl ArchivePair {
 
 impl ArchiveCursor {
     fn new(messages: u64, quota: u64) -> Self {
-        let (read, page) = (SequenceTracker::default(), Vec::new());
+        let read = SequenceTracker::default();
+        let page = Vec::new();
         Self { messages, is_forward: true, read, page, last_id: None, quota, requested_at: None }
     }
 
@@ -201,7 +205,9 @@ impl ArchiveCursor {
     /// The whole archive was read. Changes the direction.
     fn reverse(&mut self, run: &LoadRun) {
         RunStats::add(&run.stats.lost, self.read.lost(self.messages));
-        (self.read, self.last_id, self.is_forward) = (SequenceTracker::default(), None, !self.is_forward);
+        self.read = SequenceTracker::default();
+        self.last_id = None;
+        self.is_forward = !self.is_forward;
     }
 }
 

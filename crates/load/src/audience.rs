@@ -70,8 +70,9 @@ impl AudienceClient {
     /// Connects again after the connection was lost. The client tries the other servers in turn.
     async fn reconnect(&mut self, run: &LoadRun, mut lost: ClientLink) -> Result<ClientLink, ClientError> {
         RunStats::add(&run.stats.lost_connections, 1);
-        let (began, mut suspended, mut server) =
-            (Instant::now(), lost.suspend(), run.target.home_server(self.account));
+        let began = Instant::now();
+        let mut suspended = lost.suspend();
+        let mut server = run.target.home_server(self.account);
         let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         loop {
             server = (server + 1) % run.target.servers.len();
@@ -117,7 +118,8 @@ impl ClientGroup for AudienceClient {
     }
 
     async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
-        let (items, mut text) = (self.options.items, String::new());
+        let items = self.options.items;
+        let mut text = String::new();
         let mut link = self.links.pop().ok_or(ClientError::Closed)?;
         RunStats::add(&run.stats.sent, items);
         while self.arrivals.lost(items) > 0 {

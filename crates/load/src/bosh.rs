@@ -107,7 +107,8 @@ impl BoshClient {
         if self.unsent.starts_with(b"<?xml") {
             self.scanner = ElementScanner::default();
         }
-        let (mut attributes, mut payload) = (String::new(), Vec::new());
+        let mut attributes = String::new();
+        let mut payload = Vec::new();
         while attributes.is_empty()
             && let Some(found) = self.scanner.next_item(&self.unsent).map_err(|_| ClientError::Malformed)?
         {

@@ -167,8 +167,8 @@ impl ClientGroup for ChatPair {
     async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let start = Instant::now();
         let deadline = run.deadline(start);
-        let (senders, writing) =
-            (u64::from(self.params.senders), if run.target.remote.is_some() { 1 } else { 2 });
+        let senders = u64::from(self.params.senders);
+        let writing = if run.target.remote.is_some() { 1 } else { 2 };
         for (index, sender) in (0..).zip(self.accounts) {
             let number = u64::from(self.number) * writing + index;
             let other = 1 - usize::try_from(index).unwrap_or(0);
@@ -200,7 +200,9 @@ impl ClientGroup for ChatPair {
         loop {
             let now = Instant::now();
             if deadline.is_some_and(|deadline| now >= deadline) {
-                self.flows.iter_mut().for_each(|flow| flow.quota = flow.sent);
+                for flow in self.flows.iter_mut() {
+                    flow.quota = flow.sent;
+                }
             }
             self.send_due(run, now);
             if self.is_idle() {
@@ -245,7 +247,9 @@ mod tests {
 
     fn flow(sender: u32, sent: u64, now: Instant) -> ChatFlow {
         let mut due = DueTimes::default();
-        (0..sent).for_each(|_| due.push(now));
+        for _ in 0..sent {
+            due.push(now);
+        }
         ChatFlow {
             sender,
             to: String::new(),

@@ -96,8 +96,10 @@ mod tests {
 
     /// Checks the counts after these arrivals: (lost, doubled, out of order, never sent).
     fn check(tracker: &[u64], sent: u64, expected: (u64, u64, u64, u64)) {
-        let (mut stream, mut doubled, mut out_of_order, mut never_sent) =
-            (SequenceTracker::default(), 0, 0, 0);
+        let mut stream = SequenceTracker::default();
+        let mut doubled = 0;
+        let mut out_of_order = 0;
+        let mut never_sent = 0;
         for n in tracker {
             match stream.record(*n, sent) {
                 ArrivalOrder::InOrder => {}

@@ -285,7 +285,8 @@ impl FailoverArgs {
     /// A message if the rate is not above 0.
     pub(crate) fn chat_params(&self, clients: u32) -> Result<failover::FailoverChatParams, String> {
         let interval = interval(Some(self.rate), clients).ok_or("--rate must be above 0")?;
-        let (window, has_origin_ids) = (self.window, !self.no_origin_ids);
+        let window = self.window;
+        let has_origin_ids = !self.no_origin_ids;
         Ok(failover::FailoverChatParams { window, interval, clients, has_origin_ids })
     }
 }

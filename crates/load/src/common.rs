@@ -130,7 +130,8 @@ impl CommonArgs {
     /// # Errors
     /// Like `target`.
     pub(crate) fn target_with(&self, domain: String, connect: &str) -> Result<LoadTarget, String> {
-        let (servers, server_name) = (vec![resolve(connect)?], server_name(&domain)?);
+        let servers = vec![resolve(connect)?];
+        let server_name = server_name(&domain)?;
         let there = LoadTarget { domain, servers, server_name, ..self.target()? };
         Ok(LoadTarget { remote: Some(Box::new(there)), ..self.target()? })
     }
@@ -140,7 +141,8 @@ impl CommonArgs {
     /// # Errors
     /// The same as `target`.
     pub(crate) fn resuming_target(&self, resumption: ResumptionPolicy) -> Result<LoadTarget, String> {
-        let (resumption, stream_management) = (Some(resumption), Some(self.ack_every));
+        let resumption = Some(resumption);
+        let stream_management = Some(self.ack_every);
         Ok(LoadTarget { resumption, stream_management, ..self.target()? })
     }
 

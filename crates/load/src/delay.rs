@@ -45,7 +45,8 @@ async fn relay(mut client: TcpStream, to: SocketAddr, delay: Duration) -> io::Re
     let mut server = TcpStream::connect(to).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let ((mut from_client, to_client), (from_server, mut to_server)) = (client.split(), server.split());
+    let (mut from_client, to_client) = client.split();
+    let (from_server, mut to_server) = server.split();
     let requests = async {
         tokio::io::copy(&mut from_client, &mut to_server).await?;
         to_server.shutdown().await

@@ -83,7 +83,8 @@ impl ClientGroup for DirectoryClient {
     }
 
     async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
-        let (deadline, mut after) = (run.deadline(Instant::now()), self.start.clone());
+        let deadline = run.deadline(Instant::now());
+        let mut after = self.start.clone();
         let mut quota = run.share(self.index.into(), self.clients.into());
         while quota > 0 && deadline.is_none_or(|deadline| Instant::now() < deadline) {
             let began = Instant::now();
@@ -92,7 +93,8 @@ impl ClientGroup for DirectoryClient {
                     run.stats.latency(began.elapsed());
                     RunStats::add(&run.stats.sent, 1);
                     RunStats::add(&run.stats.received, 1);
-                    (after, quota) = (Some(last), quota - 1);
+                    after = Some(last);
+                    quota = quota - 1;
                 }
                 None if after == self.start => {
                     let response = format!("the first page does not have {} items", self.page);

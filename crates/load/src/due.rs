@@ -36,8 +36,11 @@ mod tests {
 
     #[test]
     fn each_due_time_is_returned_once() {
-        let (mut due, now) = (DueTimes::default(), Instant::now());
-        (0..3).for_each(|_| due.push(now));
+        let mut due = DueTimes::default();
+        let now = Instant::now();
+        for _ in 0..3 {
+            due.push(now);
+        }
         let found = [1, 0, 0, 1, 2, 2, 9].map(|n| due.take(n).is_some());
         assert_eq!(found, [true, true, false, false, true, false, false]);
         due.push(now);

@@ -99,7 +99,8 @@ impl ClientGroup for FailoverPair {
     async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let start = Instant::now();
         let deadline = run.deadline(start);
-        let ([first, second], [to_second, to_first]) = (self.accounts, &self.flows);
+        let [first, second] = self.accounts;
+        let [to_second, to_first] = &self.flows;
         let links = std::mem::take(&mut self.links);
         let mut clients: Vec<_> = links
             .into_iter()
@@ -139,7 +140,8 @@ impl ClientGroup for FailoverPair {
             let flow = flow.lock();
             if flow.in_flight() > 0 {
                 RunStats::add(&run.stats.lost, flow.in_flight());
-                let (from, to) = (run.target.bare_jid(from), run.target.bare_jid(*to));
+                let from = run.target.bare_jid(from);
+                let to = run.target.bare_jid(*to);
                 self.tracker.record_missed(&from, &to, flow.arrivals.missing(flow.sent));
             }
         }

@@ -249,7 +249,9 @@ impl<M: FanoutChannel> ClientGroup for FanoutGroup<M> {
         loop {
             let now = Instant::now();
             if deadline.is_some_and(|deadline| now >= deadline) {
-                self.senders.iter_mut().for_each(|sender| sender.quota = sender.sent);
+                for sender in self.senders.iter_mut() {
+                    sender.quota = sender.sent;
+                }
             }
             if self.is_idle() {
                 last_progress = now;
@@ -291,7 +293,8 @@ mod tests {
     /// Client 0 sends five stanzas on two streams to two clients. `tracker` are the ones that arrive, as (client,
     /// stream, n). `expected` has the counts (received, lost, doubled, out of order, corrupted).
     fn check(own: Option<usize>, tracker: &[(usize, u32, u64)], expected: (u64, u64, u64, u64, u64)) {
-        let (run, now) = (LoadRun::for_tests(), Instant::now());
+        let run = LoadRun::for_tests();
+        let now = Instant::now();
         let mut sender = FanoutSender {
             account: 0,
             quota: 5,

@@ -8,12 +8,11 @@ use tokio::sync::{OnceCell, watch};
 
 use crate::check::{SequenceTracker, StanzaTag};
 use crate::common::CommonArgs;
-use crate::element;
 use crate::link::{ClientError, ClientLink};
 use crate::room::{RoomConfigField, TargetRoom};
-use crate::rooms;
 use crate::run::{ClientGroup, LoadRun, progress};
 use crate::stats::RunStats;
+use crate::{element, rooms};
 
 /// The command line options of this scenario.
 #[derive(Debug, Args)]
@@ -131,7 +130,8 @@ impl JoinClient {
     /// Reads the visitor's presence until everything has arrived.
     async fn watch(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let mut visits = self.shared_room.visits.subscribe();
-        let (mut text, mut last_progress) = (String::new(), Instant::now());
+        let mut text = String::new();
+        let mut last_progress = Instant::now();
         loop {
             let (sent, is_over) = *visits.borrow_and_update();
             if is_over && (self.seen.lost(sent) == 0 || last_progress.elapsed() > run.idle_timeout) {

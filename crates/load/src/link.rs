@@ -132,7 +132,8 @@ impl ClientLink {
 
     pub(crate) fn put_io(&mut self, link_transport: LinkTransport) {
         self.io = link_transport;
-        (self.has_written, self.round_trips) = (false, 0);
+        self.has_written = false;
+        self.round_trips = 0;
     }
 
     /// Expects another stream header (RFC 6120 4.3.3).
@@ -165,7 +166,8 @@ impl ClientLink {
 
     /// Takes out the data that outlives this connection. `None` if the stream cannot be resumed.
     pub(crate) fn suspend(&mut self) -> Option<SuspendedClientStream> {
-        let (resumable, counters) = (self.resumable.take()?, self.counters?);
+        let resumable = self.resumable.take()?;
+        let counters = self.counters?;
         Some(SuspendedClientStream { resumable, counters, jid: std::mem::take(&mut self.jid) })
     }
 
@@ -173,9 +175,13 @@ impl ClientLink {
     /// counted a second time.
     pub(crate) fn resume(&mut self, suspended: SuspendedClientStream, ack_every: u32) {
         let SuspendedClientStream { resumable, counters, jid } = suspended;
-        resumable.unacked.iter().for_each(|stanza| self.output.extend_from_slice(stanza));
+        for stanza in resumable.unacked.iter() {
+            self.output.extend_from_slice(stanza);
+        }
         self.resumable = Some(resumable);
-        (self.counters, self.ack_every, self.jid) = (Some(counters), ack_every.max(1), jid);
+        self.counters = Some(counters);
+        self.ack_every = ack_every.max(1);
+        self.jid = jid;
         self.request_ack();
     }
 

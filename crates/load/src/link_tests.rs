@@ -25,7 +25,8 @@ async fn check(
     prepare(&mut link);
     server.write_all(sent.as_bytes()).await.unwrap();
     server.shutdown().await.unwrap();
-    let (mut text, mut found) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut found = Vec::new();
     let ended = loop {
         match link.read_element(&mut text).await {
             Ok(()) => found.push(text.clone()),

@@ -54,11 +54,13 @@ impl<'a> ProgressLine<'a> {
     pub(crate) async fn wait_until_idle(&mut self) {
         let read = || self.run.stats.stanzas_read.load(Ordering::Relaxed);
         let began = Instant::now();
-        let (mut last, mut since) = (read(), began);
+        let mut last = read();
+        let mut since = began;
         while since.elapsed() < self.run.warmup_idle && began.elapsed() < IDLE_WAIT_MAX {
             tokio::time::sleep(Duration::from_millis(50)).await;
             if read() != last {
-                (last, since) = (read(), Instant::now());
+                last = read();
+                since = Instant::now();
             }
         }
     }
@@ -68,14 +70,16 @@ impl<'a> ProgressLine<'a> {
             return;
         }
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let (stats, now) = (&self.run.stats, Instant::now());
+        let stats = &self.run.stats;
+        let now = Instant::now();
         let usage = ResourceUsage::total(&self.run.usage());
         let done = if self.work_began.is_some() {
             load(&stats.received).max(load(&stats.sent))
         } else {
             load(&stats.logged_in)
         };
-        let (mut rate, mut share) = (0.0, 0.0);
+        let mut rate = 0.0;
+        let mut share = 0.0;
         if let Some((then, done_then, cpu_then)) = self.last {
             let seconds = (now - then).as_secs_f64().max(1e-3);
             rate = done.saturating_sub(done_then) as f64 / seconds;

@@ -125,7 +125,8 @@ async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
             measure_at("chat", target, &common, groups, "message").await
         }
         ScenarioCommand::Presence { common, pace, rosters } => {
-            let (first, clients) = (common.first, common.clients);
+            let first = common.first;
+            let clients = common.clients;
             let send_rate =
                 SendRate { window: pace.window, interval: pace.interval(clients), senders: clients };
             let group = |mesh: ContactMesh| {
@@ -136,7 +137,8 @@ async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
             measure("presence", &common, groups, "presence").await
         }
         ScenarioCommand::Failover { common, coming_back } => {
-            let (pairs, style) = (pairs(&common)?, coming_back.chat_params(common.clients)?);
+            let pairs = pairs(&common)?;
+            let style = coming_back.chat_params(common.clients)?;
             let tracker = Arc::new(FailoverTracker::new(coming_back.reconnect_policy()));
             if coming_back.until_eof {
                 tracker.stop_on_eof(std::io::stdin());
@@ -248,7 +250,8 @@ async fn prepare(common: &CommonArgs) -> Result<bool, String> {
             run.target.register(account).await.inspect_err(|error| run.stats.record_error(error))
         });
     }
-    let (mut created, mut existing) = (0_u32, 0_u32);
+    let mut created = 0_u32;
+    let mut existing = 0_u32;
     while let Some(result) = tasks.join_next().await {
         match result {
             Ok(Ok(true)) => created += 1,

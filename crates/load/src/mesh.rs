@@ -125,9 +125,11 @@ fn on_subscription_stanza(link: &mut ClientLink, missing: &mut BTreeSet<String>,
             let _ = write!(link.begin_stanza(), "<presence type='subscribed' to='{from}'/>");
             link.end_stanza();
         }
-        ("iq", Some("set" | "result"), _) => mutual_contacts(text).for_each(|contact| {
-            missing.remove(contact);
-        }),
+        ("iq", Some("set" | "result"), _) => {
+            for contact in mutual_contacts(text) {
+                missing.remove(contact);
+            }
+        }
         _ => {}
     }
 }
@@ -141,9 +143,9 @@ impl ClientGroup for RosterSetup {
             expect_result(&mut link, "roster", &mut text).await?;
             let others = self.mesh.accounts().filter(|other| *other != account);
             let mut missing: BTreeSet<String> = others.map(|other| run.target.bare_jid(other)).collect();
-            mutual_contacts(&text).for_each(|contact| {
+            for contact in mutual_contacts(&text) {
                 missing.remove(contact);
-            });
+            }
             link.begin_stanza().extend_from_slice(b"<presence/>");
             link.end_stanza();
             self.mesh.links.push(link);

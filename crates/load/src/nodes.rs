@@ -56,7 +56,8 @@ impl NodeLoadArgs {
         let service = service.unwrap_or_else(|| format!("pubsub.{}", common.domain));
         let create_lock = Arc::new(Mutex::new(()));
         let group = |(index, mesh): (u32, ContactMesh)| {
-            let (service, create_lock) = (service.clone(), create_lock.clone());
+            let service = service.clone();
+            let create_lock = create_lock.clone();
             let medium = NodeFanout { service, prefix: String::new(), count: node_fanout, create_lock };
             FanoutGroup::new(medium, mesh, send_rate, index)
         };
@@ -74,7 +75,9 @@ impl NodeFanout {
         stage: &'static str,
         verb: impl Fn(&str) -> String,
     ) -> Result<(), ClientError> {
-        let (mut sent, mut answered, mut text) = (0, 0, String::new());
+        let mut sent = 0;
+        let mut answered = 0;
+        let mut text = String::new();
         while answered < self.count {
             while sent < self.count && sent - answered < REQUESTS_IN_FLIGHT_MAX {
                 let verb = verb(&format!("{}{sent}", self.prefix));
@@ -134,7 +137,8 @@ impl FanoutChannel for NodeFanout {
     }
 
     fn write(&self, stanza_tag: StanzaTag, out: &mut Vec<u8>) {
-        let (Self { service, prefix, .. }, StanzaTag { stream, n, .. }) = (self, stanza_tag);
+        let Self { service, prefix, .. } = self;
+        let StanzaTag { stream, n, .. } = stanza_tag;
         let _ = write!(
             out,
             "<iq type='set' id='{stanza_tag}' to='{service}'><pubsub xmlns='http://jabber.org/protocol/pubsub'>\

@@ -81,7 +81,8 @@ pub(crate) fn own_cpu() -> Duration {
 /// The CPU time of a process without its children. /proc counts in steps of 10 ms, which is a tenth of a short run.
 #[allow(unsafe_code, reason = "the clock of another process has no safe wrapper in libc")]
 fn exact_cpu(pid: u32) -> Option<Duration> {
-    let (pid, mut clock) = (pid.try_into().ok()?, 0);
+    let pid = pid.try_into().ok()?;
+    let mut clock = 0;
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: both calls get a pointer to a valid variable of this function, and do not keep the pointer.
     let is_read = unsafe {
@@ -115,7 +116,8 @@ fn parse_stat(line: &str) -> Option<ProcStat> {
     let name = line.get(line.find('(')? + 1..end)?.to_owned();
     let fields: Vec<&str> = line.get(end + 1..)?.split_ascii_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-    let (ticks, ended_ticks) = (field(14)? + field(15)?, field(16)? + field(17)?);
+    let ticks = field(14)? + field(15)?;
+    let ended_ticks = field(16)? + field(17)?;
     Some(ProcStat { name, parent: u32::try_from(field(4)?).ok()?, ticks, ended_ticks })
 }
 

@@ -35,7 +35,8 @@ struct ReconnectingClient {
 impl ReconnectArgs {
     pub(crate) async fn run_scenario(self) -> Result<bool, String> {
         let Self { common } = self;
-        let (first, clients) = (common.first, common.clients);
+        let first = common.first;
+        let clients = common.clients;
         let client = |index| ReconnectingClient {
             account: first + index,
             index,
@@ -62,7 +63,8 @@ impl ReconnectingClient {
         let link = match &mut self.token {
             Some(token) => run.target.resume_by_token(self.account, token, stream).await?,
             None => {
-                let (home, mut suspended) = (run.target.home_server(self.account), Some(stream));
+                let home = run.target.home_server(self.account);
+                let mut suspended = Some(stream);
                 let (link, way) = run.target.reconnect(home, self.account, "load", &mut suspended).await?;
                 if !matches!(way, ResumeOutcome::Resumed) {
                     RunStats::add(&run.stats.rejected, 1);

@@ -207,7 +207,9 @@ mod tests {
     fn percentiles_are_milliseconds() {
         let mut histogram = Histogram::new(3).unwrap();
         assert!(LatencyPercentiles::new(&histogram).is_none());
-        (1..=1000).for_each(|n| histogram.record(n * 1_000).unwrap());
+        for n in 1..=1000 {
+            histogram.record(n * 1_000).unwrap();
+        }
         let latency = LatencyPercentiles::new(&histogram).unwrap();
         for (value, expected) in [(latency.p50, 500.0), (latency.p99, 990.0), (latency.max, 1_000.0)] {
             assert!((value - expected).abs() / expected < 0.002, "{value} is not {expected}");

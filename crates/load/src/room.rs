@@ -53,7 +53,8 @@ impl TargetRoom {
              <x xmlns='http://jabber.org/protocol/muc'><history maxstanzas='0'/></x></presence>"
         );
         link.end_stanza();
-        let (mut text, mut occupants) = (String::new(), 0);
+        let mut text = String::new();
+        let mut occupants = 0;
         loop {
             link.read_element(&mut text).await?;
             if !self.is_presence(&text) {

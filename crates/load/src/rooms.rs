@@ -46,7 +46,8 @@ struct RoomFanout {
 impl RoomLoadArgs {
     pub(crate) async fn run_scenario(self) -> Result<bool, String> {
         let Self { common, pace, occupants, service: named } = self;
-        let (clients, window) = (common.clients, pace.window);
+        let clients = common.clients;
+        let window = pace.window;
         let send_rate = SendRate { window, interval: pace.interval(clients), senders: clients };
         let service = service(named, &common.domain);
         let group = |mesh: ContactMesh| {

@@ -188,12 +188,15 @@ pub(crate) async fn run_groups<G: ClientGroup>(run: &Arc<LoadRun>, groups: Vec<G
     .await;
     line.wait_until_idle().await;
 
-    let (start, start_generator, began) = (run.usage(), process::own_cpu(), Instant::now());
+    let start = run.usage();
+    let start_generator = process::own_cpu();
+    let began = Instant::now();
     line.work_began(began);
     let _ = phase.send(RunPhase::Work);
     let mut ended = began;
     line.wait_for_all(&mut inbox, entered, |_| ended = Instant::now()).await;
-    let (end, end_generator) = (run.usage(), process::own_cpu());
+    let end = run.usage();
+    let end_generator = process::own_cpu();
     let _ = phase.send(RunPhase::TearDown);
     for task in tasks {
         let _ = task.await;
@@ -241,7 +244,8 @@ async fn wait_for_phase<G: ClientGroup>(
     phase: &mut watch::Receiver<RunPhase>,
     wanted: RunPhase,
 ) {
-    let (mut observer, leaving) = (group.stanza_observer(), phase.clone());
+    let mut observer = group.stanza_observer();
+    let leaving = phase.clone();
     let observer = |jid: &str, text: &str| {
         if *leaving.borrow() != RunPhase::TearDown {
             observer(jid, text);

@@ -55,7 +55,9 @@ impl ElementScanner {
             self.at += length;
             if let Some(item) = self.on_tag(tag)? {
                 let span = StreamItemSpan { item, start: self.start, end: self.at };
-                (self.depth, self.start, self.at) = (0, 0, 0);
+                self.depth = 0;
+                self.start = 0;
+                self.at = 0;
                 return Ok(Some(span));
             }
         }
@@ -106,7 +108,9 @@ mod tests {
 
     /// Scans `input` in pieces of `size` bytes, as they would come from a connection.
     fn items(input: &str, size: usize) -> Result<Vec<(StreamItemKind, String)>, RestrictedXmlError> {
-        let (mut scanner, mut buffer, mut span) = (ElementScanner::default(), Vec::new(), Vec::new());
+        let mut scanner = ElementScanner::default();
+        let mut buffer = Vec::new();
+        let mut span = Vec::new();
         for piece in input.as_bytes().chunks(size) {
             buffer.extend_from_slice(piece);
             while let Some(StreamItemSpan { item, start, end }) = scanner.next_item(&buffer)? {

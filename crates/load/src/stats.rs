@@ -105,7 +105,8 @@ impl RunStats {
         let mut common = error.group_key();
         let mut text = error.to_string();
         if errors.len() >= ERROR_TEXTS_MAX && !errors.contains_key(&common) {
-            (common, text) = ("other errors".to_owned(), "other errors".to_owned());
+            common = "other errors".to_owned();
+            text = "other errors".to_owned();
         }
         errors.entry(common).or_insert((text, 0)).1 += 1;
     }
@@ -129,7 +130,9 @@ mod tests {
         for number in 4..=30 {
             stats.record_error(&ClientError::NotAuthorized { jid: format!("load{number}@example.org") });
         }
-        (1..=30).for_each(|seconds| stats.record_error(&ClientError::Timeout(seconds)));
+        for seconds in 1..=30 {
+            stats.record_error(&ClientError::Timeout(seconds));
+        }
         let errors = stats.errors();
         let lacking = "login: not-authorized: no such account, or it has another password; `stentor-load prepare` makes \
                        accounts; the first was load4@example.org";

@@ -247,7 +247,8 @@ impl LoadTarget {
         text: &mut String,
     ) -> Result<(), ClientError> {
         let offered: Vec<String> = element::texts(text, "mechanism").map(str::to_owned).collect();
-        let (user, password) = (self.localpart(account), self.password(account));
+        let user = self.localpart(account);
+        let password = self.password(account);
         let hash = match self.mechanism.choose(&offered)? {
             MechanismChoice::ScramSha256 => ScramHash::Sha256,
             MechanismChoice::ScramSha1 => ScramHash::Sha1,

@@ -75,7 +75,8 @@ impl WebSocketClient {
         }
         raw.advance(end);
         let mask = <[u8; 4]>::try_from(mask).unwrap_or_default();
-        let (scanner, framed) = (ElementScanner::default(), Vec::new());
+        let scanner = ElementScanner::default();
+        let framed = Vec::new();
         Ok(Self { stream, scanner, framed, written: 0, raw, is_closed: false, mask })
     }
 
@@ -184,7 +185,8 @@ struct WebSocketFrameHeader {
 impl WebSocketFrameHeader {
     /// Reads the header of the first frame. `None` if the header is incomplete (5.2).
     fn parse(bytes: &[u8]) -> Option<Self> {
-        let (&first, &second) = (bytes.first()?, bytes.get(1)?);
+        let &first = bytes.first()?;
+        let &second = bytes.get(1)?;
         let more = match second & 0x7F {
             126 => 2,
             127 => 8,
@@ -213,9 +215,13 @@ fn write_frame(opcode: u8, parts: &[&[u8]], mask: [u8; 4], out: &mut Vec<u8>) {
     }
     out.extend_from_slice(&mask);
     let start = out.len();
-    parts.iter().for_each(|part| out.extend_from_slice(part));
+    for part in parts.iter() {
+        out.extend_from_slice(part);
+    }
     let payload = out.get_mut(start..).unwrap_or_default();
-    payload.iter_mut().zip(mask.iter().cycle()).for_each(|(byte, mask)| *byte ^= mask);
+    for (byte, mask) in payload.iter_mut().zip(mask.iter().cycle()) {
+        *byte ^= mask;
+    }
 }
 
 #[cfg(test)]

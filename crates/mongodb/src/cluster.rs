@@ -103,7 +103,8 @@ impl ClusterDocument {
         let slots = stored.slots.iter().filter_map(|(number, member, epoch, moved)| {
             Some((Slot::new(*number)?, SlotOwner { member: Some(*member), epoch: Epoch(*epoch) }, *moved))
         });
-        let (version, owners) = (document.get_i64("version")?.cast_unsigned(), slots.clone());
+        let version = document.get_i64("version")?.cast_unsigned();
+        let owners = slots.clone();
         Ok(Self {
             revision: document.get_i64("revision")?,
             table: RoutingTable::from_parts(

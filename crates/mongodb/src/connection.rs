@@ -220,7 +220,8 @@ impl MongoConnection {
     /// Ends the transactions of these sessions. They would keep their documents locked for a minute, even after their
     /// client has died.
     pub(crate) fn kill_sessions(&self, sessions: Vec<Document>) -> PendingCall<Document> {
-        let (admin, choice) = (self.database.client().database("admin"), self.routers.selection_criteria());
+        let admin = self.database.client().database("admin");
+        let choice = self.routers.selection_criteria();
         self.spawn(KILL_TIMEOUT, async move {
             Ok(admin.run_command(doc! { "killSessions": sessions }).selection_criteria(choice).await?)
         })
@@ -256,7 +257,8 @@ async fn database(
 impl DriverThread {
     fn start() -> std::io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let (handle, (end, ended)) = (runtime.handle().clone(), oneshot::channel());
+        let handle = runtime.handle().clone();
+        let (end, ended) = oneshot::channel();
         std::thread::Builder::new().name("store-mongodb".to_owned()).spawn(move || {
             let _ = runtime.block_on(ended);
             runtime.shutdown_background();

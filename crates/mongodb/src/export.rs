@@ -124,7 +124,8 @@ impl OwnerCursor {
                 })
             }
             DocumentKind::Record { collection, key } => {
-                let (version, value) = (version_of(document)?, value_of(document)?);
+                let version = version_of(document)?;
+                let value = value_of(document)?;
                 Some(StoredRow::Record { collection: collection.into(), key: key.into(), version, value })
             }
             DocumentKind::Entry { .. } | DocumentKind::IndexEntry | DocumentKind::Erasure { .. } => None,

@@ -28,7 +28,8 @@ pub(crate) struct OwnerStateCache {
 impl OwnerStateCache {
     /// Forgets an owner that is about to be written. So nothing is remembered of a write with an unknown result.
     pub(crate) fn take(&mut self, keys: &DocumentKeys, owner_epoch: OwnerEpoch) -> Option<OwnerState> {
-        let (newer, older) = (self.newer.remove(keys), self.older.remove(keys));
+        let newer = self.newer.remove(keys);
+        let older = self.older.remove(keys);
         newer.or(older).filter(|(kept, _)| *kept == owner_epoch).map(|(_, owner_state)| owner_state)
     }
 

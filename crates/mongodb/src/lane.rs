@@ -79,7 +79,8 @@ impl MongoLane {
     fn commit_jobs(&mut self, jobs: &mut [OwnerJob<'_>]) {
         let target = Arc::clone(&self.target);
         let mut mongo_retry = MongoRetry::new(&target.connection, target.config.retry_timeout);
-        let (mut unconfirmed, mut owners_max) = (BTreeMap::new(), jobs.len());
+        let mut unconfirmed = BTreeMap::new();
+        let mut owners_max = jobs.len();
         while self.failure.is_none() && jobs.iter().any(|job| job.result.is_none()) {
             self.failure = match self.attempt(jobs, owners_max, &mut unconfirmed) {
                 Ok(()) => None,
@@ -125,11 +126,9 @@ impl MongoLane {
     ) -> Result<(), AttemptError> {
         while let Some(slot) = unconfirmed.keys().next().copied() {
             let is_committed = self.claim(slot)?;
-            unconfirmed
-                .remove(&slot)
-                .filter(|_| is_committed)
-                .into_iter()
-                .for_each(|sent| self.apply(sent, jobs));
+            if let Some(sent) = unconfirmed.remove(&slot).filter(|_| is_committed) {
+                self.apply(sent, jobs);
+            }
         }
         let groups = self.group(jobs, owners_max)?;
         let is_fenced = |table: &RoutingTable| {
@@ -150,7 +149,11 @@ impl MongoLane {
         for (slot, call) in calls {
             let Some(part) = self.parts.get_mut(&slot) else { continue };
             match call.and_then(|call| part.finish(&self.target.connection, call)) {
-                Ok(()) => unconfirmed.remove(&slot).into_iter().for_each(|sent| self.apply(sent, jobs)),
+                Ok(()) => {
+                    if let Some(sent) = unconfirmed.remove(&slot) {
+                        self.apply(sent, jobs);
+                    }
+                }
                 Err(error) => outcome = Err(error.into()),
             }
         }
@@ -196,7 +199,9 @@ impl MongoLane {
         if cluster.has_writer(self.writer) {
             return Ok(Arc::clone(self.table.insert(Arc::new(cluster.table))));
         }
-        self.parts.values().for_each(|part| part.remove(&self.target.connection));
+        for part in self.parts.values() {
+            part.remove(&self.target.connection);
+        }
         Err(AttemptError::Failure(StoreFailure::Fenced(match self.writer {
             WriterId::Member(_) => "this member was fenced",
             WriterId::Standalone(_) => "another server has opened the store",
@@ -271,7 +276,9 @@ impl StoreBackend for MongoLane {
             }
         }
         let mut epochs: HashMap<&EntityKey, Vec<Epoch>> = HashMap::new();
-        batch.sets.iter().for_each(|set| epochs.entry(&set.owner).or_default().push(set.epoch));
+        for set in batch.sets.iter() {
+            epochs.entry(&set.owner).or_default().push(set.epoch);
+        }
         let owners = group_by_owner(batch);
         let mut jobs = Vec::with_capacity(owners.len());
         for (owner, sets) in &owners {
@@ -289,7 +296,9 @@ impl StoreBackend for MongoLane {
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
         let mut owners: BTreeMap<&RowOwner, Vec<&StoredRow>> = BTreeMap::new();
-        rows.iter().for_each(|row| owners.entry(&row.owner).or_default().push(&row.row));
+        for row in rows.iter() {
+            owners.entry(&row.owner).or_default().push(&row.row);
+        }
         let writes = owners.into_iter().map(|(owner, rows)| OwnerWrites::from_rows(owner.clone(), &rows));
         let mut jobs: Vec<_> =
             writes.map(|writes| OwnerJob { writes, epochs: Vec::new(), result: None }).collect();

@@ -191,7 +191,8 @@ pub(crate) fn index_key_text(key: &[u8]) -> String {
 }
 
 pub(crate) fn parse_index_entry(document: &RawDocument) -> Result<IndexEntry, StoreError> {
-    let (owner, text) = (parse(document)?.0, document.get_str("m").ok());
+    let owner = parse(document)?.0;
+    let text = document.get_str("m").ok();
     let key: Option<Vec<u8>> = text.and_then(|text| text.chars().map(|byte| byte.try_into().ok()).collect());
     key.and_then(|key| IndexEntry::from_key(&key, owner))
         .ok_or(StoreError::Corrupt("a mark of an unknown form"))
@@ -244,7 +245,8 @@ mod tests {
     #[test]
     fn keys_never_change() {
         let owner = RowOwner { kind: b'u', address: "a@b.org".into() };
-        let (keys, start) = (DocumentKeys::new(&owner), format!("{:03x}ua@b.org\0", owner.slot().number()));
+        let keys = DocumentKeys::new(&owner);
+        let start = format!("{:03x}ua@b.org\0", owner.slot().number());
         for (key, rest, document_kind) in [
             (keys.head(), "h", DocumentKind::HeadDocument),
             (

@@ -87,7 +87,8 @@ impl RangeScan {
 
 impl<'a> RowLoader<'a> {
     pub(crate) fn new(connection: &'a MongoConnection, read_isolation: ReadIsolation) -> Self {
-        let (rows, scans) = (HashMap::new(), HashMap::new());
+        let rows = HashMap::new();
+        let scans = HashMap::new();
         Self { connection, level: read_isolation, rows, scans, missing: RefCell::default(), time: None }
     }
 

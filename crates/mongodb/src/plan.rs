@@ -40,7 +40,8 @@ impl<'a> OwnerWrites<'a> {
 
     /// The writes that add rows of an export.
     pub(crate) fn from_rows(owner: RowOwner, rows: &[&'a StoredRow]) -> Self {
-        let (mut folded, mut changed) = (FoldedWrites::default(), ChangedRows::default());
+        let mut folded = FoldedWrites::default();
+        let mut changed = ChangedRows::default();
         let added = rows.iter().try_for_each(|row| {
             changed.add_restored(row);
             restore(&mut folded, row)
@@ -98,7 +99,8 @@ impl<'a> OwnerWrites<'a> {
         if before == after {
             return;
         }
-        let (old, new) = (before.index_entries(&self.owner), after.index_entries(&self.owner));
+        let old = before.index_entries(&self.owner);
+        let new = after.index_entries(&self.owner);
         let kept: Vec<String> = new.iter().map(|mark| self.keys.index_entry(mark)).collect();
         statements
             .deleted

@@ -119,7 +119,8 @@ fn run_query(
             log(&between(*after, *before), contact.as_deref(), *is_backward, *limit)
         }
         StoreQuery::LogOpen { limit } => {
-            let (head, runs) = (row_loader.head(keys), row_loader.row(keys.record(LOG.0, OPEN_RECORD)));
+            let head = row_loader.head(keys);
+            let runs = row_loader.row(keys.record(LOG.0, OPEN_RECORD));
             let runs = head.and(runs)?.map(|runs| value_of(runs)).transpose()?;
             log(&open_runs(runs.as_deref())?, None, false, *limit)
         }
@@ -161,7 +162,9 @@ impl StoreReader for MongoReader {
                 .map(|(_, queries)| vec![QueryResult::Failed(error.to_string()); queries.len()])
                 .collect()
         });
-        answers.into_iter().enumerate().for_each(|(at, query_result)| run_query(at, query_result));
+        for (at, query_result) in answers.into_iter().enumerate() {
+            run_query(at, query_result);
+        }
     }
 
     fn read_strategy(&self) -> ReadStrategy {

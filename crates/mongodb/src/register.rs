@@ -112,7 +112,8 @@ fn join(cluster: &mut ClusterDocument, info: &MemberInfo) -> EditDecision {
 }
 
 fn change(cluster: &mut ClusterDocument, change: &RoutingTableChange) -> EditDecision {
-    let (version, counters) = (cluster.table.version(), counters(&cluster.document)?);
+    let version = cluster.table.version();
+    let counters = counters(&cluster.document)?;
     let losers: Vec<MemberId> =
         change.moves.iter().filter_map(|(slot, _)| cluster.table.owner(*slot).member).collect();
     let is_unchanged = |(member, counter): &(MemberId, u64)| counters.get(member) == Some(counter);

@@ -57,9 +57,11 @@ impl WriteStatements {
 
 /// Puts statements into as few commands as their size allows.
 fn commands(name: &CStr, field: &CStr, statements: Vec<RawDocumentBuf>) -> Vec<RawDocumentBuf> {
-    let (mut commands, mut rest) = (Vec::new(), statements.into_iter().peekable());
+    let mut commands = Vec::new();
+    let mut rest = statements.into_iter().peekable();
     while let Some(first) = rest.next() {
-        let (mut bytes, mut list) = (first.as_bytes().len(), vec![first]);
+        let mut bytes = first.as_bytes().len();
+        let mut list = vec![first];
         while let Some(next) = rest.next_if(|next| {
             list.len() < COMMAND_STATEMENTS_MAX && bytes + next.as_bytes().len() <= COMMAND_BYTES_MAX
         }) {
@@ -143,7 +145,9 @@ impl ShardWriter {
             ..0 => return Ok(ClaimResult::Behind),
             1.. => return Ok(ClaimResult::Ahead),
         };
-        (self.number, self.session, self.unconfirmed) = (Some(stored), Some(session), None);
+        self.number = Some(stored);
+        self.session = Some(session);
+        self.unconfirmed = None;
         Ok(claim_result)
     }
 
@@ -184,8 +188,9 @@ impl ShardWriter {
     ) -> Result<(), MongoCallError> {
         let session = call.wait()?;
         connection.advance_time(session.operation_time());
-        (self.number, self.session, self.unconfirmed) =
-            (self.number.map(|number| number + 1), Some(session), None);
+        self.number = self.number.map(|number| number + 1);
+        self.session = Some(session);
+        self.unconfirmed = None;
         Ok(())
     }
 

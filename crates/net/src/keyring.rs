@@ -96,7 +96,8 @@ impl HandshakeCertificate {
         let shown =
             Arc::new(Self { resolver, sessions, certificate: OnceLock::new(), has_tls13: OnceLock::new() });
         let mut settings = settings.clone();
-        (settings.cert_resolver, settings.session_storage) = (shown.clone(), shown.clone());
+        settings.cert_resolver = shown.clone();
+        settings.session_storage = shown.clone();
         settings.ticketer = shown.clone();
         (Arc::new(settings), shown)
     }

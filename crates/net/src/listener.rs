@@ -115,7 +115,8 @@ impl PortListener {
         + Send
         + 'static,
     ) {
-        let (mut arrivals, mut refused) = (self.acceptor(), LogThrottle::default());
+        let mut arrivals = self.acceptor();
+        let mut refused = LogThrottle::default();
         loop {
             let AcceptedConnection { socket, peer, address } = arrivals.accept().await;
             if self.security == TlsMode::Proxied && !TrustedProxy::is_trusted(&self.balancers, peer) {
@@ -138,7 +139,8 @@ impl PortListener {
 
     /// Accepts client connections until the future is dropped.
     pub async fn run(&self, runtime: &Runtime, services: &Arc<SessionServices>) {
-        let (security, shared) = (self.security, Arc::clone(services));
+        let security = self.security;
+        let shared = Arc::clone(services);
         let start = move |socket, address, entered, load| {
             Session::start(socket, address, security, entered, Arc::clone(&shared), load);
         };

@@ -57,7 +57,8 @@ pub async fn skip_proxy_header(socket: &mut TcpStream, balancers: &[TrustedProxy
 
 /// Reads a header, and returns the address in it, if it has one. `None` if the connection ends first.
 async fn read(socket: &mut TcpStream) -> Result<Option<Option<IpAddr>>, ProxyHeaderError> {
-    let (mut header, mut segment) = (Vec::new(), [0; SEGMENT_BYTES]);
+    let mut header = Vec::new();
+    let mut segment = [0; SEGMENT_BYTES];
     loop {
         let Ok(arrived @ 1..) = socket.peek(&mut segment).await else { return Ok(None) };
         let before = header.len();

@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn ticket_opens_only_unchanged_and_in_time() {
-        let (secret, day) = (TlsTicketSecret::new(&[1; 32]), u64::from(DAY));
+        let secret = TlsTicketSecret::new(&[1; 32]);
+        let day = u64::from(DAY);
         let ticket = secret.seal(9 * day, b"certificate", b"session").unwrap();
         assert_eq!(secret.open(11 * day - 1, b"certificate", &ticket).unwrap(), b"session");
         assert_eq!(secret.open(11 * day, b"certificate", &ticket), None);

@@ -65,7 +65,9 @@ fn client_with(
     known: &[CertificateDer<'static>],
 ) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    known.iter().for_each(|one| roots.add(one.clone()).unwrap());
+    for one in known.iter() {
+        roots.add(one.clone()).unwrap();
+    }
     let mut provider = rustls::crypto::ring::default_provider();
     provider.cipher_suites.retain(|suite| versions.contains(&suite.version()));
     let config =
@@ -113,8 +115,9 @@ fn unicode_domain_has_its_own_certificate() {
 /// A client that resumed would bind its login to the old certificate, and fail.
 #[test]
 fn replaced_certificate_ends_resumption() {
-    let (old, new, source) =
-        (host("a.example", "a.example"), host("a.example", "a.example"), FakeCertificateSource::default());
+    let old = host("a.example", "a.example");
+    let new = host("a.example", "a.example");
+    let source = FakeCertificateSource::default();
     let client = client(&[old.chain.clone(), new.chain.clone()].concat());
     let certificates =
         TlsCertificates::new(vec![old], Box::new(source.clone()), MinTlsVersion::V1_2).unwrap();
@@ -131,7 +134,8 @@ fn replaced_certificate_ends_resumption() {
 fn only_tls_1_3_resumes_at_another_member() {
     use HandshakeKind::{Full, Resumed};
     use rustls::version::{TLS12, TLS13};
-    let (shared, other) = (host("a.example", "a.example"), host("a.example", "a.example"));
+    let shared = host("a.example", "a.example");
+    let other = host("a.example", "a.example");
     let source = |secret: u8, HostCertificate { chain, key, .. }: &HostCertificate| {
         let host =
             HostCertificate { chain: chain.clone(), key: key.clone_key(), ..host("a.example", "a.example") };

@@ -157,7 +157,8 @@ impl HttpClient {
         &self,
         mut request: Request<Either<Full<Bytes>, StreamingBody>>,
     ) -> Result<Response<ResponseBody>, HttpCallError> {
-        let (uri, host) = (request.uri(), request.uri().host().unwrap_or_default());
+        let uri = request.uri();
+        let host = request.uri().host().unwrap_or_default();
         // The resolver never sees a host that is an address.
         let is_private = host.trim_matches(['[', ']']).parse().is_ok_and(|address| !is_public(address));
         if self.policy == DestinationPolicy::Public && (is_private || uri.scheme_str() != Some("https")) {
@@ -244,7 +245,8 @@ mod tests {
 
     #[tokio::test]
     async fn answers_are_read_within_their_limits() {
-        let (long, short) = (Duration::from_secs(60), Duration::from_millis(50));
+        let long = Duration::from_secs(60);
+        let short = Duration::from_millis(50);
         for (answer, timeout, expected) in [
             ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntrue", long, Ok((200, Bytes::from("true")))),
             (

@@ -76,7 +76,8 @@ impl ServerCertVerifier for ServiceCertVerifier {
         use CertificateError::{
             Expired, ExpiredContext, NotValidForNameContext, NotValidYet, NotValidYetContext,
         };
-        let (parsed, is_listed) = (ParsedCertificate::try_from(own)?, self.pinned.contains(own));
+        let parsed = ParsedCertificate::try_from(own)?;
+        let is_listed = self.pinned.contains(own);
         let all = self.algorithms.all;
         match verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, all) {
             // The dates are checked first. A listed certificate needs no signer.
@@ -129,10 +130,11 @@ mod tests {
     /// A self-signed certificate as `openssl req -x509` makes it.
     fn self_signed(names: &[&str], last_year: i32) -> (CertificateDer<'static>, Issuer<'static, KeyPair>) {
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
-        let (mut params, key) = (CertificateParams::new(names).unwrap(), KeyPair::generate().unwrap());
+        let mut params = CertificateParams::new(names).unwrap();
+        let key = KeyPair::generate().unwrap();
         params.distinguished_name.push(DnType::CommonName, "database");
-        (params.is_ca, params.not_after) =
-            (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(last_year, 1, 1));
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = date_time_ymd(last_year, 1, 1);
         (params.self_signed(&key).unwrap().into(), Issuer::new(params, key))
     }
 
@@ -153,14 +155,16 @@ mod tests {
             (&["other.example"], 3000, [false, true]),
             (&["db.example"], 2000, [false, false]),
         ] {
-            let ((own, _), (other, _)) = (self_signed(names, last_year), self_signed(names, last_year));
+            let (own, _) = self_signed(names, last_year);
+            let (other, _) = self_signed(names, last_year);
             assert_eq!(
                 (check(&own, &own), check(&other, &own)),
                 (expected, [false; 2]),
                 "{names:?} {last_year}"
             );
         }
-        let ((ca_file, issuer), (other, _)) = (self_signed(&[], 3000), self_signed(&[], 3000));
+        let (ca_file, issuer) = self_signed(&[], 3000);
+        let (other, _) = self_signed(&[], 3000);
         for (names, expected) in [(vec!["db.example".to_owned()], [true, true]), (vec![], [false, true])] {
             let signed = CertificateParams::new(names)
                 .unwrap()

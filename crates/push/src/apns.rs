@@ -34,12 +34,14 @@ impl ApnsClient {
         topic: String,
         url: Option<&str>,
     ) -> Result<Self, String> {
-        let (url, key) = (url.map(str::to_owned), JwtSigner::es256(pem)?);
+        let url = url.map(str::to_owned);
+        let key = JwtSigner::es256(pem)?;
         Ok(Self { url, key, key_id, team_id, topic, bearer: Mutex::default() })
     }
 
     async fn bearer(&self) -> Result<String, PushCallResult> {
-        let (mut bearer, now) = (self.bearer.lock().await, now());
+        let mut bearer = self.bearer.lock().await;
+        let now = now();
         if now.abs_diff(bearer.0) >= TOKEN_TTL_SECONDS {
             let token = self.key.sign(Some(&self.key_id), &json!({ "iss": self.team_id, "iat": now }))?;
             *bearer = (now, format!("bearer {token}"));
@@ -60,7 +62,8 @@ impl ApnsClient {
             "{origin}/3/device/{}",
             utf8_percent_encode(device.id().unwrap_or_default(), NON_ALPHANUMERIC)
         );
-        let (is_shown, bearer) = (alert(device, notification).is_some(), self.bearer().await?);
+        let is_shown = alert(device, notification).is_some();
+        let bearer = self.bearer().await?;
         let expiration = (now() + time_to_live(device, notification)).to_string();
         let mut headers = vec![
             ("authorization", &*bearer),

@@ -119,7 +119,7 @@ fn message(device: &PushDevice, notification: &PushNotification) -> Value {
     });
     let priority = if is_urgent(device, notification) { "high" } else { "normal" };
     let android = json!({ "priority": priority, "ttl": format!("{}s", time_to_live(device, notification)), "notification": shown });
-    let (token, fid) =
-        (device.get("device_id"), device.get("fid").filter(|_| device.get("device_id").is_none()));
+    let token = device.get("device_id");
+    let fid = device.get("fid").filter(|_| device.get("device_id").is_none());
     json!({ "message": { "token": token, "fid": fid, "data": data, "android": android } })
 }

@@ -74,8 +74,11 @@ fn encrypt(device: &PushDevice, mut text: Vec<u8>) -> Result<Vec<u8>, Unspecifie
         let text = device.get(field).ok_or(Unspecified)?.replace('+', "-").replace('/', "_");
         URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).map_err(|_| Unspecified)
     };
-    let (theirs, auth, random) = (decoded("p256dh")?, decoded("auth")?, SystemRandom::new());
-    let (private, mut salt) = (EphemeralPrivateKey::generate(&ECDH_P256, &random)?, [0; 16]);
+    let theirs = decoded("p256dh")?;
+    let auth = decoded("auth")?;
+    let random = SystemRandom::new();
+    let private = EphemeralPrivateKey::generate(&ECDH_P256, &random)?;
+    let mut salt = [0; 16];
     random.fill(&mut salt)?;
     let ours = private.compute_public_key()?;
     let info = [b"WebPush: info\0", &theirs[..], ours.as_ref()].concat();

@@ -107,13 +107,17 @@ mod tests {
 
     #[test]
     fn unanswered_writes_and_events_add_up() {
-        (1..BACKLOG_MAX).for_each(|_| record_write_started(&set(1)));
+        for _ in 1..BACKLOG_MAX {
+            record_write_started(&set(1));
+        }
         assert!(!is_behind());
         let event = BacklogGuard::from_event(&EntityEvent::ReattachComplete);
         assert!(is_behind());
         drop(event);
         assert!(!is_behind());
-        (1..BACKLOG_MAX).for_each(|_| record_write_finished());
+        for _ in 1..BACKLOG_MAX {
+            record_write_finished();
+        }
         assert_eq!(BACKLOG.get(), 0);
     }
 

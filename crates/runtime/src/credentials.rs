@@ -64,7 +64,8 @@ impl StoreCredentials {
         });
         let request =
             QueryRequest { arbiter: u16::MAX, owner: EntityKey::User(account.clone()), queries, reply };
-        let (shared, mut asked) = (Arc::clone(&self.shared), self.shared.store.query(request));
+        let shared = Arc::clone(&self.shared);
+        let mut asked = self.shared.store.query(request);
         Box::pin(async move {
             // After a takeover the store may be full of loads for clients that are connected. A login waits for them.
             while let Err((GateError::Full, request)) = asked {

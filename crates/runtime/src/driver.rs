@@ -2,13 +2,12 @@
 //! the threads of the store.
 
 use crate::entity_actor::{DropEntity, EntityActor, EntityEnvelope};
-use crate::injected_bugs;
 use crate::local::{EntityHandle, LocalArbiter, SessionMessage, now, post, post_entity};
 use crate::metrics::RuntimeCounter;
-use crate::preload;
 use crate::requester::{ResponseSender, RuntimeRequests};
 use crate::router::RouterMessage;
 use crate::timers::TimerTarget;
+use crate::{injected_bugs, preload};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -166,7 +165,9 @@ impl ArbiterDriver for LocalArbiter {
     }
 
     fn derive_keys(&mut self, owner: &EntityKey, epoch: Epoch, token: u64, password: Password) {
-        let (shared, owner, arbiter) = (Arc::clone(&self.shared), owner.clone(), self.state.number());
+        let shared = Arc::clone(&self.shared);
+        let owner = owner.clone();
+        let arbiter = self.state.number();
         tokio::task::spawn_local(async move {
             let keys = match shared.check_password_length(&password.0, crate::PasswordOrigin::Program) {
                 Ok(()) => {

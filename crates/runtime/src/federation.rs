@@ -84,7 +84,8 @@ impl RuntimeHandle {
             }
             InboundDispatch::Deliver(key, delivery) => (key, delivery),
         };
-        let (number, (answer, answered)) = (delivery.number, oneshot::channel());
+        let number = delivery.number;
+        let (answer, answered) = oneshot::channel();
         if let Some(ask) = self.shared.requests.register(ResponseSender::Entity(answer)) {
             self.shared.dispatch(key, EntityEvent::Command(ask, EntityCommand::Deliver(delivery)));
         }

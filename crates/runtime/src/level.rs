@@ -59,7 +59,8 @@ impl RuntimeHandle {
         if self.level() == FormatLevel::NEWEST {
             return Ok(FormatLevel::NEWEST);
         }
-        let (this, (done, result)) = (self.clone(), oneshot::channel());
+        let this = self.clone();
+        let (done, result) = oneshot::channel();
         let run = move || {
             let level = stored(&*this.store().format()).map(|level| this.apply_level(level));
             drop((lock, done.send(level)));

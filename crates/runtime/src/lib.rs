@@ -56,4 +56,5 @@ pub use socket::MovableSocket;
 pub use start::{ClusterMembership, KeyDeriver, Runtime, RuntimeHandle, RuntimeShared, RuntimeStartError};
 pub use stentor_cluster::SessionEndReason;
 pub use stentor_cluster::arbiter::{ArbiterReport, ToMember};
-pub use stentor_entities::{InboundQueue, protocol, scripts::ScriptHook};
+pub use stentor_entities::scripts::ScriptHook;
+pub use stentor_entities::{InboundQueue, protocol};

@@ -267,7 +267,8 @@ impl LocalArbiter {
         if !self.waiting_sets.is_empty() {
             return self.waiting_sets.push_back(set);
         }
-        let (store, number) = (&self.shared.store, self.state.number());
+        let store = &self.shared.store;
+        let number = self.state.number();
         let written = match offer {
             None => store.write(number, set),
             Some(offer) => store.write_with_offer(number, set).map(|cork| {
@@ -300,7 +301,9 @@ impl LocalArbiter {
         queries: Vec<StoreQuery>,
         token: Option<u64>,
     ) {
-        let (shared, arbiter, key) = (Arc::clone(&self.shared), self.state.number(), owner.clone());
+        let shared = Arc::clone(&self.shared);
+        let arbiter = self.state.number();
+        let key = owner.clone();
         let reply = Box::new(move |query_result: Vec<QueryResult>| {
             shared.post(arbiter, RouterMessage::Rows(key, epoch, token, query_result))
         });

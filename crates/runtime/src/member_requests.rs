@@ -76,7 +76,8 @@ impl Handler<BroadcastRequest> for ArbiterRouter {
 
 impl LocalArbiter {
     fn request_all_members(&mut self, request: &Bytes) -> PendingMemberResponses {
-        let (table, me) = (Arc::clone(self.state.table()), self.shared.member);
+        let table = Arc::clone(self.state.table());
+        let me = self.shared.member;
         // A member without slots has no entities, and may have no link. If it were asked, an unreachable one would
         // spoil the whole answer.
         let has_slots = |member: MemberId| table.slots_of(member).next().is_some();
@@ -230,7 +231,8 @@ impl RuntimeHandle {
 
 /// Waits for the answers of members, all within one time limit.
 async fn collect_responses(asked: Vec<oneshot::Receiver<Bytes>>) -> Vec<Option<Bytes>> {
-    let (mut collect_responses, end) = (Vec::new(), tokio::time::Instant::now() + MEMBER_RESPONSE_TIMEOUT);
+    let mut collect_responses = Vec::new();
+    let end = tokio::time::Instant::now() + MEMBER_RESPONSE_TIMEOUT;
     for answered in asked {
         let answer = tokio::time::timeout_at(end, answered).await.ok().and_then(Result::ok);
         collect_responses.push(answer.filter(|answer| !answer.is_empty()));

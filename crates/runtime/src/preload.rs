@@ -59,7 +59,8 @@ async fn preload_slots(shared: &Arc<RuntimeShared>, slots: Arc<[Slot]>) {
     for preload_reason in
         [PreloadReason::Resting, PreloadReason::Online, PreloadReason::Occupants, PreloadReason::Sending]
     {
-        let (list, mut after) = (OwnerList::InSlots(preload_reason, Arc::clone(&slots)), None);
+        let list = OwnerList::InSlots(preload_reason, Arc::clone(&slots));
+        let mut after = None;
         while let Some(mut page) = page_with_retries(shared, &list, after).await {
             let entities =
                 page.iter().filter_map(|mark| EntityKey::from_parts(mark.owner.kind, &mark.owner.address));
@@ -104,7 +105,8 @@ async fn page_with_retries(
 
 /// Loads these entities. Returns those that could not be loaded.
 async fn preload_batch(shared: &Arc<RuntimeShared>, users: Vec<EntityKey>) -> Vec<EntityKey> {
-    let (mut waking, mut failed) = (JoinSet::new(), Vec::new());
+    let mut waking = JoinSet::new();
+    let mut failed = Vec::new();
     for user in users {
         if waking.len() >= CONCURRENT_PRELOADS_MAX * usize::from(shared.arbiters()) {
             failed.extend(waking.join_next().await.and_then(|joined| joined.ok().flatten()));

@@ -219,7 +219,9 @@ impl RuntimeHandle {
     /// The histogram of all arbiters since the start of the process.
     pub fn histogram(&self, latency: LatencyMetric) -> Histogram {
         let all = Histogram::default();
-        self.shared.metrics.iter().for_each(|metrics| all.add(metrics.histogram(latency)));
+        for metrics in self.shared.metrics.iter() {
+            all.add(metrics.histogram(latency));
+        }
         all
     }
 

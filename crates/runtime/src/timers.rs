@@ -81,7 +81,9 @@ mod tests {
             timer_wheel.insert(Duration::from_secs(1 + serial % 2), TimerTarget::Session(serial, 1));
             timer_wheel.insert(Duration::from_secs(300), TimerTarget::Session(serial, 2));
         }
-        (1..5_000).for_each(|serial| timer_wheel.remove_session(serial));
+        for serial in 1..5_000 {
+            timer_wheel.remove_session(serial);
+        }
         assert_eq!((timer_wheel.wheel.len(), timer_wheel.by_session.len()), (3, 1));
         assert!(timer_wheel.wheel.capacity() <= 4 * CAPACITY_MIN, "{}", timer_wheel.wheel.capacity());
         // Remaining sessions get all their timers in time, including later ones.

@@ -71,8 +71,8 @@ struct LuauInterpreter {
 impl LuauInterpreter {
     fn new(code: &CompiledCode) -> Result<Self> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::BIT | StdLib::MATH;
-        let (lua, running) =
-            (Lua::new_with(libraries, LuaOptions::default())?, Rc::new(RunningCall::default()));
+        let lua = Lua::new_with(libraries, LuaOptions::default())?;
+        let running = Rc::new(RunningCall::default());
         functions::install(&lua, &running)?;
         lua.globals().set("options", to_luau(&lua, &code.options, true)?)?;
         let stanza = lua.create_userdata(StanzaHandle(Rc::clone(&running)))?;
@@ -115,12 +115,14 @@ impl LuauInterpreter {
     }
 
     fn run(&self, call: HookCall) -> (HookCall, Result<Json>) {
-        let (hook, context, has_stanza) = (call.hook, Arc::clone(&call.context), call.stanza.is_some());
+        let hook = call.hook;
+        let context = Arc::clone(&call.context);
+        let has_stanza = call.stanza.is_some();
         let mut call = Some(call);
         let value = self.with_main_chunk(|| {
             self.running.call.replace(call.take());
-            let (function, context) =
-                (self.globals.raw_get::<Function>(hook.name())?, to_luau(&self.lua, &context, false)?);
+            let function = self.globals.raw_get::<Function>(hook.name())?;
+            let context = to_luau(&self.lua, &context, false)?;
             let value: Value =
                 if has_stanza { function.call((&self.stanza, context)) } else { function.call(context) }?;
             Ok(from_luau(&value)?.0)
@@ -134,7 +136,8 @@ impl LuauInterpreter {
         let is_defined = |name| self.globals.raw_get::<Value>(name).is_ok_and(|it| it.is_function());
         let hooks: Vec<_> =
             ScriptHook::NAMED.iter().filter(|(name, _)| is_defined(*name)).map(|(_, hook)| *hook).collect();
-        let (named, namespaces) = (list("events")?, list("namespaces")?);
+        let named = list("events")?;
+        let namespaces = list("namespaces")?;
         // A node has no scripts.
         let kinds =
             || WebhookEventKind::NAMED.iter().filter(|(_, kind)| *kind != WebhookEventKind::ItemPublished);
@@ -179,9 +182,11 @@ pub(crate) fn truncate_text(mut text: String) -> String {
 
 /// An error as one line, which begins with the file, and with the line if that is known.
 fn describe_error(file: &str, error: &Error) -> String {
-    let (mut cause, mut trace) = (error, "");
+    let mut cause = error;
+    let mut trace = "";
     while let Error::CallbackError { traceback, cause: inner } = cause {
-        (cause, trace) = (inner, traceback);
+        cause = inner;
+        trace = traceback;
     }
     let text = match cause {
         Error::SyntaxError { message, .. } => format!("{file}:{message}"),
@@ -244,13 +249,15 @@ impl CompiledScript for LuauProgram {
     fn log(&self, owner: &str, is_failure: bool, line: &str) {
         let (since, lines, suppressed) = &mut *self.log_throttle.lock();
         if since.elapsed() >= Duration::from_secs(1) {
-            (*since, *lines) = (Instant::now(), 0);
+            *since = Instant::now();
+            *lines = 0;
         }
         *lines += 1;
         if *lines > LINES_PER_SECOND_MAX {
             return *suppressed += 1;
         }
-        let (script, suppressed) = (&self.name, std::mem::take(suppressed));
+        let script = &self.name;
+        let suppressed = std::mem::take(suppressed);
         match is_failure {
             true => tracing::warn!(script, owner, reason = line, unsaid = suppressed, "a script has failed"),
             false => tracing::info!(script, owner, line, unsaid = suppressed, "a script says"),

@@ -8,8 +8,10 @@ use std::rc::Rc;
 use data_encoding::HEXLOWER;
 use hmac::{Hmac, KeyInit, Mac};
 use ipnet::IpNet;
-use mlua::{AnyUserData, BorrowedBytes, BorrowedStr, Error, FromLuaMulti, IntoLuaMulti, Lua, Result};
-use mlua::{Table, UserData, UserDataMethods, Value, Variadic};
+use mlua::{
+    AnyUserData, BorrowedBytes, BorrowedStr, Error, FromLuaMulti, IntoLuaMulti, Lua, Result, Table, UserData,
+    UserDataMethods, Value, Variadic,
+};
 use regex::{Regex, RegexBuilder};
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
@@ -55,7 +57,8 @@ impl UserData for ScriptRegex {
             "replace",
             |_, Self(regex, running), (text, by): (Option<BorrowedStr>, BorrowedStr)| {
                 let Some(text) = text else { return Ok(None) };
-                let (mut replaced, mut end) = (String::new(), 0);
+                let mut replaced = String::new();
+                let mut end = 0;
                 running.budget.charge_step(text.len())?;
                 for found in regex.find_iter(&text) {
                     running.budget.charge_step(by.len())?;

@@ -53,7 +53,9 @@ fn convert_value(value: &Value, depth: usize, bytes: &mut usize) -> Result<Json>
         Value::Number(number) if number.is_finite() => (*number).into(),
         Value::String(text) => (*text.to_str()?).into(),
         Value::Table(table) => {
-            let (length, mut items, mut fields) = (table.raw_len(), Vec::new(), Map::new());
+            let length = table.raw_len();
+            let mut items = Vec::new();
+            let mut fields = Map::new();
             for pair in table.pairs::<Value, Value>() {
                 let (key, item) = pair?;
                 match (convert_value(&key, depth, bytes)?, convert_value(&item, depth + 1, bytes)?) {

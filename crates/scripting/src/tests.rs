@@ -9,9 +9,12 @@ use crate::{ScriptSource, compile};
 fn script(text: &str) -> Result<Arc<Script>, String> {
     let (program, manifest) =
         compile(ScriptSource { name: "t", file: "t.luau", text, options: &json!({ "list": [1] }) })?;
-    let (name, services) = ("t".to_owned(), vec!["s".to_owned()]);
+    let name = "t".to_owned();
+    let services = vec!["s".to_owned()];
     let (domains, metrics) = Default::default();
-    let (allows_on_failure, has_role, answer_milliseconds_max) = (false, false, 1);
+    let allows_on_failure = false;
+    let has_role = false;
+    let answer_milliseconds_max = 1;
     Ok(Arc::new(Script {
         name,
         digest: String::new(),

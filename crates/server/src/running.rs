@@ -170,10 +170,8 @@ impl RunningServer {
         let ConnectionServices { services, federation: Some(federation), .. } = &self.connections else {
             return;
         };
-        let (table, secret) = (
-            wiring::LiveDomainTable(services.administration.clone()),
-            services.settings.load().secret().dialback(),
-        );
+        let table = wiring::LiveDomainTable(services.administration.clone());
+        let secret = services.settings.load().secret().dialback();
         let hosts = self.hosts();
         federation.replace_settings(wiring::federation_settings(
             config,

@@ -46,8 +46,10 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     create_data_folder(&config.data)?;
     let mut handlers = SignalHandlers::new().map_err(ServeError::Signals)?;
     let socket = ControlServer::bind(&config.control.socket)?;
-    let (ports, peer_ports) = (bind_ports(&config)?, bind_peer_ports(&config)?);
-    let (web_ports, component_ports) = (wiring::bind_web_ports(&config)?, bind_component_ports(&config)?);
+    let ports = bind_ports(&config)?;
+    let peer_ports = bind_peer_ports(&config)?;
+    let web_ports = wiring::bind_web_ports(&config)?;
+    let component_ports = bind_component_ports(&config)?;
     let admin_ports = wiring::bind_http(wiring::ADMIN_SETTING, &config.admin.listen)?;
     let proxy_ports = wiring::bind_http(wiring::PROXY_SETTING, &config.bytestreams.listen)?;
     let challenge_ports = wiring::bind_challenge_ports(&config)?;
@@ -116,7 +118,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let serves = format!("serves {}", domains.join(", "));
     let probe_account = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, |listener| {
-        let (runtime, services) = (Arc::clone(&runtime), Arc::clone(&services));
+        let runtime = Arc::clone(&runtime);
+        let services = Arc::clone(&services);
         async move { listener.run(&runtime, &services).await }
     })?;
     let for_pages = Arc::default();
@@ -125,7 +128,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.extend(accepting_web);
     if let Some(federation) = &federation {
         accepting.extend(accept(peer_ports, |listener| {
-            let (runtime, federation) = (Arc::clone(&runtime), Arc::clone(federation));
+            let runtime = Arc::clone(&runtime);
+            let federation = Arc::clone(federation);
             async move { federation.accept(&listener, &runtime).await }
         })?);
     }
@@ -174,7 +178,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         ServerPhase::Ending => Duration::ZERO,
         ServerPhase::Draining | ServerPhase::Running => server.drain_timeout(),
     };
-    let (cluster, http, federation) = (cluster.as_ref(), http.as_ref(), federation.as_deref());
+    let cluster = cluster.as_ref();
+    let http = http.as_ref();
+    let federation = federation.as_deref();
     let handles =
         ShutdownHandles { runtime: &runtime, cluster, http, federation, phase, close_control, control };
     tokio::select! {

@@ -38,13 +38,15 @@ pub(crate) struct SimDriver<'a> {
 
 impl SimArbiter {
     pub(crate) fn new(state: ArbiterState, hosts: Arc<Hosts>, requests: Arc<SimRequests>) -> Self {
-        let (entities, sessions) = (BTreeMap::new(), BTreeMap::new());
+        let entities = BTreeMap::new();
+        let sessions = BTreeMap::new();
         Self { state, hosts, requests, entities, sessions, actors: 0 }
     }
 
     /// Moves its users and its sessions into `memory`. The rest stays.
     pub(crate) fn move_memory_into(&mut self, memory: &mut MemberMemory) {
-        let (entities, sessions) = (std::mem::take(&mut self.entities), std::mem::take(&mut self.sessions));
+        let entities = std::mem::take(&mut self.entities);
+        let sessions = std::mem::take(&mut self.sessions);
         let owner = |session: &SimSession| self.state.table().owner(session.slot()).member;
         let is_elsewhere = |session: &&SimSession| owner(session) != Some(self.state.me());
         memory.users += entities.len();
@@ -96,9 +98,9 @@ impl SimDriver<'_> {
             }
             MemberEvent::End(_) => {
                 let sessions: Vec<u64> = self.arbiter.sessions.keys().copied().collect();
-                sessions
-                    .into_iter()
-                    .for_each(|serial| self.with_session(serial, SimSession::on_connection_lost));
+                for serial in sessions {
+                    self.with_session(serial, SimSession::on_connection_lost);
+                }
             }
             _ => {}
         }

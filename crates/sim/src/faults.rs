@@ -97,8 +97,12 @@ impl SimContext {
         };
         befalls(from, time / 2, FaultEvent::KillRandom);
         befalls(chain, 1, FaultEvent::RandomFault { then: CHAIN - 1 });
-        (CHAIN..self.plan.faults).for_each(|_| befalls(from, time, FaultEvent::RandomFault { then: 0 }));
-        (0..self.plan.drains).for_each(|_| befalls(chain, chain_time, FaultEvent::Drain));
+        for _ in CHAIN..self.plan.faults {
+            befalls(from, time, FaultEvent::RandomFault { then: 0 });
+        }
+        for _ in 0..self.plan.drains {
+            befalls(chain, chain_time, FaultEvent::Drain);
+        }
     }
 
     /// Plans for a run without faults that members leave and return, between `from` and `to`.
@@ -117,7 +121,8 @@ impl SimContext {
             let random = &mut self.random;
             let one = random.below(members) as usize;
             let other = (one + 1 + random.below(members - 1) as usize) % members as usize;
-            let (low, high) = (one.min(other), one.max(other));
+            let low = one.min(other);
+            let high = one.max(other);
             let fault = match random.below(8) {
                 0 => SimFault::Kill(one),
                 1 | 2 => SimFault::Pause(one),

@@ -254,7 +254,8 @@ impl MessageHistory {
             }
         }
         for set in &taken.sets {
-            let (slot, writer) = (set.owner.slot(), (set.epoch, lane.member));
+            let slot = set.owner.slot();
+            let writer = (set.epoch, lane.member);
             let last = *self.writers.entry(slot).or_insert(writer);
             if set.epoch < last.0 || set.epoch == last.0 && lane.member != last.1 {
                 self.violate(format!("{slot:?} was written in {writer:?} after {last:?}"));
@@ -298,7 +299,9 @@ impl MessageHistory {
                             .entries
                             .extract_if(|(owner, id), _| *owner == set.owner && (first..=last).contains(&id));
                         let removed: Vec<SimMessageId> = removed.map(|(_, id)| id).collect();
-                        removed.into_iter().for_each(|id| self.on_entry_settled(id, &set.owner, &connected));
+                        for id in removed {
+                            self.on_entry_settled(id, &set.owner, &connected);
+                        }
                     }
                     StoreWrite::Amend { id, value: None, .. } => {
                         let process_id = (set.owner.clone(), *id);

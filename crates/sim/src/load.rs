@@ -119,7 +119,9 @@ impl LoadSimulation {
     }
 
     fn come_online(&mut self) -> Result<(), String> {
-        (0..CONCURRENT_LOGINS).for_each(|_| self.begin());
+        for _ in 0..CONCURRENT_LOGINS {
+            self.begin();
+        }
         while self.online < self.clients.len() {
             let Some(what) = self.sim.queue.pop() else {
                 return Err(format!("only {} come online", self.online));
@@ -159,7 +161,8 @@ impl LoadSimulation {
             return Ok(());
         }
         let Some(process) = self.processes.get_mut(process_id.index) else { return Ok(()) };
-        (sim.current_process, sim.clock) = (process_id, process.clock);
+        sim.current_process = process_id;
+        sim.clock = process.clock;
         process.handle(what, sim).map_err(|ProcessExit| format!("member {} died", process_id.index))
     }
 

@@ -5,7 +5,10 @@ use std::process::ExitCode;
 use stentor_sim::{Coverage, SimOptions, run};
 
 fn main() -> ExitCode {
-    let (mut from, mut count, mut members, mut options) = (0, 200, None, SimOptions::default());
+    let mut from = 0;
+    let mut count = 200;
+    let mut members = None;
+    let mut options = SimOptions::default();
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         let number = |text: Option<String>| text.and_then(|text| text.parse::<u64>().ok());
@@ -54,7 +57,8 @@ fn main() -> ExitCode {
         }
     }
     options.members = members.unwrap_or(if options.is_federated { 3 } else { 1 });
-    let (mut coverage, mut failures) = (Coverage::default(), 0);
+    let mut coverage = Coverage::default();
+    let mut failures = 0;
     for seed in from..from.saturating_add(count) {
         match run(seed, options) {
             Ok(covered) => coverage.add(&covered),

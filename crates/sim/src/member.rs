@@ -99,7 +99,8 @@ impl SimMember {
         hosts.is_clustered = sim.is_shared();
         hosts.federation = sim.remote.as_ref().map(|_| remote_cluster::settings());
         let hosts = Arc::new(hosts);
-        let (count, requests) = (sim.plan.arbiters, Arc::new(SimRequests::default()));
+        let count = sim.plan.arbiters;
+        let requests = Arc::new(SimRequests::default());
         let arbiters = (0..count)
             .map(|number| {
                 let state = ArbiterState::new(number, count, me, Arc::clone(table));
@@ -240,7 +241,9 @@ impl SimMember {
     /// Puts a level in force. Every later event is handled with it.
     pub(crate) fn set_level(&mut self, level: FormatLevel) {
         Arc::make_mut(&mut self.hosts).level = level;
-        self.arbiters.iter_mut().for_each(|arbiter| arbiter.hosts = Arc::clone(&self.hosts));
+        for arbiter in self.arbiters.iter_mut() {
+            arbiter.hosts = Arc::clone(&self.hosts);
+        }
     }
 
     /// The open questions, which the member's arbiters share.
@@ -250,7 +253,9 @@ impl SimMember {
 
     /// Moves the users and sessions of all arbiters into `memory`.
     pub(crate) fn move_memory_into(&mut self, memory: &mut MemberMemory) {
-        self.arbiters.iter_mut().for_each(|arbiter| arbiter.move_memory_into(memory));
+        for arbiter in self.arbiters.iter_mut() {
+            arbiter.move_memory_into(memory);
+        }
     }
 
     /// The batch under way on the member's own disk.
@@ -271,7 +276,8 @@ impl SimMember {
         batch.sets.retain(|set| !refused.iter().any(|(owner, _)| *owner == set.owner));
         sim.trace(|| format!("batch {}: {} sets, {refused:?}", batch.number, batch.sets.len()));
         for set in &batch.sets {
-            let (owner, epoch) = (set.owner.jid(), set.epoch.0);
+            let owner = set.owner.jid();
+            let epoch = set.epoch.0;
             sim.trace(|| format!("  {owner} {epoch}.{}: {:?}", set.ticket, set.writes));
         }
         match self.lane_id {

@@ -146,7 +146,9 @@ impl FederationWire {
     fn send(&mut self, number: u64, stanza: &Stanza, ends: &mut ClusterEnds<'_>) {
         let Some(connection) = self.connections.get_mut(&number) else { return };
         connection.sent += 1;
-        let (side, to, count) = (connection.side, connection.to, connection.sent);
+        let side = connection.side;
+        let to = connection.to;
+        let count = connection.sent;
         self.stanzas += 1;
         self.errors += u64::from(stanza.is_error());
         ends.home.trace(|| format!("wire {number}.{count}: {}", String::from_utf8_lossy(&stanza.to_bytes())));
@@ -168,7 +170,8 @@ impl FederationWire {
         if before.is_some() && before == home && !ends.home.history.is_unconfirmed(id) {
             ends.home.history.violate(format!("{id} was sent again while its connection was open"));
         }
-        (*count, *last) = (*count + 1, number);
+        *count = *count + 1;
+        *last = number;
     }
 
     /// The stanzas up to this number were handled. If the connection has acknowledgements, one leaves.

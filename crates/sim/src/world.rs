@@ -135,7 +135,8 @@ impl Simulation {
         sim.has_scripts = options.has_scripts;
         sim.disk.inject_bugs(options.injected_bugs);
         sim.plan.link_limits.injected_bugs = options.injected_bugs;
-        let (length, set_up) = (sim.plan.length, sim.plan.setup_time());
+        let length = sim.plan.length;
+        let set_up = sim.plan.setup_time();
         let mut quiet = sim.plan.clone();
         quiet.heal();
         let plan = std::mem::replace(&mut sim.plan, quiet);
@@ -156,12 +157,14 @@ impl Simulation {
             let delay = set_up + sim.random.below(5_000);
             sim.queue.after(delay, SimEvent::Wake(index as usize));
         }
-        let (processes, incarnations) =
-            ((0..options.members).map(|_| None).collect(), vec![0; options.members]);
+        let processes = (0..options.members).map(|_| None).collect();
+        let incarnations = vec![0; options.members];
         let mut world =
             Self { sim, processes, incarnations, clients, injected_bugs: options.injected_bugs, crashes: 0 };
         world.sim.plan.crash_interval = plan.crash_interval;
-        (0..options.members).for_each(|at| world.start(at));
+        for at in 0..options.members {
+            world.start(at);
+        }
         world
     }
 
@@ -180,7 +183,8 @@ impl Simulation {
     fn result(self, seed: u64, options: SimOptions) -> Result<Coverage, SimFailure> {
         let sim = self.sim;
         if let Some(what) = sim.history.violation() {
-            let (at, what) = (sim.queue.now(), what.to_owned());
+            let at = sim.queue.now();
+            let what = what.to_owned();
             return Err(SimFailure { seed, options, at, what });
         }
         let mut coverage = sim.coverage;
@@ -270,12 +274,14 @@ impl Simulation {
                 sim.plan.heal();
                 sim.faults.clear();
                 let arrives = sim.repair_all();
-                arrives
-                    .into_iter()
-                    .for_each(|(process_id, what)| self.handle_process_event(process_id, what));
+                for (process_id, what) in arrives {
+                    self.handle_process_event(process_id, what);
+                }
                 let places: Vec<_> =
                     self.processes.iter().flatten().map(|process| process.process_id).collect();
-                places.into_iter().for_each(|process_id| self.resume(process_id));
+                for process_id in places {
+                    self.resume(process_id);
+                }
             }
         }
     }
@@ -295,7 +301,8 @@ impl Simulation {
         if let Some(waiting) = &mut process.paused {
             return waiting.push_back(what);
         }
-        (self.sim.current_process, self.sim.clock) = (process_id, process.clock);
+        self.sim.current_process = process_id;
+        self.sim.clock = process.clock;
         if process.handle(what, &mut self.sim) == Err(ProcessExit) {
             self.kill(process_id.index);
         }

@@ -30,7 +30,8 @@ struct MemoryUsage {
 impl MemoryUsage {
     fn measure(memory: MemberMemory) -> Self {
         let MemberMemory { users, sessions, remote_sessions, for_users, for_sessions, other } = memory;
-        let (user_bytes, session_bytes) = (freed(|| drop(for_users)), freed(|| drop(for_sessions)));
+        let user_bytes = freed(|| drop(for_users));
+        let session_bytes = freed(|| drop(for_sessions));
         let routing_bytes = freed(|| drop(other));
         Self { users, sessions, remote_sessions, user_bytes, session_bytes, routing_bytes }
     }
@@ -52,10 +53,12 @@ fn measure(members: usize, users: usize) -> Vec<MemoryUsage> {
 fn memory_does_not_grow_with_remote_users() {
     let users = if std::env::var_os("STENTOR_FULL").is_some() { 100_000 } else { 10_000 };
     for members in [1, 3, 10] {
-        let (few, many) = (measure(members, FEW), measure(members, users));
+        let few = measure(members, FEW);
+        let many = measure(members, users);
         let all = |count: fn(&MemoryUsage) -> usize| many.iter().map(count).sum::<usize>();
         let routing = || many.iter().map(|memory_usage| memory_usage.routing_bytes);
-        let (least, most) = (routing().min().unwrap_or_default(), routing().max().unwrap_or_default());
+        let least = routing().min().unwrap_or_default();
+        let most = routing().max().unwrap_or_default();
         let growth =
             many.iter().zip(&few).map(|(m, f)| m.routing_bytes.saturating_sub(f.routing_bytes)).max();
         let growth = growth.unwrap_or_default();

@@ -58,7 +58,8 @@ struct BenchWriter {
 fn main() -> BenchResult<()> {
     let folder = tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o755)).tempdir()?;
     let mut nodes = DatabaseNodes { folder, postgres: Vec::new() };
-    let (postgres, mongodb) = (nodes.start_postgres()?, nodes.start_mongodb()?);
+    let postgres = nodes.start_postgres()?;
+    let mongodb = nodes.start_mongodb()?;
     let mongo = MongoStore::open(&MongoConfig { is_tls: false, ..MongoConfig::new(&mongodb) })?;
     let mut writers = [
         BenchWriter::new(
@@ -168,7 +169,9 @@ impl Drop for DatabaseNodes {
     fn drop(&mut self) {
         let _ = self.mongodb("stop").status();
         // Waiting closes the script's input, which ends its server.
-        self.postgres.iter_mut().rev().for_each(|child| drop(child.wait()));
+        for child in self.postgres.iter_mut().rev() {
+            drop(child.wait());
+        }
     }
 }
 
@@ -194,7 +197,8 @@ impl BenchWriter {
         writer.move_slots()?;
         // Every owner gets its first entry and its record.
         writer.measure(256, 2 * OWNERS / 256)?;
-        let (before, time) = (writer.cpu_time()?, Duration::from_secs(5));
+        let before = writer.cpu_time()?;
+        let time = Duration::from_secs(5);
         std::thread::sleep(time);
         writer.idle = (writer.cpu_time()? - before) / time.as_secs_f64();
         Ok(writer)
@@ -216,7 +220,8 @@ impl BenchWriter {
 
     /// The seconds of CPU time for an entry.
     fn measure(&mut self, size: usize, batches: usize) -> BenchResult<f64> {
-        let (before, began) = (self.cpu_time()?, Instant::now());
+        let before = self.cpu_time()?;
+        let began = Instant::now();
         for _ in 0..batches {
             self.batches += 1;
             let batch = WriteBatch {
@@ -232,7 +237,8 @@ impl BenchWriter {
 
     fn next_set(&mut self) -> BenchResult<WriteSet> {
         self.entries += 1;
-        let (number, turn) = (self.entries % OWNERS, self.entries / OWNERS);
+        let number = self.entries % OWNERS;
+        let turn = self.entries / OWNERS;
         let owner = EntityKey::User(BareJid::parse(&format!("user{number}@example.org"))?);
         let contact = Some(format!("user{}@example.org", (number + turn) % OWNERS).into());
         let value =

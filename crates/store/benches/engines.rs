@@ -55,12 +55,17 @@ fn run(engine: StorageEngine, batch: usize) -> Result<(), Box<dyn Error>> {
     for _ in 0..20 {
         workload.commit(&mut *backend, batch)?;
     }
-    let (cpu, written, begun, before) = (cpu()?, written()?, Instant::now(), workload.records());
+    let cpu = cpu()?;
+    let written = written()?;
+    let begun = Instant::now();
+    let before = workload.records();
     while workload.records() < RECORDS_MAX && begun.elapsed() < TIME_MAX {
         workload.commit(&mut *backend, batch)?;
     }
-    let (elapsed, records) = (begun.elapsed().as_secs_f64(), (workload.records() - before) as f64);
-    let (cpu, written) = (self::cpu()? - cpu, self::written()? - written);
+    let elapsed = begun.elapsed().as_secs_f64();
+    let records = (workload.records() - before) as f64;
+    let cpu = self::cpu()? - cpu;
+    let written = self::written()? - written;
     let read = workload.read(&*backend)?;
     let live = workload.records() as f64 * VALUE_BYTES as f64;
     println!(
@@ -105,7 +110,8 @@ impl EngineWorkload {
 
     fn message(&mut self) -> Option<WriteSet> {
         let at = self.random_user();
-        let (owner, tail) = (self.owners.get(at)?.clone(), self.tails.get_mut(at)?);
+        let owner = self.owners.get(at)?.clone();
+        let tail = self.tails.get_mut(at)?;
         *tail += 1;
         let id = *tail;
         let value = format!("{id:0VALUE_BYTES$}").into();

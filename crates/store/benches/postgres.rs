@@ -84,15 +84,17 @@ impl BenchStats {
         rows: usize,
         mut batch: impl FnMut() -> BenchResult<()>,
     ) -> BenchResult<Self> {
-        let (client_cpu, database_cpu, begun) = (cpu_seconds("self")?, client.database()?, Instant::now());
+        let client_cpu = cpu_seconds("self")?;
+        let database_cpu = client.database()?;
+        let begun = Instant::now();
         let mut batches = 0.0;
         while begun.elapsed() < TIME {
             batch()?;
             batches += 1.0;
         }
         let seconds = begun.elapsed().as_secs_f64();
-        let (client_cpu, database_cpu) =
-            (cpu_seconds("self")? - client_cpu, client.database()? - database_cpu);
+        let client_cpu = cpu_seconds("self")? - client_cpu;
+        let database_cpu = client.database()? - database_cpu;
         Ok(Self { rows: batches * rows as f64, batches, seconds, client_cpu, database_cpu })
     }
 
@@ -207,7 +209,8 @@ impl PostgresWorkload {
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
         let at = (self.random % USERS as u64) as usize;
-        let (owner, tail) = (self.owners.get(at)?.clone(), self.tails.get_mut(at)?);
+        let owner = self.owners.get(at)?.clone();
+        let tail = self.tails.get_mut(at)?;
         *tail += 1;
         let id = *tail;
         let value = format!("{id:0VALUE_BYTES$}").into();

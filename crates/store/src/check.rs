@@ -14,9 +14,11 @@ impl Store {
 
     /// Reads all rows, as a backup does. Returns their number, and a sentence if one cannot be read. This blocks.
     pub fn read_all(&self) -> (u64, Option<String>) {
-        let (mut rows, mut last) = (0, None);
+        let mut rows = 0;
+        let mut last = None;
         let mut count = |row: crate::OwnedRow| {
-            (rows, last) = (rows + 1, Some(row.owner));
+            rows = rows + 1;
+            last = Some(row.owner);
             true
         };
         // sled panics on some kinds of damage.

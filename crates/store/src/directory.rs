@@ -120,7 +120,8 @@ impl StoreDirectory {
 impl MarkerFile {
     /// Reads the level from the file. A new directory gets the newest one.
     fn check(&self) -> Result<(), StoreDirectoryError> {
-        let (path, engine) = (self.directory.join(MARKER), self.engine);
+        let path = self.directory.join(MARKER);
+        let engine = self.engine;
         let failed = |error| StoreDirectoryError::Io { path: path.clone(), error };
         let text = match fs::read(&path) {
             Ok(text) => text,
@@ -140,7 +141,8 @@ impl MarkerFile {
             return Err(unreadable(reason));
         }
         if marker.engine != engine {
-            let (path, found) = (self.directory.clone(), marker.engine);
+            let path = self.directory.clone();
+            let found = marker.engine;
             return Err(StoreDirectoryError::OtherEngine { path, found, requested: engine });
         }
         let level = FORMATS.level(marker.format);

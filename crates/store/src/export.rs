@@ -58,7 +58,8 @@ pub fn export(
     if let Some(secret) = secret {
         write_line(&mut out, &secret.line())?;
     }
-    let (mut rows, mut failed) = (0, None);
+    let mut rows = 0;
+    let mut failed = None;
     let mut write = |row| {
         // The first row shows that the state is fixed. If the level is still the same, the state has nothing of a later one.
         if rows == 0 && format.level()? != level {

@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn export_rests_only_beside_writes() {
-        let (start, step) = (Instant::now(), Duration::from_millis(1));
+        let start = Instant::now();
+        let step = Duration::from_millis(1);
         let mut throttle = ExportThrottle { batches: 7, busy_until: start, worked: Duration::ZERO };
         let mut rests = |steps: std::ops::Range<u32>, batches: fn(u32) -> u64| {
             steps.filter_map(|at| throttle.next_delay(step, batches(at), start + step * at)).sum::<Duration>()

@@ -136,7 +136,9 @@ impl<'a> FoldedWrites<'a> {
     }
 
     fn trim(&mut self, first: LogId, last: LogId) {
-        self.entries.range_mut(first..=last).for_each(|(_, entry)| *entry = None);
+        for (_, entry) in self.entries.range_mut(first..=last) {
+            *entry = None;
+        }
         self.amended.retain(|id, _| !(first..=last).contains(id));
         if !self.is_erased {
             self.trimmed.push((first, last));
@@ -149,7 +151,8 @@ impl<'a> FoldedWrites<'a> {
             cell.change = RecordChange::None;
         }
         // Earlier expectations are still checked.
-        let (records, first) = (std::mem::take(&mut self.records), self.first);
+        let records = std::mem::take(&mut self.records);
+        let first = self.first;
         *self = Self { records, first, is_erased: true, ..Self::default() };
     }
 }
@@ -202,7 +205,9 @@ mod tests {
     #[test]
     fn expectations_refer_to_the_stored_version() {
         use FoldedVersion::{Added, Known};
-        let (any, absent, version) = (Precondition::Any, Precondition::Absent, Precondition::Version);
+        let any = Precondition::Any;
+        let absent = Precondition::Absent;
+        let version = Precondition::Version;
         for (writes, expected) in [
             (vec![put(any)], Some((None, Added(1)))),
             (vec![put(any), put(version(3))], Some((Some(2), Added(2)))),

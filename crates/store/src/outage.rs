@@ -49,7 +49,8 @@ impl OutageState {
         if self.warned.is_some_and(|warned| now.duration_since(warned) < interval) {
             return None;
         }
-        (self.warned, self.is_logged) = (Some(now), true);
+        self.warned = Some(now);
+        self.is_logged = true;
         Some(now.duration_since(began))
     }
 
@@ -66,7 +67,8 @@ mod tests {
 
     /// `fails` says for each of 150 seconds whether the database fails. The lines have their second, and the duration.
     fn check(fails: fn(u64) -> bool, expected: &[(u64, &str, u64)]) {
-        let (start, mut state) = (Instant::now(), OutageState::default());
+        let start = Instant::now();
+        let mut state = OutageState::default();
         let lines = (0..150).filter_map(|second| {
             let now = start + Duration::from_secs(second);
             let (line, lasted) =
@@ -86,7 +88,8 @@ mod tests {
 
     #[test]
     fn outage_begins_with_the_first_unanswered_call() {
-        let (start, mut state) = (Instant::now(), OutageState::default());
+        let start = Instant::now();
+        let mut state = OutageState::default();
         let [five, nine] = [5, 9].map(Duration::from_secs);
         assert_eq!((state.fail(start, start + five), state.end(start + nine)), (Some(five), Some(nine)));
     }

@@ -46,7 +46,8 @@ pub(crate) enum WakeReason {
 
 impl<T> BoundedQueue<T> {
     pub(crate) fn new(items_max: usize, weight_max: usize) -> Self {
-        let (items, rejected_producers) = (VecDeque::new(), Vec::new());
+        let items = VecDeque::new();
+        let rejected_producers = Vec::new();
         let state = Mutex::new(BoundedQueueState {
             items,
             weight: 0,
@@ -200,7 +201,8 @@ mod tests {
 
     #[test]
     fn wait_ends_with_the_wanted_items() {
-        let (queue, now) = (BoundedQueue::new(9, 9), Some(Instant::now()));
+        let queue = BoundedQueue::new(9, 9);
+        let now = Some(Instant::now());
         queue.set_wake_threshold(2);
         queue.push(0, 0, 'a').unwrap();
         assert_eq!(queue.wait(now), WakeReason::Timeout);
@@ -218,8 +220,12 @@ mod tests {
         let queue = BoundedQueue::new(9, 9);
         std::thread::scope(|scope| {
             let takes = [(); 4].map(|()| scope.spawn(|| queue.take(1, true, &mut Vec::new())));
-            (0..4).for_each(|item| queue.push(0, 0, item).unwrap());
-            takes.into_iter().for_each(|take| assert_eq!(take.join().unwrap(), Some(vec![])));
+            for item in 0..4 {
+                queue.push(0, 0, item).unwrap();
+            }
+            for take in takes {
+                assert_eq!(take.join().unwrap(), Some(vec![]));
+            }
         });
         assert_eq!(queue.len(), 0);
     }

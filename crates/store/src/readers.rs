@@ -78,7 +78,9 @@ impl ReaderPools {
     /// The work of the thread that passes paced questions on, one at a time.
     #[expect(clippy::disallowed_methods, reason = "the thread is there to pause; no arbiter's is")]
     pub(crate) fn pacer(&self, notifier: Arc<CommitNotifier>) -> impl FnOnce() + use<> {
-        let (paced, searches, mut taken) = (Arc::clone(&self.paced), Arc::clone(&self.searches), Vec::new());
+        let paced = Arc::clone(&self.paced);
+        let searches = Arc::clone(&self.searches);
+        let mut taken = Vec::new();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         move || {
             while let Some(refused) = paced.take(1, true, &mut taken) {
@@ -222,7 +224,8 @@ fn query_by_owner(
     requests: &[(EntityKey, Vec<StoreQuery>)],
     done: &mut dyn FnMut(usize, Vec<QueryResult>),
 ) {
-    let (mut parts, mut counts) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut counts = Vec::new();
     for (owner, queries) in requests {
         let before = parts.len();
         let runs = queries.chunk_by(|one, next| !targets_other_owner(one) && !targets_other_owner(next));

@@ -166,7 +166,8 @@ fn read_rows(
     reader: &mut ExportLineReader<impl BufRead>,
     batches: &mut RestoreBatcher,
 ) -> Result<RestoreSummary, RestoreError> {
-    let (mut secret, mut rows) = (None, 0);
+    let mut secret = None;
+    let mut rows = 0;
     loop {
         let Some((line, hash_before)) = reader.next_line()? else {
             return Err(RestoreError::Truncated(reader.line));

@@ -55,7 +55,8 @@ pub(crate) fn write<T, E: From<StoreError>>(
     further.retain_mut(|lane| lane.connect().is_ok());
     let further = further.iter_mut().map(|lane| &mut **lane as &mut dyn StoreBackend);
     thread::scope(|scope| {
-        let (mut batches, mut threads) = (RestoreBatcher(Vec::new()), Vec::new());
+        let mut batches = RestoreBatcher(Vec::new());
+        let mut threads = Vec::new();
         for backend in [backend as &mut dyn StoreBackend].into_iter().chain(further) {
             let (lane, sent) = sync_channel(1);
             let run = move || sent.into_iter().try_for_each(|rows| backend.restore(rows));

@@ -277,7 +277,8 @@ impl Store {
             lister,
             threads,
         };
-        let (sets, notifier) = (Arc::clone(&inner.sets), Arc::clone(&inner.arbiters));
+        let sets = Arc::clone(&inner.sets);
+        let notifier = Arc::clone(&inner.arbiters);
         if let Some(sweeper) = backend.sweeper() {
             let erasures = Arc::clone(&erasures);
             inner.start("store-sweeper", move || sweeper::run(sweeper, &erasures))?;

@@ -303,7 +303,8 @@ impl AuthenticationStage {
                 }
             }
             Ok(request) if matches!(request.iq_type(), IqType::Get | IqType::Set) => {
-                let (host, is_form) = (self.host.domain.clone(), request.iq_type() == IqType::Get);
+                let host = self.host.domain.clone();
+                let is_form = request.iq_type() == IqType::Get;
                 let is_invitation = request.has_child("preauth", ns::PARS);
                 context.action = Some(ClientStreamAction::Register { host, request: Box::new(request) });
                 self.state = AuthenticationState::Register { is_form, is_invitation };
@@ -420,7 +421,8 @@ impl AuthenticationStage {
         context: &mut ClientStreamContext,
     ) -> ClientTransition {
         self.state = AuthenticationState::Idle;
-        let (account, failure) = (self.account.take(), SaslFailure::TemporaryAuthFailure);
+        let account = self.account.take();
+        let failure = SaslFailure::TemporaryAuthFailure;
         context.action = Some(ClientStreamAction::AuthenticationFailed { account, failure });
         Err(why.into())
     }

@@ -117,7 +117,8 @@ mod tests {
     #[test]
     fn in_the_long_run_the_rate_holds() {
         let mut rate = ByteRateLimiter::for_client(ms(0));
-        let (mut now, mut sent) = (Duration::ZERO, 0_u64);
+        let mut now = Duration::ZERO;
+        let mut sent = 0_u64;
         while sent < 10_000_000 {
             let delay = rate.consume(4_096, now);
             sent += 4_096;

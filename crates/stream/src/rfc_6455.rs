@@ -67,7 +67,8 @@ impl WebSocketCodec {
     /// Reads bytes of the connection. The text in them is moved to the front, and its length is returned. Pongs are
     /// appended to `out`, which must end with a complete frame.
     pub fn read(&mut self, bytes: &mut [u8], out: &mut Vec<u8>) -> usize {
-        let (mut position, mut text) = (0, 0);
+        let mut position = 0;
+        let mut text = 0;
         while position < bytes.len() && self.closed.is_none() {
             let Some(mut frame) = self.frame else {
                 if let Some(byte) = bytes.get(position) {
@@ -181,10 +182,14 @@ impl WebSocketFrame {
     fn unmask(&mut self, payload: &mut [u8]) {
         let mut chunks = payload.chunks_exact_mut(4);
         for chunk in &mut chunks {
-            chunk.iter_mut().zip(self.mask).for_each(|(byte, mask)| *byte ^= mask);
+            for (byte, mask) in chunk.iter_mut().zip(self.mask) {
+                *byte ^= mask;
+            }
         }
         let remaining = chunks.into_remainder();
-        remaining.iter_mut().zip(self.mask).for_each(|(byte, mask)| *byte ^= mask);
+        for (byte, mask) in remaining.iter_mut().zip(self.mask) {
+            *byte ^= mask;
+        }
         self.mask.rotate_left(remaining.len());
         self.remaining = self.remaining.saturating_sub(payload.len() as u64);
     }
@@ -203,7 +208,9 @@ pub(crate) fn write_text(parts: [&[u8]; 3], out: &mut Vec<u8>) {
 /// Appends a message of one frame.
 fn write(opcode: u8, parts: [&[u8]; 3], out: &mut Vec<u8>) {
     write_header(opcode, parts.iter().map(|part| part.len()).sum(), out);
-    parts.iter().for_each(|part| out.extend_from_slice(part));
+    for part in parts.iter() {
+        out.extend_from_slice(part);
+    }
 }
 
 fn write_header(opcode: u8, length: usize, out: &mut Vec<u8>) {
@@ -292,7 +299,9 @@ mod tests {
 
     /// Reads the bytes in pieces of this size. Returns the text, the answers, and whether the connection was closed.
     fn read(bytes: &[u8], size: usize) -> (Vec<u8>, Vec<u8>, bool) {
-        let (mut socket, mut text, mut out) = (WebSocketCodec::default(), Vec::new(), Vec::new());
+        let mut socket = WebSocketCodec::default();
+        let mut text = Vec::new();
+        let mut out = Vec::new();
         for piece in bytes.chunks(size) {
             let mut piece = piece.to_vec();
             let length = socket.read(&mut piece, &mut out);
@@ -333,7 +342,8 @@ mod tests {
     fn written_frames_are_read_back() {
         for length in [0, 125, 126, 70_000] {
             let text = vec![b'x'; length];
-            let (mut masked, mut said) = (Vec::new(), Vec::new());
+            let mut masked = Vec::new();
+            let mut said = Vec::new();
             write_masked(&text, &mut masked);
             check("masked by nothing", &masked, &text, &[], false);
             write_text([&text, &[], &[]], &mut said);

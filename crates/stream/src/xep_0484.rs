@@ -6,9 +6,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use stentor_auth::{
-    Credential, KnownClient, Mechanism, MechanismOffer, TokenVerdict, limits::TOKEN_TTL_MILLISECONDS,
-};
+use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
+use stentor_auth::{Credential, KnownClient, Mechanism, MechanismOffer, TokenVerdict};
 use stentor_xml::{Element, escape_attribute};
 use stentor_xmpp::{BareJid, ns};
 
@@ -86,7 +85,8 @@ impl ClientLogin {
             let text = agent.child(name, ns::SASL2).map(|child| child.text());
             text.filter(|text| !text.is_empty() && text.len() <= AGENT_NAME_BYTES_MAX)
         };
-        let (software, device) = (text("software"), text("device"));
+        let software = text("software");
+        let device = text("device");
         Some(Self { id: id.to_owned(), software, device, ..Self::default() })
     }
 

@@ -69,7 +69,8 @@ impl TestDatabase {
 
     /// Environment variables for a server in `folder`.
     pub fn settings(&self, folder: &Path) -> [(&'static str, String); 4] {
-        let (Self { user, address, name, .. }, (engine, scheme)) = (self, self.engine.names());
+        let Self { user, address, name, .. } = self;
+        let (engine, scheme) = self.engine.names();
         write_private(&folder.join("password"), &self.password);
         [
             ("STENTOR__STORE__ENGINE", engine.to_owned()),

@@ -2,10 +2,9 @@
 //! can also hold back the data that clients send, and forward it later.
 
 use parking_lot::Mutex;
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::thread;
+use std::{io, thread};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

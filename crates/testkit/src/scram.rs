@@ -77,7 +77,9 @@ pub fn finish(challenge: &str, local: &str, password: &str, binding: &ClientChan
     let field = |name: &str| {
         challenge.split(',').find_map(|f| f.strip_prefix(name)).expect("the server sends it").to_owned()
     };
-    let (nonce, salt, iterations) = (field("r="), field("s="), field("i="));
+    let nonce = field("r=");
+    let salt = field("s=");
+    let iterations = field("i=");
     let salt = BASE64.decode(salt).expect("base64");
     let salted = salted(password, &salt, iterations.parse().expect("a count"));
     let client_key = mac(&salted, b"Client Key");

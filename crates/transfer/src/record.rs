@@ -186,8 +186,8 @@ pub struct TransferContact {
 impl TransferContact {
     /// A contact with the subscription `none`, `to`, `from` or `both`.
     pub fn new(jid: &str, subscription: &str) -> Self {
-        let (is_to, is_from) =
-            (matches!(subscription, "to" | "both"), matches!(subscription, "from" | "both"));
+        let is_to = matches!(subscription, "to" | "both");
+        let is_from = matches!(subscription, "from" | "both");
         Self { jid: jid.to_owned(), is_to, is_from, ..Self::default() }
     }
 

@@ -82,7 +82,9 @@ impl UploadSlot {
         let text = String::from_utf8(URL_SAFE_NO_PAD.decode(ticket).ok()?).ok()?;
         let mut parts = text.splitn(4, ' ');
         let mut number = || parts.next()?.parse::<u64>().ok();
-        let (bytes, issued_at, number) = (number()?, number()?, number()?);
+        let bytes = number()?;
+        let issued_at = number()?;
+        let number = number()?;
         let slot = Self { account: parts.next()?.to_owned(), bytes, issued_at, number };
         let is_ours = bool::from(slot.name(key).as_bytes().ct_eq(name.as_bytes()));
         let issued_at = Duration::from_millis(slot.issued_at);
@@ -93,7 +95,9 @@ impl UploadSlot {
 
 fn sign(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
-    parts.iter().for_each(|part| mac.update(part));
+    for part in parts.iter() {
+        mac.update(part);
+    }
     mac.finalize().into_bytes().into()
 }
 
@@ -116,7 +120,8 @@ mod tests {
             issued_at: 1_000_000_000,
             number: 7,
         };
-        let (ticket, name) = (slot.ticket(), slot.name(&key));
+        let ticket = slot.ticket();
+        let name = slot.name(&key);
         assert_eq!(name.len(), 32);
         let at = |seconds: i64| Duration::from_secs(1_000_000_u64.saturating_add_signed(seconds));
         let check = |what: &str,

@@ -276,7 +276,8 @@ impl<'a> ElementRef<'a> {
 impl PartialEq for Element {
     fn eq(&self, other: &Self) -> bool {
         let is_same = |index: usize| {
-            let (a, b) = (ElementRef { element: self, index }, ElementRef { element: other, index });
+            let a = ElementRef { element: self, index };
+            let b = ElementRef { element: other, index };
             a.data().is_text == b.data().is_text
                 && a.data().end == b.data().end
                 && a.is(b.name(), b.namespace())

@@ -93,7 +93,8 @@ mod tests {
     #[test]
     fn escapes_what_a_reader_would_change() {
         let check = |input: &str, text: &str, attribute: &str| {
-            let (mut as_text, mut as_attribute) = (String::new(), String::new());
+            let mut as_text = String::new();
+            let mut as_attribute = String::new();
             escape_text(input, &mut as_text);
             escape_attribute(input, &mut as_attribute);
             assert_eq!((as_text.as_str(), as_attribute.as_str()), (text, attribute), "{input:?}");

@@ -148,7 +148,8 @@ fn best(runs: usize, readers: &mut [BenchmarkedParser<'_>]) -> Vec<Duration> {
 fn main() {
     let document = document();
     let from = Jid::parse("romeo@example.net/orchard").expect("an address");
-    let (mut out, mut other) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut other = Vec::new();
     let mut readers: [BenchmarkedParser<'_>; 6] = [
         ("stentor, bytes in to bytes out", Box::new(|| stentor(&document, &from, &mut out))),
         ("stentor, framer alone", Box::new(|| framer_alone(&document))),

@@ -141,7 +141,8 @@ fn talk(testbed: &FederationTestbed) -> Result {
     let _bridge = bridge(testbed)?;
     let _synapse = synapse(testbed)?;
     socket(SYNAPSE.0, SYNAPSE.1)?;
-    let (carol, alice) = (account("carol")?, account("alice")?);
+    let carol = account("carol")?;
+    let alice = account("alice")?;
     let room = json!({ "name": "bench", "invite": ["@alice:matrix.test"] });
     let room = field(&matrix_request("POST", "createRoom", &carol, &room)?, "room_id")?;
     matrix_request("POST", &format!("join/{room}"), &alice, &json!({}))?;

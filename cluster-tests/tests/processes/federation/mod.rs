@@ -282,8 +282,8 @@ fn check_pep_filtering(juliet: &mut TestClient, romeo: &mut TestClient) -> Resul
             continue;
         }
         // His own server asks too.
-        let (from, id) =
-            (asked.attribute("from").unwrap_or_default(), asked.attribute("id").unwrap_or_default());
+        let from = asked.attribute("from").unwrap_or_default();
+        let id = asked.attribute("id").unwrap_or_default();
         romeo.try_send(&format!(
             "<iq type='result' to='{from}' id='{id}'><query xmlns='http://jabber.org/protocol/disco#info'>\
              <identity category='client' type='pc'/><feature var='{TUNE}+notify'/></query></iq>"

@@ -17,7 +17,8 @@ fn meet(testbed: &FederationTestbed) -> Result {
     let prosody = PeerServer::Prosody { is_managed: true }.start(testbed, DomainProof::Certificate)?;
     let mut juliet = testbed.log_in(OURS, "juliet")?;
     let mut romeo = testbed.log_in(THEIRS, "romeo")?;
-    let (ours, theirs) = ("hall@rooms.our.test", "hall@rooms.their.test");
+    let ours = "hall@rooms.our.test";
+    let theirs = "hall@rooms.their.test";
     for room in [ours, theirs] {
         // The first occupant owns the room.
         let (first, second) =

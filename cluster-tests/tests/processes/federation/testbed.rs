@@ -85,7 +85,8 @@ impl FederationTestbed {
         } else {
             String::new()
         };
-        let (folder, (domain, address)) = (self.folder.path(), OURS);
+        let folder = self.folder.path();
+        let (domain, address) = OURS;
         let configuration = format!(
             r#"
 data = "data"

@@ -27,7 +27,8 @@ fn expect_contacts(juliet: &mut TestClient, expected: &[&str]) {
 #[ignore = "needs OpenLDAP"]
 fn nested_groups_become_contacts() {
     // The inner group is outside the base, and contains the outer one again.
-    let (outer, inner) = ("cn=House Capulet,ou=groups,dc=test", "cn=Servants,dc=test");
+    let outer = "cn=House Capulet,ou=groups,dc=test";
+    let inner = "cn=Servants,dc=test";
     let entries = [
         ["juliet", "nurse", "tybalt", "romeo"].map(user_entry).concat(),
         group(outer, &[&dn("juliet"), "CN=DEAR  TYBALT, ou=People,dc=test", inner, &dn("nobody")]),

@@ -43,7 +43,8 @@ fn only_the_right_password_logs_in() {
 fn wrong_settings_are_never_a_wrong_password() {
     let slapd = Slapd::start("security tls=1\n", &user_entry("juliet"));
     let other = Slapd::start("", &user_entry("juliet"));
-    let (plain, port) = (slapd.plain, slapd.secure.port());
+    let plain = slapd.plain;
+    let port = slapd.secure.port();
     for (ldap, expected) in [
         (format!("servers = ['ldap://{plain}']\nstarttls = 'always'"), None),
         (format!("servers = ['ldap://{plain}']"), Some("the directory requires TLS")),
@@ -58,9 +59,9 @@ fn wrong_settings_are_never_a_wrong_password() {
         let server = start(&settings(&slapd, NO_ROUNDS, &ldap));
         let outcome = outcome(&server, "juliet", PASSWORD);
         assert_eq!(outcome, if expected.is_none() { "success" } else { "internal-server-error" }, "{ldap}");
-        expected
-            .into_iter()
-            .for_each(|expected| assert_fails(run_command(&server, "ldap sync DOMAIN"), expected));
+        if let Some(expected) = expected {
+            assert_fails(run_command(&server, "ldap sync DOMAIN"), expected);
+        }
     }
 }
 

@@ -124,7 +124,8 @@ fn certificates() -> (String, String, String) {
     let mut ca_cert = CertificateParams::default();
     ca_cert.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca_cert.distinguished_name.push(DnType::CommonName, "Authority of one directory");
-    let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let authority_key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate().unwrap();
     let root = ca_cert.self_signed(&authority_key).unwrap();
     let own = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     (

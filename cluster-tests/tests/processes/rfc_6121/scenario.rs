@@ -90,7 +90,9 @@ impl<'a> ClusterScenario<'a> {
         self.act(&client_action)
             .and_then(|()| self.wait_for_barrier())
             .map_err(|error| format!("{client_action:?}: {error}"))?;
-        self.clients.values_mut().for_each(|present| present.inbox.clear());
+        for present in self.clients.values_mut() {
+            present.inbox.clear();
+        }
         Ok(())
     }
 

@@ -19,7 +19,8 @@ fn who_enters_a_large_room_sees_everybody() -> Result {
         let localpart = format!("person{account}");
         server.add_user(&localpart, "secret")?;
         for number in 0..USERS.1 {
-            let (address, resource) = (server.address(TlsMode::Direct), format!("x{number}"));
+            let address = server.address(TlsMode::Direct);
+            let resource = format!("x{number}");
             let mut client = TestClient::log_in(address, server.ca_file(), &localpart, "secret", &resource)?;
             let nick = format!("{localpart}-{number}");
             let shown = enter(&mut client, &nick)?;

@@ -178,7 +178,9 @@ fn room_and_occupants_survive_killed_members() -> Result {
     let mut cluster = cluster(&MEMBERS)?;
     let told = run_scenario(&mut cluster);
     if told.is_err() {
-        MEMBERS.iter().for_each(|name| println!("--- log of {name}:\n{}", cluster.log_tail(name)));
+        for name in MEMBERS.iter() {
+            println!("--- log of {name}:\n{}", cluster.log_tail(name));
+        }
     }
     told
 }

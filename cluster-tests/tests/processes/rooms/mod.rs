@@ -52,7 +52,8 @@ impl RoomParticipant {
         server: &dyn TestServer,
     ) -> Result<Self> {
         let jid = format!("{nick}@{DOMAIN}");
-        let (address, ca_cert) = (server.address(TlsMode::Starttls), server.ca_file());
+        let address = server.address(TlsMode::Starttls);
+        let ca_cert = server.ca_file();
         let login = LoginParams { address, tls: TlsMode::Starttls, jid: &jid, password, ca_cert };
         let driver = ClientDriver::start(program, login)?;
         let mut user = Self { nick, driver };

@@ -22,8 +22,9 @@ use xep_0133::{STANDARD_COMMANDS, StandardCommand};
 
 /// The receiver of the requests that accounts pass on. They run on the caller's thread.
 pub(crate) fn request_handler(context: &AdminContext) -> CallHandler {
-    let (context, thread, arriving) =
-        (context.clone(), Handle::current(), Arc::new(Semaphore::new(AD_HOC_ROLE_LOOKUPS_MAX)));
+    let context = context.clone();
+    let thread = Handle::current();
+    let arriving = Arc::new(Semaphore::new(AD_HOC_ROLE_LOOKUPS_MAX));
     Box::new(move |request| {
         let Ok(arriving) = Arc::clone(&arriving).try_acquire_owned() else {
             return reply(&context, &request, Err(StanzaCondition::ResourceConstraint.into()));
@@ -43,7 +44,9 @@ fn reply(context: &AdminContext, request: &Stanza, answer: Result<Element, Stanz
             reply
         }),
     };
-    reply.into_iter().for_each(|reply| context.administration.respond_to_call(reply));
+    if let Some(reply) = reply {
+        context.administration.respond_to_call(reply);
+    }
 }
 
 /// The command of a request without its form. Clients such as slixmpp find the session of an error by it.
@@ -124,8 +127,8 @@ async fn answer(
     if payload.namespace() == ns::DISCO_ITEMS {
         return Ok(menu(request, from.domain(), caller.as_ref()));
     }
-    let (caller, node) =
-        (caller.ok_or(StanzaCondition::Forbidden)?, payload.attribute("node").unwrap_or_default());
+    let caller = caller.ok_or(StanzaCondition::Forbidden)?;
+    let node = payload.attribute("node").unwrap_or_default();
     // XEP-0133 5
     let command = AdHocCommand::all()
         .find(|command| command.node() == node)

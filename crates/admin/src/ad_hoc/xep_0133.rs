@@ -324,7 +324,8 @@ impl StandardCommand {
     ) -> OperationResult<Option<Vec<(&'static str, Value)>>> {
         let (Some(removed_by), [input]) = (self.remove_operation(), self.inputs) else { return Ok(None) };
         let missing = || ControlError::bad_request(format!("the form needs the field {}", input.name));
-        let (wanted, fixed) = (form.values(input.name).ok_or_else(missing)?, self.fixed_fields()?);
+        let wanted = form.values(input.name).ok_or_else(missing)?;
+        let fixed = self.fixed_fields()?;
         // Another spelling of a listed address would add it, and then remove it.
         let prepared = |it: &String| Jid::parse(it.trim()).map_or_else(|_| it.clone(), |jid| jid.to_string());
         let wanted: Vec<_> = wanted.iter().map(prepared).collect();
@@ -348,8 +349,10 @@ impl StandardCommand {
         domain: &str,
         form: &SubmittedForm,
     ) -> OperationResult<Element> {
-        let (caller, mut failures) = (self.caller(caller, domain), Vec::new());
-        let (mut lines, mut output) = (Vec::new(), Value::Null);
+        let caller = self.caller(caller, domain);
+        let mut failures = Vec::new();
+        let mut lines = Vec::new();
+        let mut output = Value::Null;
         let calls = match self.diff_calls(form, &self.current_values(context, &caller).await?)? {
             Some(edits) => edits,
             None => self.operation_inputs(form)?.into_iter().map(|input| (self.operation, input)).collect(),

@@ -31,7 +31,8 @@ fn reference(name: &str) -> Value {
 }
 
 fn data(fields: &str) -> Value {
-    let (mut properties, mut required) = (Map::new(), Vec::new());
+    let mut properties = Map::new();
+    let mut required = Vec::new();
     for field in fields.split(' ') {
         let name = field.trim_matches(['+', '?']);
         let schema = match name {

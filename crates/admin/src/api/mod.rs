@@ -146,7 +146,8 @@ async fn input(
     entry: &OperationEntry,
     caller: &Caller,
 ) -> Result<Value, ApiError> {
-    let (header, bytes_max) = (|name| request.headers().get(name), entry.metadata.input_bytes_max);
+    let header = |name| request.headers().get(name);
+    let bytes_max = entry.metadata.input_bytes_max;
     let too_large = || {
         ApiError::new(413, "too-large", format!("the body of this operation has at most {bytes_max} bytes"))
     };

@@ -28,7 +28,8 @@ pub(super) fn description() -> Value {
         SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
     let mut named = settings.for_serialize().into_generator();
     let outputs: Vec<_> = offered.map(|entry| (entry, (entry.named_output)(&mut named).to_value())).collect();
-    let (mut schemas, mut paths) = (named.take_definitions(true), Map::new());
+    let mut schemas = named.take_definitions(true);
+    let mut paths = Map::new();
     for (entry, output) in outputs {
         let name = entry.metadata.name;
         if let Some(own) = referenced_name(&output).and_then(|name| schemas.get_mut(name)) {
@@ -116,7 +117,8 @@ fn referenced_name(schema: &Value) -> Option<&str> {
 }
 
 fn path(entry: &OperationEntry, name: &str, output: &Value) -> Value {
-    let (metadata, input) = (&entry.metadata, entry.input_schema());
+    let metadata = &entry.metadata;
+    let input = entry.input_schema();
     let refusal =
         |status: &str| (status.to_owned(), json!({ "$ref": format!("#/components/responses/{status}") }));
     let mut responses: Map<_, _> = ERROR_STATUSES.iter().map(|(status, _)| refusal(status)).collect();
@@ -160,7 +162,8 @@ mod tests {
     #[test]
     fn choices_are_enums_and_answers_have_names() {
         let description = description();
-        let (text, schemas) = (description.to_string(), &description["components"]["schemas"]);
+        let text = description.to_string();
+        let schemas = &description["components"]["schemas"];
         assert!(!text.contains("\"const\""));
         assert_eq!(schemas["Role"]["enum"], json!(["read", "moderate", "administer"]));
         let answer = &description["paths"]["/api/v1/user.list"]["post"]["responses"]["200"];
@@ -189,8 +192,8 @@ mod tests {
             let (settings, fields): (Vec<_>, Vec<_>) =
                 entry.fields().into_iter().partition(|it| it.is_setting);
             for (index, field) in fields.iter().enumerate() {
-                let (start, bold) =
-                    (if index == 0 { "\n" } else { "" }, if field.is_required { "**" } else { "" });
+                let start = if index == 0 { "\n" } else { "" };
+                let bold = if field.is_required { "**" } else { "" };
                 let text = field.description.replace('[', "(").replace(']', ")");
                 page += &format!("{start}- {bold}`{}`{bold}: {text}\n", field.name);
             }

@@ -7,8 +7,7 @@ use stentor_xmpp::BareJid;
 
 use super::{CliError, CliOutput, password};
 use crate::inputs::PasswordInput;
-use crate::socket::ControlClient;
-use crate::socket::ServerProcess;
+use crate::socket::{ControlClient, ServerProcess};
 use crate::{ControlErrorKind, Operation, OperationMetadata, ResultPage};
 
 /// A command's connection to the running server, and its output.

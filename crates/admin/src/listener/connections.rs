@@ -25,7 +25,8 @@ pub(super) struct AdminConnectionPermit(AdminConnections, ConnectionEndpoints);
 impl AdminConnections {
     /// `None` if a limit is reached. A proxy on loopback may use all places.
     pub(super) fn try_acquire(&self, endpoints: ConnectionEndpoints) -> Option<AdminConnectionPermit> {
-        let (mut open, address) = (self.0.borrow_mut(), endpoints.1.ip());
+        let mut open = self.0.borrow_mut();
+        let address = endpoints.1.ip();
         let own = open.keys().filter(|(_, peer)| peer.ip() == address).count();
         let is_greedy = own >= HTTP_ADDRESS_CONNECTIONS_MAX && !address.is_loopback();
         if is_greedy || open.len() >= HTTP_CONNECTIONS_MAX || open.contains_key(&endpoints) {
@@ -86,7 +87,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn connection_stalls_only_between_requests() {
-        let (permits, ends) = (AdminConnections::default(), endpoints([192, 0, 2, 1], 1));
+        let permits = AdminConnections::default();
+        let ends = endpoints([192, 0, 2, 1], 1);
         let permit = permits.try_acquire(ends).unwrap();
         permits.set_busy(ends, true);
         assert!(timeout(10 * HTTP_STALL_TIMEOUT, permit.wait_until_stalled()).await.is_err());

@@ -102,7 +102,8 @@ async fn accept(
     let app = app.default_service(web::to(api::handle_not_found));
     let watched = permits.clone();
     let app = app.wrap_fn(move |request, service| {
-        let (permits, ends) = (watched.clone(), (local, request.peer_addr().unwrap_or(local)));
+        let permits = watched.clone();
+        let ends = (local, request.peer_addr().unwrap_or(local));
         permits.set_busy(ends, true);
         let answer = service.call(request);
         async move {
@@ -126,7 +127,8 @@ async fn accept(
         };
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
         let Some(permit) = permits.try_acquire((local, peer)) else { continue };
-        let (service, context) = (Rc::clone(&service), context.clone());
+        let service = Rc::clone(&service);
+        let context = context.clone();
         spawn(async move {
             let Some(admin_stream) = secure(stream, security, &context).await else { return };
             tokio::select! {

@@ -63,18 +63,21 @@ impl CounterSnapshot {
 impl HealthMonitor {
     /// Records from [`Self::start`] on, until the future is dropped.
     pub async fn run(context: AdminContext) {
-        let (monitor, administration) = (&context.monitor, &context.administration);
+        let monitor = &context.monitor;
+        let administration = &context.administration;
         monitor.start_signal.notified().await;
         let mut past = VecDeque::from([CounterSnapshot::capture(administration)]);
         for step in 0_usize.. {
             if step.is_multiple_of(SAMPLES_PER_ALERT_CHECK)
                 && let Some((first, last)) = past.front().zip(past.back())
             {
-                let (found, load_alerts) = (alerts::find(&context).await, alerts::load_alerts(first, last));
+                let found = alerts::find(&context).await;
+                let load_alerts = alerts::load_alerts(first, last);
                 let unreachable = alerts::unreachable(&context);
                 let mut state = monitor.state.lock();
-                (state.alerts, state.load_alerts, state.unreachable) =
-                    ([found, load_alerts.clone()].concat(), load_alerts, unreachable);
+                state.alerts = [found, load_alerts.clone()].concat();
+                state.load_alerts = load_alerts;
+                state.unreachable = unreachable;
             }
             sleep(SAMPLE_INTERVAL).await;
             let (_, _, sessions) = administration.count().await;
@@ -128,7 +131,8 @@ pub(crate) fn percentile(counts: &[u64], part: f64) -> Option<f64> {
         if count > 0.0 && rank <= count {
             return Some(if upper.is_finite() { lower + (upper - lower) * rank / count } else { lower });
         }
-        (rank, lower) = (rank - count, upper);
+        rank = rank - count;
+        lower = upper;
     }
     None
 }
@@ -145,7 +149,9 @@ mod tests {
             let histogram = Histogram::default();
             histogram.observe(Duration::from_secs(9));
             let before = counts(&histogram);
-            milliseconds.iter().for_each(|it| histogram.observe(Duration::from_millis(*it)));
+            for it in milliseconds.iter() {
+                histogram.observe(Duration::from_millis(*it));
+            }
             let found = percentile(&bucket_deltas(&before, &counts(&histogram)), part);
             assert_eq!(found.map(|seconds| (seconds * 1e3).round()), expected, "{milliseconds:?}");
         };

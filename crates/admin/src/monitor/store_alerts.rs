@@ -24,7 +24,9 @@ async fn domains(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     entries.retain(|entry| {
         context.require_served(&entry.domain).and(context.require_open(&entry.domain)).is_ok()
     });
-    let (mut bare, mut failing, mut unfollowed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut bare = Vec::new();
+    let mut failing = Vec::new();
+    let mut unfollowed = Vec::new();
     for entry in entries {
         if context.providers.for_domain(&entry.domain).is_some_and(|gate| gate.ldap().is_some())
             && LdapSyncReport::load_last(context, &entry.domain)

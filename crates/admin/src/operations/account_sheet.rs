@@ -83,7 +83,8 @@ fn records(text: &str, delimiter: u8) -> impl Iterator<Item = (StringRecord, &st
         .flexible(true)
         .from_reader(text.as_bytes().take(0));
     std::iter::from_fn(move || {
-        let (start, mut record) = (reader.position().byte() as usize, ByteRecord::new());
+        let start = reader.position().byte() as usize;
+        let mut record = ByteRecord::new();
         // The reader has no limit of its own, and takes eight bytes for each cell. A character has up to four bytes.
         reader.get_mut().set_limit(TABLE_ROW_BYTES_MAX as u64 + 4);
         // A reader of bytes in memory that allows any number of cells has no errors.
@@ -109,7 +110,8 @@ impl AccountSheet {
         let found =
             headers.min_by_key(|(place, _, it)| (it.password.is_none(), *place, Reverse(it.cells.len())));
         let (place, delimiter, header) = found.ok_or(NO_HEADER)?;
-        let (mut rows, mut line) = (Vec::new(), 1);
+        let mut rows = Vec::new();
+        let mut line = 1;
         for (number, (cells, raw)) in records(&text, delimiter).enumerate() {
             // The reader skips empty lines before a record.
             let first = line + raw.bytes().take_while(|byte| *byte == b'\n').count() as u64;
@@ -174,7 +176,8 @@ impl SheetHeader {
     fn parse_row(&self, line: u64, cells: &StringRecord, raw: &str) -> SheetRow {
         let cell = |at| cells.get(at).unwrap_or_default();
         let domain = self.domain.map(|at| cell(at).trim().to_owned()).filter(|domain| !domain.is_empty());
-        let (name, written) = (cell(self.name).trim(), self.password.map_or("", cell));
+        let name = cell(self.name).trim();
+        let written = self.password.map_or("", cell);
         let password = if self.is_padded && !written.contains('"') { written.trim() } else { written };
         let further = raw.matches('\n').count() as u64;
         let problem = match () {
@@ -275,7 +278,9 @@ mod tests {
         }
         check("user\nann\nUser", &["2 ann ", "3 User ! the row may be the header…"]);
         check("jid,password,Password\na,one,two", &["the file has two columns password: remove one"]);
-        ["", "a@x,one\n"].iter().for_each(|text| check(text, &["the file has no header…"]));
+        for text in ["", "a@x,one\n"].iter() {
+            check(text, &["the file has no header…"]);
+        }
     }
 
     #[test]

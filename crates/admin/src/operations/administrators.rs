@@ -6,13 +6,12 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::EntityCommand;
 
 use super::tokens::limit;
-use crate::administrators;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
-    OperationResult, OperationTarget, ResultPage,
+    OperationResult, OperationTarget, ResultPage, administrators,
 };
 
 /// Give an account a role, or change its role
@@ -90,7 +89,8 @@ impl Operation for List {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        let (mut after, mut entries) = (self.after.map(|after| after.0), Vec::new());
+        let mut after = self.after.map(|after| after.0);
+        let mut entries = Vec::new();
         loop {
             let listed = context
                 .administrators(caller.domain.as_deref(), after.as_ref(), CONTROL_PAGE_ENTRIES_MAX)

@@ -140,7 +140,8 @@ impl Operation for Delete {
         context.send_command(&jid, EntityCommand::Flush).await?;
         let mut deleted = 0_u64;
         for is_left in [false, true] {
-            let (mut after, mut has_more) = (LogId(0), true);
+            let mut after = LogId(0);
+            let mut has_more = true;
             while has_more {
                 let rows;
                 (rows, has_more) =
@@ -193,7 +194,8 @@ pub(crate) async fn read(
 
 /// The messages of these rows, as many as fit into a reply.
 fn page(rows: &[LogRow], has_more: bool) -> ArchivePage {
-    let (mut page, mut bytes) = (ArchivePage { entries: Vec::new(), next: None }, 0);
+    let mut page = ArchivePage { entries: Vec::new(), next: None };
+    let mut bytes = 0;
     for row in rows {
         if bytes > ARCHIVE_PAGE_BYTES {
             return page;

@@ -95,8 +95,8 @@ impl Operation for List {
                 event,
             })
         };
-        let (mut entries, mut before) =
-            (Vec::new(), Some(self.after.map_or(LogId::END, LogId).min(LogId::END)));
+        let mut entries = Vec::new();
+        let mut before = Some(self.after.map_or(LogId::END, LogId).min(LogId::END));
         while let Some(end) = before.filter(|_| entries.len() <= limit) {
             let query = StoreQuery::LogBetween {
                 contact: domain.map(|domain| index(domain).into()),
@@ -141,7 +141,8 @@ impl Operation for List {
         while all.has_more && self.limit > 0 {
             let page = cli_session.call(&self)?;
             self.limit = self.limit.saturating_sub(page.entries.len() as u32);
-            (self.after, all.has_more) = (page.entries.last().map(|last| last.id), page.has_more);
+            self.after = page.entries.last().map(|last| last.id);
+            all.has_more = page.has_more;
             all.entries.extend(page.entries);
         }
         cli_session.output.print(&all.entries, |_| self.format_output(&all))

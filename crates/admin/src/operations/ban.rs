@@ -110,8 +110,8 @@ impl Operation for Ban {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<BanReport> {
         let scope = context.scope(self.host.as_ref(), caller)?;
-        let (scope, is_local) =
-            (scope.as_deref(), origin(context, caller, &self.jid)? == AccountOrigin::Local);
+        let scope = scope.as_deref();
+        let is_local = origin(context, caller, &self.jid)? == AccountOrigin::Local;
         let mut ban_report = BanReport {
             jid: self.jid.to_string(),
             is_dry_run: self.dry_run,
@@ -129,7 +129,8 @@ impl Operation for Ban {
         }
         // Rooms come first, since more people see those messages.
         for (walk_target, noun) in [(WalkTarget::Rooms, "rooms"), (WalkTarget::Accounts, "accounts")] {
-            let (mut walk, mut searched) = (EntityWalk::new(context, walk_target, scope), 0);
+            let mut walk = EntityWalk::new(context, walk_target, scope);
+            let mut searched = 0;
             while let Some(page) = walk.next_page().await? {
                 let results =
                     join_all(page.iter().map(|owner| self.purge_entity(context, caller, owner))).await;
@@ -199,7 +200,8 @@ impl Ban {
         caller: &Caller,
         ban_report: &mut BanReport,
     ) -> OperationResult<()> {
-        let (jid, is_dry_run) = (&self.jid, self.dry_run);
+        let jid = &self.jid;
+        let is_dry_run = self.dry_run;
         // Disabling removes them too, but does not count them.
         ban_report.invitations = invitation_list::revoke_all(context, jid, is_dry_run).await?;
         match context.send_command(jid, EntityCommand::Describe).await {
@@ -263,7 +265,8 @@ impl Ban {
             return Ok(all);
         }
         loop {
-            let (sender, retractions) = (self.jid.to_string(), RETRACTIONS_MAX.saturating_sub(all.archived));
+            let sender = self.jid.to_string();
+            let retractions = RETRACTIONS_MAX.saturating_sub(all.archived);
             let admin_command = PurgeCommand {
                 sender,
                 since: self.since(),
@@ -276,7 +279,8 @@ impl Ban {
             else {
                 return Ok(all);
             };
-            let (waiting, archived) = (all.waiting + batch.waiting, all.archived + batch.archived);
+            let waiting = all.waiting + batch.waiting;
+            let archived = all.archived + batch.archived;
             all = PurgeResult { waiting, archived, requests: all.requests + batch.requests, ..batch };
             if all.next.is_none() {
                 break;
@@ -310,11 +314,13 @@ impl BanReport {
         let has_some = u64::from(waiting + archived + requests > 0);
         if matches!(owner, EntityKey::User(_)) {
             self.accounts += has_some;
-            (self.waiting, self.archived) = (self.waiting + waiting, self.archived + archived);
+            self.waiting = self.waiting + waiting;
+            self.archived = self.archived + archived;
             self.requests += requests;
             return;
         }
-        (self.rooms, self.room_messages) = (self.rooms + has_some, self.room_messages + archived);
+        self.rooms = self.rooms + has_some;
+        self.room_messages = self.room_messages + archived;
         self.owned += u64::from(is_sole_owner);
         if is_sole_owner && self.own_rooms.len() < CONTROL_PAGE_ENTRIES_MAX {
             self.own_rooms.push(owner.jid().to_string());

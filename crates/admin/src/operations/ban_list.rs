@@ -67,7 +67,8 @@ impl Operation for Unban {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
-        let (scope, jid) = (context.scope(self.host.as_ref(), caller)?, self.jid);
+        let scope = context.scope(self.host.as_ref(), caller)?;
+        let jid = self.jid;
         let hosts = context.hosts();
         let rules = hosts.domains.rules(rules_name(scope.as_deref()));
         let is_listed = rules.is_some_and(|rules| rules.banned.contains(jid.as_str()));
@@ -130,7 +131,8 @@ impl Operation for Banned {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        let (scope, hosts) = (context.scope(self.host.as_ref(), caller)?, context.hosts());
+        let scope = context.scope(self.host.as_ref(), caller)?;
+        let hosts = context.hosts();
         let after = self.after.as_deref().and_then(|after| after.split_once(' ')).unwrap_or_default();
         let is_meant =
             |rules: &&HostRules| *rules.host >= *after.0 && scope.as_ref().is_none_or(|it| *it == rules.host);

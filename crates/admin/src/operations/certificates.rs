@@ -54,7 +54,8 @@ impl Operation for Add {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
-        let (chain, key) = (self.certificate.text.as_bytes(), self.key.text.as_bytes());
+        let chain = self.certificate.text.as_bytes();
+        let key = self.key.text.as_bytes();
         Ok(CertificateChangeReport { warnings: context.keystore.add(&self.domain, chain, key).await? })
     }
 

@@ -57,8 +57,8 @@ impl From<ChatSummary> for ChatEntry {
     fn from(ChatSummary { with, unread, read, folder, muted_until, id, time, stanza }: ChatSummary) -> Self {
         let message = Stanza::parse(&stanza).ok();
         let part = |part: fn(&Stanza) -> Option<String>| message.as_ref().and_then(part);
-        let (from, to) =
-            (part(|it| it.from().map(ToString::to_string)), part(|it| it.to().map(ToString::to_string)));
+        let from = part(|it| it.from().map(ToString::to_string));
+        let to = part(|it| it.to().map(ToString::to_string));
         let last = ArchiveEntry { time, from, to, text: part(|it| it.child_text("body")), stanza };
         Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
     }

@@ -235,7 +235,8 @@ impl Operation for Locate {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SlotLocation> {
-        let (cluster, jid) = (context.cluster()?, self.jid.0);
+        let cluster = context.cluster()?;
+        let jid = self.jid.0;
         let key = match context.hosts().is_room_service(jid.domain()) {
             true => EntityKey::Room(jid),
             false => context.require_served(jid.domain()).map(|()| EntityKey::User(jid))?,

@@ -40,7 +40,8 @@ impl Operation for List {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
-        let (config, mut entries) = (context.config(), Vec::new());
+        let config = context.config();
+        let mut entries = Vec::new();
         for domain in config.components.secrets.keys() {
             let links = links(context, domain, remote::ListRemoteLinks {}).await?;
             entries.push(ComponentEntry {

@@ -64,7 +64,8 @@ impl Operation for Link {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ConsoleLink> {
-        let (site, minutes) = (site(context)?, self.minutes.clamp(1, MINUTES_MAX));
+        let site = site(context)?;
+        let minutes = self.minutes.clamp(1, MINUTES_MAX);
         let domain = self.domain.map(|domain| domain.0);
         domain.iter().try_for_each(|domain| context.require_served(domain))?;
         // Nobody learns the token's own secret, so the link is of no use for the API.

@@ -111,7 +111,9 @@ impl Operation for Add {
                 Self { domains: batch.to_vec(), profile: self.profile.clone(), tenant: self.tenant.clone() };
             match cli_session.call(&batch) {
                 Ok(report) => {
-                    report.warnings.iter().for_each(|text| cli_session.output.print_warning(text, None))
+                    for text in report.warnings.iter() {
+                        cli_session.output.print_warning(text, None);
+                    }
                 }
                 Err(cli_error) if number == 0 => return Err(cli_error),
                 Err(cli_error) => {
@@ -161,7 +163,8 @@ impl Operation for List {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        let (hosts, after) = (context.hosts(), self.after.as_deref());
+        let hosts = context.hosts();
+        let after = self.after.as_deref();
         if let Some(own) = &caller.domain {
             let entries =
                 hosts.domains.host(own).filter(|_| after.is_none()).map(|served| entry(served.host));

@@ -162,7 +162,8 @@ impl Operation for Delete {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<FileEntry> {
-        let (name, account) = (self.file.0, self.account.map(|account| account.to_string()));
+        let name = self.file.0;
+        let account = self.account.map(|account| account.to_string());
         let whose: String = account.iter().map(|account| format!(" of {account}")).collect();
         let deleted = uploaded_files(context)?.delete(name, account, caller.domain.clone()).await?;
         deleted

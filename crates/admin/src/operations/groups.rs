@@ -138,7 +138,9 @@ impl Operation for Add {
         }
         self.name.iter().try_for_each(|name| check_name(name))?;
         let mut people = people(context, &self.group, &self.members).await?;
-        people.iter_mut().for_each(|person| person.name.clone_from(&self.name));
+        for person in people.iter_mut() {
+            person.name.clone_from(&self.name);
+        }
         GroupSize::apply_edit(context, &self.group, GroupEdit::Add(people)).await
     }
 
@@ -169,7 +171,8 @@ impl Operation for Remove {
 
     /// A mistyped address must not look like a success.
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
-        let (group, stored) = (&self.group, context.group(&self.group).await?);
+        let group = &self.group;
+        let stored = context.group(&self.group).await?;
         let local = |account: &AccountJid| {
             let local = account
                 .local()

@@ -170,7 +170,9 @@ async fn find(
     let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
     let before = after.map_or(Ok(LogId::END.0), |after| after.parse());
     let before = before.map_err(|_| ControlError::refused("`after` must be `next` of an earlier page"))?;
-    let (mut before, mut entries, mut bytes) = (LogId(before).min(LogId::END), Vec::new(), 0);
+    let mut before = LogId(before).min(LogId::END);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
     loop {
         let log = StoreQuery::LogBetween {
             contact: None,

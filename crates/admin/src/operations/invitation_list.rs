@@ -139,7 +139,8 @@ impl PerHostList for List {
         after: Option<&str>,
         limit: u32,
     ) -> OperationResult<(Vec<InvitationEntry>, Option<String>)> {
-        let (contact, after) = (self.contact.as_ref().map(AccountJid::to_string), after.map(str::to_owned));
+        let contact = self.contact.as_ref().map(AccountJid::to_string);
+        let after = after.map(str::to_owned);
         let page =
             query_invitations(context, host, AdminCommand::InvitationPage { contact, after, limit }).await?;
         Ok((page.entries.into_iter().map(|invited| entry(host, invited)).collect(), page.next))
@@ -189,7 +190,9 @@ async fn issued_by(
 ) -> OperationResult<(Vec<InvitationSummary>, Vec<InvitationSummary>)> {
     let task =
         |after| AdminCommand::InvitationPage { contact: Some(account.to_string()), after, limit: u32::MAX };
-    let (host, mut of_host, mut after) = (EntityKey::User(account.to_domain()), Vec::new(), None);
+    let host = EntityKey::User(account.to_domain());
+    let mut of_host = Vec::new();
+    let mut after = None;
     loop {
         let page = query_invitations(context, &host, task(after)).await?;
         of_host.extend(page.entries);
@@ -303,8 +306,8 @@ mod tests {
         check("xmpp:juliet@example.org?register;preauth=TOKEN", Some("@example.org"));
         check("xmpp:romeo%231@example.org?roster;preauth=TOKEN;ibr=y", Some(":romeo#1@example.org"));
         check(" https://example.org:5443/invite/example.org/TOKEN/?x#y", Some("@example.org"));
-        ["", "TOKEN", "juliet@example.org", "xmpp:example.org?register", &id]
-            .iter()
-            .for_each(|text| check(text, None));
+        for text in ["", "TOKEN", "juliet@example.org", "xmpp:example.org?register", &id].iter() {
+            check(text, None);
+        }
     }
 }

@@ -100,7 +100,9 @@ impl Operation for Invite {
         let ends = AdminContext::now() + u64::from(self.days) * 24 * 3_600_000;
         let contact = self.contact.as_ref().map(|contact| contact.as_str());
         if is_open {
-            let (token, name, contact) = (token.clone(), name.clone(), contact.map(Into::into));
+            let token = token.clone();
+            let name = name.clone();
+            let contact = contact.map(Into::into);
             context.send_request(&host, CreateInvitation { token, ends, name, contact, groups }).await?;
         }
         if let Some(contact) = &self.contact {
@@ -166,7 +168,8 @@ impl Invite {
             if group.domain() != host.as_str() {
                 return Err(ControlError::refused(format!("an account of {host} cannot join {group}")));
             }
-            let (id, head) = (group.local().unwrap_or_default(), context.group(group).await?.head);
+            let id = group.local().unwrap_or_default();
+            let head = context.group(group).await?.head;
             if head.is_directory {
                 return Err(source_conflict_error(group, false));
             }
@@ -180,7 +183,9 @@ impl Invite {
 
     /// The host that is named, that of the contact or the group, that of the caller, or the first.
     fn invitation_host(&self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationHost> {
-        let (config, hosts, first) = (context.config(), context.hosts(), context.first_host());
+        let config = context.config();
+        let hosts = context.hosts();
+        let first = context.first_host();
         let of_contact = self.contact.as_ref().map(|contact| contact.domain());
         let named = self.host.as_deref().map(String::as_str);
         let of_group = self.groups.first().map(|group| group.domain());

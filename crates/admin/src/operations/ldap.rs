@@ -130,7 +130,8 @@ impl Operation for Relink {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
-        let (jid, domain) = (&self.jid.0, self.jid.domain());
+        let jid = &self.jid.0;
+        let domain = self.jid.domain();
         let gate = gate(context, domain)?;
         if context.providers.external_state(jid).await?.is_none() {
             return Err(ControlError::not_found(format!("there is no account {jid}")));

@@ -58,7 +58,8 @@ impl Operation for Check {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<LoginReport> {
-        let (jid, secret) = (self.jid.0, self.password.password);
+        let jid = self.jid.0;
+        let secret = self.password.password;
         context.require_served(jid.domain())?;
         context.require_open(jid.domain())?;
         if secret.is_some() && caller.identity != CallerIdentity::Operator {

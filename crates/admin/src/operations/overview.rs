@@ -165,7 +165,8 @@ impl Operation for Show {
                     } else {
                         answers.get(&member.member)
                     };
-                    let (name, slots) = (member.name.to_string(), member.slots as u64);
+                    let name = member.name.to_string();
+                    let slots = member.slots as u64;
                     (MemberOverview::new(name, MemberState::from_status(member), slots), report.cloned())
                 };
                 (Some(status.name.to_string()), status.members.iter().map(with_report).collect())
@@ -247,7 +248,8 @@ async fn fetch_member_reports(
     others: &[&MemberStatus],
 ) -> BTreeMap<u64, MemberReport> {
     let start = |member: &&MemberStatus| {
-        let (administration, id) = (context.administration.clone(), member.member);
+        let administration = context.administration.clone();
+        let id = member.member;
         tokio::spawn(async move {
             let requests = administration
                 .request_each(vec![(MemberId(id), members::MemberAdminRequest::Report.encode())]);
@@ -288,10 +290,9 @@ fn history(slots: Vec<BTreeMap<String, u64>>, series: &[(usize, Vec<MetricsSampl
             sum.messages += sample.messages;
             sum.logins += sample.logins;
             sum.acknowledgements.resize(sum.acknowledgements.len().max(sample.acknowledgements.len()), 0);
-            sum.acknowledgements
-                .iter_mut()
-                .zip(&sample.acknowledgements)
-                .for_each(|(sum, count)| *sum += count);
+            for (sum, count) in sum.acknowledgements.iter_mut().zip(&sample.acknowledgements) {
+                *sum += count;
+            }
         }
         HistoryPoint {
             sessions: sum.sessions,

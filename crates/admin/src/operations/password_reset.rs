@@ -72,7 +72,8 @@ impl Operation for Reset {
         let token = data_encoding::HEXLOWER.encode(&random);
         let ends = AdminContext::now() + u64::from(hours) * 3_600_000;
         context.send_request(&jid, CreateReset { token: token.clone(), ends }).await?;
-        let (local, domain) = (stentor_upload::percent_encode(jid.local().unwrap_or_default()), jid.domain());
+        let local = stentor_upload::percent_encode(jid.local().unwrap_or_default());
+        let domain = jid.domain();
         Ok(ResetLink { url: format!("{}/reset/{local}@{domain}/{token}", web.url(domain)), hours })
     }
 

@@ -5,7 +5,8 @@ use data_encoding::BASE64;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, IqType, ns, ns::VCARD};
+use stentor_xmpp::ns::VCARD;
+use stentor_xmpp::{BareJid, IqType, ns};
 
 use super::sending::validate_text;
 use crate::inputs::AccountJid;

@@ -110,8 +110,8 @@ impl Operation for Test {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<PushTestReport> {
-        let (account, devices) =
-            (self.jid.to_string(), context.send_request(&self.jid, ListAppRegistrations {}).await?.0);
+        let account = self.jid.to_string();
+        let devices = context.send_request(&self.jid, ListAppRegistrations {}).await?.0;
         if devices.is_empty() {
             return Err(ControlError::not_found(format!(
                 "no client of {account} has registered with a [[push_app]]"

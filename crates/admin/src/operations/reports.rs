@@ -213,8 +213,9 @@ pub(super) async fn dismiss_about(
     scope: Option<&str>,
     is_dry_run: bool,
 ) -> OperationResult<u64> {
-    let (about, mut walk, mut count) =
-        (Some(about.as_str()), EntityWalk::new(context, WalkTarget::Hosts, scope), 0);
+    let about = Some(about.as_str());
+    let mut walk = EntityWalk::new(context, WalkTarget::Hosts, scope);
+    let mut count = 0;
     while let Some(hosts) = walk.next_page().await? {
         for host in context
             .filter_with_rows(hosts, &[reports::page_query(about, None, 1, AdminContext::now())])

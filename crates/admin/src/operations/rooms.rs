@@ -1,7 +1,8 @@
 //! `stentor room`. The server sends a room the requests that its owners would send.
 
 use std::collections::BTreeMap;
-use stentor_entities::protocol::{InternalElement, rooms::CreateRoom};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::rooms::CreateRoom;
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -176,7 +177,8 @@ impl Operation for Show {
                 Some(RoomMember { jid: jid(item)?.to_string(), affiliation: affiliation.clone() })
             }));
         }
-        let (mut occupants, mut nicknames) = (Vec::new(), BTreeMap::new());
+        let mut occupants = Vec::new();
+        let mut nicknames = BTreeMap::new();
         for role in ["moderator", "participant", "visitor"] {
             let query = ElementBuilder::new("query", ns::MUC_ADMIN).open("item", ns::MUC_ADMIN);
             let query = query.attr("role", role).build();

@@ -233,8 +233,8 @@ impl Operation for Connect {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<PeerDetails> {
         let connect = remote::ConnectRemote { from: context.first_host().to_string() };
-        let (mut details, mut waited) =
-            (request_peer_details(context, &self.domain, connect).await?, Duration::ZERO);
+        let mut details = request_peer_details(context, &self.domain, connect).await?;
+        let mut waited = Duration::ZERO;
         while waited < PEER_CONNECT_TIMEOUT && details.links.iter().any(|link| link.state == "connecting") {
             sleep(PEER_CONNECT_POLL_INTERVAL).await;
             waited += PEER_CONNECT_POLL_INTERVAL;

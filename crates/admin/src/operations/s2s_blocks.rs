@@ -134,7 +134,8 @@ impl Operation for Blocked {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<FederationBlocks> {
-        let (hosts, config) = (context.hosts(), context.config());
+        let hosts = context.hosts();
+        let config = context.config();
         let list = |BlockListConfig { name, service, node, .. }| {
             let entries =
                 hosts.block_lists().and_then(|rules| rules.lists.get(&name)).map(|it| it.len() as u64);

@@ -56,7 +56,8 @@ impl ScriptEntry {
     }
 
     fn from_script(script: &Script) -> Self {
-        let (stats, read) = (&script.metrics, |count: &AtomicU64| count.load(Ordering::Relaxed));
+        let stats = &script.metrics;
+        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let ScriptMetricDetails { failure, counters } = stats.details();
         Self {
             name: script.name.clone(),
@@ -75,7 +76,9 @@ impl ScriptEntry {
         self.refusals += other.refusals;
         self.failures += other.failures;
         self.failure = self.failure.take().or(other.failure);
-        other.counters.into_iter().for_each(|(name, count)| *self.counters.entry(name).or_default() += count);
+        for (name, count) in other.counters {
+            *self.counters.entry(name).or_default() += count;
+        }
     }
 }
 

@@ -159,7 +159,8 @@ impl Operation for Publish {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SubmissionResult> {
-        let (hosts, domain) = (context.hosts(), self.from.domain());
+        let hosts = context.hosts();
+        let domain = self.from.domain();
         let service = super::nodes::service(context, domain)?;
         context.require_open(domain)?;
         self.id.iter().chain([&self.node]).try_for_each(|text| validate_text(text))?;

@@ -82,7 +82,8 @@ impl Operation for Status {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ServerStatus> {
         let (_, _, sessions) = context.administration.count().await;
-        let (concerns, config) = (context.alerts().await, context.config());
+        let concerns = context.alerts().await;
+        let config = context.config();
         Ok(ServerStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             process: std::process::id(),
@@ -176,7 +177,8 @@ impl Operation for Reload {
     fn format_output(&self, report: &ReloadReport) -> Vec<String> {
         let line = |change: &SettingChange| format!("  {}: {} -> {}", change.setting, change.old, change.new);
         let mut lines = report.warnings.clone();
-        let (applied, waiting) = (&report.changes.applied, &report.changes.needs_restart);
+        let applied = &report.changes.applied;
+        let waiting = &report.changes.needs_restart;
         if applied.is_empty() && waiting.is_empty() {
             let read = "no setting has changed; the certificates and gossip keys were read again";
             lines.push(read.to_owned());

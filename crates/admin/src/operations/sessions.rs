@@ -158,7 +158,8 @@ impl Operation for Kick {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<EndedSessionCount> {
         let text = self.reason.unwrap_or_else(|| "ended by an administrator".to_owned());
-        let (user, jid) = (self.jid.to_bare(), self.jid.0);
+        let user = self.jid.to_bare();
+        let jid = self.jid.0;
         let before = account_sessions(context, &user).await?;
         let ended = before.iter().filter(|info| jid.is_bare() || jid == info.jid).count() as u64;
         if ended == 0 {

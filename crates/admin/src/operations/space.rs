@@ -189,7 +189,8 @@ async fn rank(
     while let Some(page) = walk.next_page().await? {
         for owners in page.chunks(CONCURRENT_MEASUREMENTS_MAX) {
             for entry in try_join_all(owners.iter().map(|owner| measure(context, owner))).await? {
-                (space.owners, space.count) = (space.owners + 1, space.count + entry.count);
+                space.owners = space.owners + 1;
+                space.count = space.count + entry.count;
                 space.bytes += entry.bytes;
                 space.entries.push(entry);
             }

@@ -138,11 +138,13 @@ impl Operation for List {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        let (domain, mut after) = (caller.domain.as_deref(), self.after.unwrap_or_default());
+        let domain = caller.domain.as_deref();
+        let mut after = self.after.unwrap_or_default();
         if after.len() > 64 || !after.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(ControlError::bad_request("after must be the id of a token"));
         }
-        let (mut tokens, mut has_more) = (Vec::new(), true);
+        let mut tokens = Vec::new();
+        let mut has_more = true;
         // The next page begins after an entry, so a page of tokens of removed domains cannot be the answer.
         while has_more && tokens.is_empty() {
             let page = context.list_tokens(domain, &after, CONTROL_PAGE_ENTRIES_MAX).await?;

@@ -88,7 +88,9 @@ impl Operation for Trace {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<TraceReport> {
-        let (one, other, limit) = (&*self.jid, &*self.other, u32::from(self.limit));
+        let one = &*self.jid;
+        let other = &*self.other;
+        let limit = u32::from(self.limit);
         if one == other || !(1..=MESSAGES_MAX).contains(&limit) {
             return Err(ControlError::refused(format!(
                 "a trace needs two addresses, and shows 1 to {MESSAGES_MAX} messages"
@@ -117,7 +119,8 @@ impl Operation for Trace {
             let id: String = id.iter().map(|id| format!(", id {id}")).collect();
             lines.push(format!("{from} to {to}{id}: {state}"));
             for TracedStep { step, time, reason } in steps {
-                let (time, reason) = (time.as_deref().unwrap_or("-"), reason.as_deref().unwrap_or_default());
+                let time = time.as_deref().unwrap_or("-");
+                let reason = reason.as_deref().unwrap_or_default();
                 lines.push(format!("  {step:9}  {time:24}  {reason}").trim_end().to_owned());
             }
         }

@@ -10,11 +10,10 @@ use serde_json::{Value, json};
 use stentor_config::MechanismSetting;
 use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entities::groups::GroupImport;
-use stentor_entities::transfer as stored;
 use stentor_entities::transfer::{
     export_page, export_queries, owner_key, parse_credentials, parse_progress, request,
 };
-use stentor_entities::{ArchiveRetention, DomainRole as Served, erasure};
+use stentor_entities::{ArchiveRetention, DomainRole as Served, erasure, transfer as stored};
 use stentor_transfer::{
     ExportCursor, ExportPage, ImportBatch, ImportQuery, ImportedOwner, TransferOwner, TransferRecord,
     TransferRecordKind,
@@ -95,7 +94,8 @@ impl Operation for Describe {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DomainImportSettings> {
-        let (hosts, config) = (context.hosts(), context.config());
+        let hosts = context.hosts();
+        let config = context.config();
         let domain_role = hosts.domains.find(&self.domain);
         let settings = domain_role.as_ref().and_then(|it| config.host_config(it.host)).unwrap_or_default();
         let hash = |mechanism: &MechanismSetting| match mechanism {
@@ -247,7 +247,8 @@ async fn imported_owners(
     domain: &str,
     cursor: ExportCursor,
 ) -> OperationResult<(Vec<ImportedOwner>, Option<ExportCursor>)> {
-    let (hosts, ExportCursor { stage, after }) = (context.hosts(), cursor);
+    let hosts = context.hosts();
+    let ExportCursor { stage, after } = cursor;
     let served = BareJid::parse(domain).ok().and_then(|it| hosts.domains.find(it.domain()));
     let Some(host) = served.map(|served| served.host) else { return Ok((Vec::new(), None)) };
     let (names, keys): (Vec<String>, Vec<Option<EntityKey>>) = match stage {
@@ -376,7 +377,8 @@ impl Operation for ListOwners {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
-        let (hosts, role) = (context.hosts(), if self.is_nodes { Served::Nodes } else { Served::Rooms });
+        let hosts = context.hosts();
+        let role = if self.is_nodes { Served::Nodes } else { Served::Rooms };
         let Some(service) = hosts.domains.service(&self.domain, role).and_then(|it| BareJid::parse(it).ok())
         else {
             return Ok(json!([]));

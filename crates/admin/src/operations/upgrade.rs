@@ -51,7 +51,8 @@ impl UpgradeReport {
         });
         let mut members: Vec<_> = members.collect();
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let (level, newest_level) = (context.format_level(), FormatLevel::NEWEST.number());
+        let level = context.format_level();
+        let newest_level = FormatLevel::NEWEST.number();
         Self { level, newest_level, is_finished: level == newest_level, members }
     }
 

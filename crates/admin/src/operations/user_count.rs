@@ -55,7 +55,8 @@ impl Operation for Count {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountCounts> {
-        let (mut account_counts, mut after) = (AccountCounts::default(), None);
+        let mut account_counts = AccountCounts::default();
+        let mut after = None;
         loop {
             let page = List { host: self.host.clone(), prefix: None, limit: None, after }
                 .run(context, caller)

@@ -52,9 +52,12 @@ impl Operation for Export {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountExport> {
         let busy = |_| ControlError::too_many_requests("too many exports are under way; try again");
         let _place = EXPORT_PERMITS.try_acquire().map_err(busy)?;
-        let (owner, domain) = (TransferOwner::Account(self.jid.to_string()), self.jid.domain().to_owned());
-        let (mut spool, mut next) = (run_blocking(ImportSpool::new).await?, Some(ExportCursor::default()));
-        let (mut bytes, mut unreadable) = (0, 0);
+        let owner = TransferOwner::Account(self.jid.to_string());
+        let domain = self.jid.domain().to_owned();
+        let mut spool = run_blocking(ImportSpool::new).await?;
+        let mut next = Some(ExportCursor::default());
+        let mut bytes = 0;
+        let mut unreadable = 0;
         while let Some(cursor) = next {
             let request = transfer::Export { json: json!((&owner, cursor)).to_string(), begins: None };
             let page = request.run(context, caller).await?;
@@ -66,7 +69,8 @@ impl Operation for Export {
                 )));
             }
             let page: ExportPage = serde_json::from_value(page).map_err(ControlError::internal)?;
-            (next, unreadable) = (page.next, unreadable + page.unreadable.len());
+            next = page.next;
+            unreadable = unreadable + page.unreadable.len();
             let owner = owner.clone();
             spool = run_blocking(move || {
                 let mut pieces = page.pieces.into_iter().filter(|(_, piece)| !is_secret(piece));

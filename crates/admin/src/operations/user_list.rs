@@ -85,7 +85,8 @@ impl Operation for List {
             .after
             .as_deref()
             .map(|address| list.position(RowOwner { kind: b'u', address: address.into() }));
-        let (store, limit) = (administration.store().clone(), range.limit);
+        let store = administration.store().clone();
+        let limit = range.limit;
         let marks =
             tokio::task::spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit + 1)).await;
         let marks = marks.map_err(ControlError::internal)?.map_err(ControlError::internal)?;
@@ -139,7 +140,8 @@ async fn entry(
     let logins = devices.iter().filter_map(|device| Some(KnownClient::from_json(&device.value)?.seen));
     let seen = logins.chain(last.and_then(|last| last.get("at")?.as_u64())).max();
     let now = AdminContext::now();
-    let (is_sessions_unknown, sessions) = (sessions.is_none(), sessions.unwrap_or_default());
+    let is_sessions_unknown = sessions.is_none();
+    let sessions = sessions.unwrap_or_default();
     let seen_seconds = if sessions > 0 { Some(0) } else { seen.map(|seen| now.saturating_sub(seen) / 1_000) };
     Ok(UserEntry {
         jid: jid.to_string(),

@@ -216,7 +216,8 @@ impl Operation for Remove {
     /// state of the account, which it answers after the removal. Does not send the removal again, because another
     /// person may have taken the name.
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        let (jid, key) = (&self.jid, EntityKey::User(self.jid.0.clone()));
+        let jid = &self.jid;
+        let key = EntityKey::User(self.jid.0.clone());
         let mut command = EntityCommand::RemoveAccount;
         let mut is_under_way = false;
         loop {
@@ -264,7 +265,8 @@ impl Operation for Befriend {
 
     /// Both must exist before either roster is changed.
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        let (jid, contact) = (self.jid.0, self.contact.0);
+        let jid = self.jid.0;
+        let contact = self.contact.0;
         if jid == contact {
             return Err(ControlError::refused("an account cannot be its own contact"));
         }

@@ -154,7 +154,8 @@ async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>)
                 return;
             }
         };
-        let (form, is_backup) = (request.form, request.operation == Stream::METADATA.name);
+        let form = request.form;
+        let is_backup = request.operation == Stream::METADATA.name;
         let answer = execute(request, &*handler, &mut stream).await;
         let store = handler.store().filter(|_| is_backup && answer.is_ok());
         if !send(&mut stream, &encode_reply(form, answer)).await {

@@ -188,7 +188,8 @@ fn common_name_counts_only_where_a_host_asks() {
     let read = |name, names, domains: &[&str]| {
         ClientIdentities::from_certificate(&certificate(name, names), domains.iter().copied()).unwrap()
     };
-    let (here, nobody) = (&["example.org"], ClientIdentities::default());
+    let here = &["example.org"];
+    let nobody = ClientIdentities::default();
     let account = |jid| read("", vec![address(jid)], &[]);
     assert_eq!(read("Sensor-17", vec![], here), account("sensor-17@example.org"));
     assert_eq!(read("sensor@example.org", vec![], here), account("sensor@example.org"));

@@ -18,7 +18,9 @@ pub struct FrameBatch {
 impl FrameBatch {
     /// Encodes the frames, which is the expensive part. Calls `failed` for each message that cannot be encoded.
     pub fn new(version: WireVersion, items: Vec<ToMember>, mut failed: impl FnMut(WireError)) -> Self {
-        let (mut all, mut owners, mut coalescer) = (Vec::new(), Vec::new(), FanoutCoalescer::default());
+        let mut all = Vec::new();
+        let mut owners = Vec::new();
+        let mut coalescer = FanoutCoalescer::default();
         for item in items {
             coalescer.push(carried(item, &mut owners), &mut all);
         }

@@ -21,13 +21,12 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         if !moved.lost.is_empty() {
             self.0.drop_entities(&moved.lost);
             let state = self.0.state();
-            let (number, arbiters) = (state.number, state.arbiters);
+            let number = state.number;
+            let arbiters = state.arbiters;
             let is_lost = |slot| moved.lost.contains(&slot) && arbiter_of(slot, arbiters) == number;
-            self.0
-                .requests()
-                .delivered_in(is_lost)
-                .into_iter()
-                .for_each(|ask| self.deliver_reply(ask, CommandReply::Failed));
+            for ask in self.0.requests().delivered_in(is_lost) {
+                self.deliver_reply(ask, CommandReply::Failed);
+            }
         }
         for slot in moved.lost {
             self.0.state().retiring.remove(slot);
@@ -46,7 +45,9 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         let now = self.0.now();
         for (key, events) in self.0.state().detached_streams.on_slots_moved(now, &moved.slots) {
             self.0.record_metric(MetricEvent::StreamInterrupted);
-            events.into_iter().for_each(|event| self.dispatch(EventSource::Member, key.clone(), event));
+            for event in events {
+                self.dispatch(EventSource::Member, key.clone(), event);
+            }
         }
         self.attach_sessions(version, &moved.slots, moved.removed_members);
         self.report_handed_over();
@@ -72,10 +73,13 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Notifies all arbiters behind the attachments, because some of these pass through other arbiters.
     pub(super) fn notify_attached(&mut self) {
         let state = self.0.state();
-        let (arbiter, arbiters, table) = (state.number, state.arbiters, state.slots.table().version());
+        let arbiter = state.number;
+        let arbiters = state.arbiters;
+        let table = state.slots.table().version();
         while let Some(version) = self.0.state().attaching.take_attached() {
-            (0..arbiters)
-                .for_each(|to| self.0.send_to_arbiter(to, ToArbiter::Attached { arbiter, table, version }));
+            for to in 0..arbiters {
+                self.0.send_to_arbiter(to, ToArbiter::Attached { arbiter, table, version });
+            }
             self.0.flush();
         }
     }
@@ -125,7 +129,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// These slots are about to move. Each of their entities ends once nothing of it is under way.
     pub(super) fn quiesce(&mut self, slots: &[Slot]) {
         let state = self.0.state();
-        let (number, arbiters) = (state.number, state.arbiters);
+        let number = state.number;
+        let arbiters = state.arbiters;
         let here = slots.iter().copied().filter(|slot| arbiter_of(*slot, arbiters) == number);
         let mut begun: HashMap<Slot, usize> =
             state.slots.quiesce(here).into_iter().map(|slot| (slot, 0)).collect();
@@ -134,7 +139,9 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             Some(ToEntity::Retire)
         });
         let retiring = &mut self.0.state().retiring;
-        begun.into_iter().for_each(|(slot, entities)| retiring.begin(slot, entities));
+        for (slot, entities) in begun {
+            retiring.begin(slot, entities);
+        }
         self.report_quiesced();
     }
 
@@ -179,8 +186,9 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             // Behind the messages of the slot's entities, because some of these pass through other arbiters.
             let arbiters = self.0.state().arbiters;
             let barrier = ArbiterBarrier::new(usize::from(arbiters));
-            (0..arbiters)
-                .for_each(|to| self.0.send_to_arbiter(to, ToArbiter::Quiesced(slot, barrier.clone())));
+            for to in 0..arbiters {
+                self.0.send_to_arbiter(to, ToArbiter::Quiesced(slot, barrier.clone()));
+            }
             any = true;
         }
         if any {

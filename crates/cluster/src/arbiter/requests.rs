@@ -75,7 +75,8 @@ impl<A: Requester> PendingRequests<A> {
     }
 
     fn insert(&self, origin: RequestOrigin<A>) -> Option<RequestId> {
-        let (mut request, max) = (self.lock(), self.max.load(Ordering::Relaxed));
+        let mut request = self.lock();
+        let max = self.max.load(Ordering::Relaxed);
         if request.len() >= max {
             request.retain(|_, request| match &request.origin {
                 RequestOrigin::Local(requester) => !requester.is_closed(),

@@ -215,7 +215,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// A session of this arbiter has ended. Notifies its user, on whichever member the user is, also while its slot
     /// moves.
     pub fn on_session_end(&mut self, end: SessionEnd<'_>) {
-        let (now, user) = (self.0.now(), end.user);
+        let now = self.0.now();
+        let user = end.user;
         let state = self.0.state();
         let is_cut = state.attaching.is_pending(end.session.serial);
         let events = state.detached_streams.on_session_end(now, end, &state.attaching, state.slots.table());

@@ -74,8 +74,12 @@ impl GatheringSlots {
 
     /// This process stood still for so long. The deadlines move.
     pub(super) fn postpone(&mut self, by: u64) {
-        self.gained.values_mut().for_each(|gained| gained.awaited.postpone(by));
-        self.unlinked.values_mut().for_each(|until| *until += by);
+        for gained in self.gained.values_mut() {
+            gained.awaited.postpone(by);
+        }
+        for until in self.unlinked.values_mut() {
+            *until += by;
+        }
     }
 
     /// The slots for which no answer is awaited any more, each group with the members that have not answered.

@@ -33,7 +33,8 @@ impl LeaseMonitor {
         if !goes_on {
             self.restart();
         }
-        (self.requested_at, self.replied_at) = (requested_at, now);
+        self.requested_at = requested_at;
+        self.replied_at = now;
         let mut before = core::mem::take(&mut self.leases);
         for (member, counter) in counters {
             let leases = match before.remove(member) {

@@ -305,9 +305,11 @@ impl ActiveMembership {
             state.actions.push_back(CoordinatorAction::MemberRemoved(*gone));
         }
         let mut gained = BTreeSet::new();
-        (self.owned, self.has_orphans) = (0, false);
+        self.owned = 0;
+        self.has_orphans = false;
         for slot in Slot::all() {
-            let (was, is) = (before.owner(slot), after.owner(slot));
+            let was = before.owner(slot);
+            let is = after.owner(slot);
             self.owned += usize::from(is.member == Some(self.me));
             self.has_orphans |= is.member.is_none_or(|owner| after.member(owner).is_none());
             if was == is {

@@ -64,7 +64,9 @@ impl MoveBarrier {
     /// This member has lost a slot.
     pub(super) fn on_slot_lost(&mut self, slot: Slot) {
         let in_flight = self.in_flight.iter_mut().map(|in_flight| &mut in_flight.slots);
-        in_flight.chain([&mut self.ended]).for_each(|slots| slots.retain(|other| *other != slot));
+        for slots in in_flight.chain([&mut self.ended]) {
+            slots.retain(|other| *other != slot);
+        }
     }
 
     /// The slots that have become quiet. Each is returned once.

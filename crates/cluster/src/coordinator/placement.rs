@@ -33,7 +33,8 @@ impl SlotPlacement {
                 slots.push((distance, slot));
                 let farthest = if slots.len() > *limit { slots.pop() } else { None };
                 let Some((distance, farthest)) = farthest else { break };
-                (slot, refused_by) = (farthest, Some((distance, id)));
+                slot = farthest;
+                refused_by = Some((distance, id));
             }
         }
         let of_member = |(id, (_, slots)): (MemberId, (usize, BinaryHeap<(u64, Slot)>))| {
@@ -64,7 +65,8 @@ impl SlotPlacement {
 /// The most slots for a member with this weight, if all members together have `weights`. The limits of all members
 /// are enough for all slots.
 fn limit(weight: u16, weights: u64) -> usize {
-    let (parts, weights) = (u64::from(Slot::COUNT) * u64::from(weight), weights.max(1));
+    let parts = u64::from(Slot::COUNT) * u64::from(weight);
+    let weights = weights.max(1);
     let limit = (parts * SHARE_PERCENT_MAX / 100 / weights).max(parts.div_ceil(weights));
     usize::try_from(limit).unwrap_or(usize::MAX)
 }
@@ -101,7 +103,8 @@ mod tests {
     fn another_member_moves_few_slots() {
         // With 101 members the limit is one lower, so each full member loses a slot.
         for count in [3, 10, 30, 99, 100] {
-            let (before, after) = (owners(&vec![1; count]), owners(&vec![1; count + 1]));
+            let before = owners(&vec![1; count]);
+            let after = owners(&vec![1; count + 1]);
             let moved = before.iter().zip(&after).filter(|(before, after)| before != after).count();
             let share = usize::from(Slot::COUNT) / (count + 1);
             println!("{count} members: {moved} slots move, for a share of {share}");

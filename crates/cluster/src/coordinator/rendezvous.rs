@@ -25,7 +25,8 @@ pub(super) fn nearest_beyond(
 ) -> Option<(u64, MemberId)> {
     let mut nearest: Option<(u64, MemberId)> = None;
     for (id, info) in members.iter().filter(|(_, info)| info.weight > 0) {
-        let (hash, weight) = (number(&info.name, u64::from(slot.number())), u64::from(info.weight));
+        let hash = number(&info.name, u64::from(slot.number()));
+        let weight = u64::from(info.weight);
         // -log2(u) is at least 1 - u. That saves the logarithm for most members.
         let least = (!hash >> (64 - FRACTION_BITS)) << WEIGHT_BITS;
         if nearest.is_some_and(|(distance, _)| least >= (distance + 1) * weight) {

@@ -118,8 +118,10 @@ impl CoordinatorState {
 
     /// Forgets the table, because the register has lost it.
     pub(super) fn forget_table(&mut self, now: u64) {
-        (self.table, self.table_received_at, self.newest_version, self.has_rolled_back) =
-            (Arc::new(RoutingTable::empty()), now, (0, now), false);
+        self.table = Arc::new(RoutingTable::empty());
+        self.table_received_at = now;
+        self.newest_version = (0, now);
+        self.has_rolled_back = false;
         self.needs_whole_table = true;
         self.mark_unconfirmed(now);
     }
@@ -215,7 +217,8 @@ impl CoordinatorState {
             self.newest_version.0 = table.version();
         }
         if table.version() > self.table.version() {
-            (self.table, self.table_received_at) = (Arc::new(table), now);
+            self.table = Arc::new(table);
+            self.table_received_at = now;
         } else if sent > self.table_received_at {
             self.has_rolled_back |= table != *self.table;
         }
@@ -227,7 +230,8 @@ impl CoordinatorState {
         let mut table = RoutingTable::clone(&self.table);
         let is_next = change.is_some_and(|change| table.apply(change).is_ok());
         if is_next && table.version() == version {
-            (self.table, self.table_received_at) = (Arc::new(table), now);
+            self.table = Arc::new(table);
+            self.table_received_at = now;
         }
     }
 
@@ -308,12 +312,14 @@ impl CoordinatorState {
             if theirs.name == ours.name {
                 Some(MembershipEnd::NameInUse { name: ours.name.clone() })
             } else if theirs.settings_digest != ours.settings_digest {
-                let (name, other) = (ours.name.clone(), theirs.name.clone());
+                let name = ours.name.clone();
+                let other = theirs.name.clone();
                 Some(MembershipEnd::SettingsDiffer { name, other, theirs: theirs.settings_digest })
             } else if theirs.wire_versions.0 > ours.wire_versions.1
                 || ours.wire_versions.0 > theirs.wire_versions.1
             {
-                let (name, other) = (ours.name.clone(), theirs.name.clone());
+                let name = ours.name.clone();
+                let other = theirs.name.clone();
                 Some(MembershipEnd::WireDiffers {
                     name,
                     ours: ours.wire_versions,

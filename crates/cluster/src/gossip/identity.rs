@@ -258,7 +258,8 @@ mod tests {
 
     #[test]
     fn header_round_trips_and_truncated_one_is_refused() {
-        let (a, b) = (identity(1, "10.0.0.1:5270"), identity(u64::MAX, "[2001:db8::1]:1"));
+        let a = identity(1, "10.0.0.1:5270");
+        let b = identity(u64::MAX, "[2001:db8::1]:1");
         let c = identity(3, "127.0.0.1:65535").renew().unwrap();
         for message in messages(&c) {
             let header = Header { src: a.clone(), src_incarnation: 9, dst: b.clone(), message };
@@ -288,7 +289,8 @@ mod tests {
 
     #[test]
     fn message_format_never_changes() {
-        let (a, b) = (identity(258, "10.0.0.1:5270"), identity(3, "[2001:db8::1]:1"));
+        let a = identity(258, "10.0.0.1:5270");
+        let b = identity(3, "[2001:db8::1]:1");
         let one = [0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 4, 10, 0, 0, 1, 20, 150];
         let other =
             [0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 6, 32, 1, 13, 184, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 1];

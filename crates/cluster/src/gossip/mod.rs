@@ -189,7 +189,8 @@ impl Gossip {
         let others = table.members().iter().filter(|(id, _)| **id != ours);
         self.known = others.map(|(id, member)| (*id, member.info.gossip)).collect();
         self.highest = table.members().keys().next_back().copied().unwrap_or(MemberId(0));
-        let (known, highest) = (&self.known, self.highest);
+        let known = &self.known;
+        let highest = self.highest;
         self.replay.retain(|sender| known.contains_key(&sender) || sender > highest);
         // foca refuses only a change of settings that must stay constant, and `config` keeps those constant.
         let _ = self.foca.set_config(config(table.members().len()));

@@ -93,7 +93,8 @@ impl SendQueue {
         let mut left = bytes_max;
         while left > 0 {
             let Some(frame) = self.peek() else { break };
-            let (bytes, class) = (frame.bytes().clone(), frame.class());
+            let bytes = frame.bytes().clone();
+            let class = frame.class();
             left = left.saturating_sub(bytes.len());
             if self.written == self.charged {
                 self.charged += 1;

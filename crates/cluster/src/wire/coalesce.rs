@@ -109,7 +109,8 @@ fn try_merge(held: &mut FramePayload, next: FramePayload) -> Option<FramePayload
                 message: ToSession::Outbound { attachment: at, stanza: same, entry: also, waiting: from },
             } if other == *source && (*entry, *waiting) == (also, from) && is_shared(stanza, &same) => {
                 let to = vec![(*session, *attachment), (second, at)];
-                let (source, entry) = (*source, (*entry, *waiting));
+                let source = *source;
+                let entry = (*entry, *waiting);
                 *held = FramePayload::OutboundFanout(OutboundFanout { source, stanza: same, entry, to });
                 None
             }

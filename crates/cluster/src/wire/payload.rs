@@ -124,7 +124,8 @@ pub struct OutboundFanout {
 impl OutboundFanout {
     /// Splits the frame into a message for each session.
     pub fn into_messages(self) -> impl ExactSizeIterator<Item = (SessionKey, ToSession)> {
-        let (stanza, (entry, waiting)) = (self.stanza, self.entry);
+        let stanza = self.stanza;
+        let (entry, waiting) = self.entry;
         self.to.into_iter().map(move |(session, attachment)| {
             (session, ToSession::Outbound { attachment, stanza: stanza.clone(), entry, waiting })
         })

@@ -41,7 +41,8 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Returns the result of `work`, the number of its allocations, and the most bytes that it held at a time.
 pub(crate) fn counted<T>(work: impl FnOnce() -> T) -> (T, usize, usize) {
-    let (times, held) = (ALLOCATIONS.get(), HELD.get());
+    let times = ALLOCATIONS.get();
+    let held = HELD.get();
     PEAK.set(held);
     let result = work();
     (result, ALLOCATIONS.get() - times, usize::try_from(PEAK.get() - held).unwrap_or(0))

@@ -29,12 +29,14 @@ fn outbound(stanza: &Bytes, serial: u64) -> FramePayload {
 /// Number of targets of each frame that leaves. Checks that the frames unfold to what was added.
 fn coalesce(added: Vec<FramePayload>) -> Vec<usize> {
     let expected: Vec<String> = added.iter().map(describe).collect();
-    let (mut coalescer, mut out) = (FanoutCoalescer::default(), Vec::new());
+    let mut coalescer = FanoutCoalescer::default();
+    let mut out = Vec::new();
     for frame_payload in added {
         coalescer.push(frame_payload, &mut out);
     }
     coalescer.flush(&mut out);
-    let (mut unfolded, mut counts) = (Vec::new(), Vec::new());
+    let mut unfolded = Vec::new();
+    let mut counts = Vec::new();
     for frame_payload in out {
         let before = unfolded.len();
         match frame_payload {
@@ -84,7 +86,8 @@ fn presence_to_several_contacts_uses_one_frame() {
 
 #[test]
 fn stanza_to_several_sessions_uses_one_frame() {
-    let (stanza, alike) = (Bytes::from_static(b"<message/>"), Bytes::from(b"<message/>".to_vec()));
+    let stanza = Bytes::from_static(b"<message/>");
+    let alike = Bytes::from(b"<message/>".to_vec());
     let source = EventSource::Entity(Slot::new(1).unwrap(), Epoch(1));
     let presence = Stanza::parse("<presence from='r@m.example/o'/>").unwrap();
     assert_eq!(coalesce(vec![outbound(&stanza, 1), outbound(&stanza, 2), outbound(&alike, 3)]), [2, 1]);

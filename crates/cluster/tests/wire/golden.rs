@@ -146,8 +146,9 @@ fn events() -> Vec<(&'static str, FramePayload)> {
 }
 
 fn sessions() -> Vec<(&'static str, FramePayload)> {
-    let (attachment, stream, h) =
-        (5, StreamId(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef), StanzaCounter(u32::MAX));
+    let attachment = 5;
+    let stream = StreamId(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef);
+    let h = StanzaCounter(u32::MAX);
     let peer = Some("192.0.2.1".parse().unwrap());
     vec![
         ("session: bind", from(FromSession::Bind { resource: "orchard".into(), peer })),

@@ -150,7 +150,8 @@ impl ValueRule<Option<ClusterConfig>> for ClusterSectionRule {
             (Some(old), Some(new)) => SectionRule.compare(path, reload, old, new, diff),
             (None, None) => {}
             _ => {
-                let (old, new) = (self.format_value(old), self.format_value(new));
+                let old = self.format_value(old);
+                let new = self.format_value(new);
                 diff.needs_restart.push(SettingChange { setting: path.to_owned(), old, new });
             }
         }

@@ -220,7 +220,8 @@ impl<'a> AccountOwnerRequest<'a> {
         values: &FormValues,
         length_min: usize,
     ) -> OperationResult<Result<HttpResponse, &'static str>> {
-        let (new, repeated) = (values.get("password"), values.get("repeated"));
+        let new = values.get("password");
+        let repeated = values.get("repeated");
         if new != repeated {
             return Ok(Err("passwords-differ"));
         }

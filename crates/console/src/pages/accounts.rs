@@ -25,7 +25,8 @@ pub(crate) fn link(jid: &str) -> TableCell {
 }
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let (prefix, host) = (request.parameter("q"), request.parameter("domain"));
+    let prefix = request.parameter("q");
+    let host = request.parameter("domain");
     request.caller.require_role(&user_list::List::METADATA)?;
     let input = user_list::List {
         after: parse_optional("after", request.parameter("after"))?,

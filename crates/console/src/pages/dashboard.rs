@@ -12,7 +12,8 @@ use crate::request::ConsoleRequest;
 use crate::view::{ButtonCard, ConsolePage, PageLink, PropertyCard, StatusTone, TableCard, TableCell};
 
 pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let (settings, warnings) = (settings(request).await?, warnings(request).await?);
+    let settings = settings(request).await?;
+    let warnings = warnings(request).await?;
     let mut page = ConsolePage::new(DASHBOARD, "At a glance");
     let input = user_list::List {
         host: None,

@@ -13,7 +13,8 @@ use crate::view::{
 };
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let (prefix, domains) = (request.parameter("q"), request.domains().await);
+    let prefix = request.parameter("q");
+    let domains = request.domains().await;
     let host = request.selected_domain(&domains);
     request.caller.require_role(&group_list::List::METADATA)?;
     let input = group_list::List {

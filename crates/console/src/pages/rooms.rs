@@ -19,7 +19,8 @@ pub(crate) fn link(room: &str) -> TableCell {
 }
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let (prefix, domains) = (request.parameter("q"), request.domains().await);
+    let prefix = request.parameter("q");
+    let domains = request.domains().await;
     let host = request.selected_domain(&domains);
     request.caller.require_role(&rooms::List::METADATA)?;
     let input = rooms::List {
@@ -117,6 +118,8 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
             [],
         );
     }
-    [occupants, people, settings].into_iter().for_each(|table| page.add(table));
+    for table in [occupants, people, settings] {
+        page.add(table);
+    }
     Ok(page)
 }

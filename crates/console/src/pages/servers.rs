@@ -53,10 +53,9 @@ fn add_blocks(page: &mut ConsolePage, request: &ConsoleRequest, blocks: &Federat
             [request.action("Unblock", &s2s_blocks::Unblock::METADATA, &[("domain", domain)])],
         );
     }
-    blocks
-        .servers_in_settings
-        .iter()
-        .for_each(|it| servers.add(vec![TableCell::text(it), TableCell::text("the settings")], []));
+    for it in blocks.servers_in_settings.iter() {
+        servers.add(vec![TableCell::text(it), TableCell::text("the settings")], []);
+    }
     page.add(servers);
     let mut lists =
         TableCard::new("Block lists", &["List", "Source", "Entries"], "The settings have no block list.");

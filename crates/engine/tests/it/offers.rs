@@ -95,8 +95,8 @@ fn reloaded_entity_has_no_part_in_offers() {
 #[test]
 fn follower_waits_for_the_senders_lane() {
     for refused in [vec![], vec![(key("juliet"), CommitError::Conflict)]] {
-        let ([mut juliet, mut romeo], mut lane_scheduler) =
-            (["juliet", "romeo"].map(shell), LaneScheduler::new(2));
+        let [mut juliet, mut romeo] = ["juliet", "romeo"].map(shell);
+        let mut lane_scheduler = LaneScheduler::new(2);
         let leader = send(&mut juliet);
         lane_scheduler.push(leader.clone());
         lane_scheduler.next_batch(0).expect("a batch");

@@ -52,8 +52,8 @@ fn last_message_of_each_stay_is_remembered() {
 /// The names have different lengths, and some begin with others.
 #[test]
 fn stays_behave_like_a_map() {
-    let (mut room_cursors, mut map) =
-        (RoomCursors::default(), BTreeMap::<String, (u64, Option<String>)>::new());
+    let mut room_cursors = RoomCursors::default();
+    let mut map = BTreeMap::<String, (u64, Option<String>)>::new();
     for step in 0..5_000_u64 {
         let draw = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         let room = format!("{}@b{}", "ä".repeat(1 + draw as usize % 7), ".c".repeat(draw as usize / 7 % 3));
@@ -72,7 +72,9 @@ fn stays_behave_like_a_map() {
                 assert!(!room_cursors.advance(&room, "elsewhere", "wrong"));
                 let after = last.as_deref().cloned().unwrap_or_default();
                 assert_eq!(room_cursors.advance(&room, &after, &position), last.is_some());
-                last.into_iter().for_each(|last| last.clone_from(&position));
+                if let Some(last) = last {
+                    last.clone_from(&position);
+                }
             }
             4 => {
                 room_cursors.set_last(&room, None);

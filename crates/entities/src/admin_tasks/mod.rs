@@ -8,7 +8,8 @@ pub mod reports;
 pub mod storage_usage;
 pub mod trace;
 
-use crate::protocol::{InternalElement, json, operators::AdminTaskResponse};
+use crate::protocol::operators::AdminTaskResponse;
+use crate::protocol::{InternalElement, json};
 use crate::stanza::xep_0203_delay;
 use crate::stored;
 use serde::de::DeserializeOwned;

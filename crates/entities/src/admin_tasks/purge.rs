@@ -89,7 +89,8 @@ pub fn probe_queries(owner: &EntityKey, sender: &BareJid, hosts: &Hosts) -> Vec<
     let mut queries = vec![record(SEEN, name)];
     if matches!(owner, EntityKey::Room(_)) {
         // `0` follows `/`, so these are the sender's clients.
-        let (after, before) = (Some(format!("{sender}/").into()), Some(format!("{sender}0").into()));
+        let after = Some(format!("{sender}/").into());
+        let before = Some(format!("{sender}0").into());
         queries.push(record(AFFILIATIONS, sender.as_str()));
         let first =
             StoreQuery::RecordsBetween { collection: OCCUPANTS, after, before, is_backward: false, limit: 1 };
@@ -109,7 +110,9 @@ pub fn is_sender_known(owner: &EntityKey, sender: &BareJid, hosts: &Hosts, resul
 
 /// The questions whose answers have a row if an account that [knows](is_sender_known) the sender still has something of his.
 pub fn second_probe_queries(sender: &BareJid) -> Vec<StoreQuery> {
-    let (contact, after, before) = (Some(contact(&sender.to_jid())), LogId(0), LogId::END);
+    let contact = Some(contact(&sender.to_jid()));
+    let after = LogId(0);
+    let before = LogId::END;
     vec![
         StoreQuery::Record { collection: ROSTER, key: sender.as_str().into() },
         StoreQuery::LogBetween { contact, after, before, is_backward: true, limit: 1 },

@@ -84,8 +84,10 @@ pub fn page_query(about: Option<&str>, after: Option<&str>, limit: u32, now: u64
 /// Asks for some reports that have expired.
 pub(crate) fn expired_query(limit: u32, now: u64) -> StoreQuery {
     let prefix = key_prefix(None);
-    let (after, before) = (format!("{prefix}{}", first_expired_id(now)), format!("{prefix}g"));
-    let (after, before) = (Some(after.into()), Some(before.into()));
+    let after = format!("{prefix}{}", first_expired_id(now));
+    let before = format!("{prefix}g");
+    let after = Some(after.into());
+    let before = Some(before.into());
     StoreQuery::RecordsBetween { collection: REPORTS, after, before, is_backward: true, limit }
 }
 

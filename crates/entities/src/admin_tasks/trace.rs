@@ -37,7 +37,8 @@ impl TraceCommand {
 
     /// Asks for the last archived entries with the peer.
     pub(crate) fn query(&self, peer: &BareJid) -> StoreQuery {
-        let (contact, limit) = (Some(contact(&peer.to_jid())), self.events_max());
+        let contact = Some(contact(&peer.to_jid()));
+        let limit = self.events_max();
         StoreQuery::LogBetween { contact, after: LogId(0), before: LogId::END, is_backward: true, limit }
     }
 }
@@ -245,7 +246,8 @@ fn message_traces(
         }
     }
     let trace = |message: &MessageEvents<'_>| {
-        let (id, at) = (message.first.id.clone(), message.first.at);
+        let id = message.first.id.clone();
+        let at = message.first.at;
         MessageTrace { is_from_first, id, at, steps: steps(message, recipient) }
     };
     messages.iter().map(trace).collect()

@@ -23,8 +23,8 @@ impl ArchivedMessage {
     /// The message of a log entry. `None` if the entry is not in the archive.
     pub fn from_row(row: &LogRow) -> Option<Self> {
         let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
-        let (mut stanza, author) =
-            (entry.stanza, if let EntryDirection::Groupchat(by) = entry.direction { Some(by) } else { None });
+        let mut stanza = entry.stanza;
+        let author = if let EntryDirection::Groupchat(by) = entry.direction { Some(by) } else { None };
         protocol::strip(&mut stanza).ok()?;
         Some(Self { time: timestamp(entry.at), stanza, author })
     }

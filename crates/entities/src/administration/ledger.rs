@@ -7,8 +7,10 @@ use crate::protocol::InternalElement;
 use bytes::Bytes;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use stentor_engine::{CommandReply, IDLE_RECORD, LOG, LogId, Now, QueryResult, StoreQuery};
-use stentor_engine::{Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, LogAppend};
+use stentor_engine::{
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, IDLE_RECORD, LOG, LogAppend,
+    LogId, Now, QueryResult, StoreQuery,
+};
 use stentor_xmpp::Stanza;
 
 /// The content of a [`Ledger`]: the format of its changes, and the records that they write.

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use stentor_engine::{
-    Collection, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, LogAppend, RequestId,
+    Collection, CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, IDLE_RECORD,
+    LOG, LogAppend, LogId, Now, QueryResult, RequestId, StoreQuery, StoreWrite,
 };
-use stentor_engine::{CommandReply, IDLE_RECORD, LOG, LogId, Now, QueryResult, StoreQuery, StoreWrite};
 use stentor_xmpp::{BareJid, IqType, Stanza};
 
 /// The address of the registry. No stanza reaches a service with such a localpart.
@@ -148,7 +148,9 @@ impl AdminRegistry {
         let uncounted = self.uncounted.entry(domain.clone()).or_default();
         *uncounted += 1;
         if *uncounted == 1 {
-            let (contact, after, limit) = (Some(domain.clone()), LogId(0), REMOVAL_BATCH_MAX);
+            let contact = Some(domain.clone());
+            let after = LogId(0);
+            let limit = REMOVAL_BATCH_MAX;
             let oldest = StoreQuery::LogBetween { contact, after, before, is_backward: false, limit };
             let count = StoreQuery::Record { collection: AUDIT_COUNTS, key: domain.clone() };
             self.queries.query(RegistryQuery::AuditEntryCount(domain), vec![count, oldest], effects);
@@ -175,7 +177,9 @@ impl AdminRegistry {
     ) {
         let reply = match query_result {
             [QueryResult::Record(Some(_))] => {
-                names.into_iter().for_each(|name| effects.delete(RECORDS, name));
+                for name in names {
+                    effects.delete(RECORDS, name);
+                }
                 CommandReply::Done
             }
             [QueryResult::Record(None)] => CommandReply::NotFound,
@@ -261,15 +265,20 @@ mod tests {
         assert!(
             matches!(&queries[1], StoreQuery::LogBetween { contact: Some(it), .. } if &**it == "a.example")
         );
-        (2..=3).for_each(|number| assert_eq!(ask(&mut registry, number, &request).outgoing().len(), 1));
+        for number in 2..=3 {
+            assert_eq!(ask(&mut registry, number, &request).outgoing().len(), 1);
+        }
 
         let value = stored::encode(&AuditEntryCount { v: 1, entries: AUDIT_ENTRIES_MAX - 1 }).into();
         let count = QueryResult::Record(Some(StoredRecord { key: "a.example".into(), version: 1, value }));
         let oldest =
             QueryResult::Log([3, 5, 8].map(|id| LogRow { id: LogId(id), value: "{}".into() }).to_vec());
-        let (mut effects, mut expected) = (Effects::new(), Effects::new());
+        let mut effects = Effects::new();
+        let mut expected = Effects::new();
         registry.handle(Now::default(), EntityEvent::Rows(*token, vec![count, oldest]), &mut effects);
-        [3, 5].into_iter().for_each(|id| expected.remove(LogId(id)));
+        for id in [3, 5] {
+            expected.remove(LogId(id));
+        }
         expected.put(
             AUDIT_COUNTS,
             "a.example",
@@ -287,8 +296,8 @@ mod tests {
             ask(&mut registry, 2, &request).outgoing(),
             [OutgoingEffect::Reply(RequestId(2), CommandReply::NotFound)]
         ));
-        let (record, mut effects) =
-            (StoredRecord { key: "a".into(), version: 1, value: "{}".into() }, Effects::new());
+        let record = StoredRecord { key: "a".into(), version: 1, value: "{}".into() };
+        let mut effects = Effects::new();
         registry.handle(
             Now::default(),
             EntityEvent::Rows(0, vec![QueryResult::Record(Some(record))]),

@@ -100,7 +100,9 @@ impl StanzaSubmission {
             }
         };
         let answer = Stanza::iq(IqType::Result, &id);
-        expired.into_iter().for_each(|name| effects.delete(RECEIPTS, name));
+        for name in expired {
+            effects.delete(RECEIPTS, name);
+        }
         if let Some((name, digest)) = receipt {
             receipts(entity).get_or_insert_default().insert(now, name.clone());
             let value = stored::encode(&SubmissionReceipt { v: 1, at: now.unix, digest, id }).into();

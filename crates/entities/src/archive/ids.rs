@@ -77,7 +77,8 @@ impl ArchiveIdCipher {
         let [tagging, hiding] = self.0?;
         let name: [u8; 16] = URL_SAFE_NO_PAD.decode(name).ok()?.try_into().ok()?;
         let name = u128::from_be_bytes(name);
-        let (tag, hidden) = ((name >> 64) as u64, name as u64);
+        let tag = (name >> 64) as u64;
+        let hidden = name as u64;
         let id = hidden ^ keyed_hash(hiding, tag);
         (keyed_hash(tagging, id) == tag).then_some(LogId(id))
     }

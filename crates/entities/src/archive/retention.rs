@@ -76,17 +76,18 @@ impl ArchiveExpiry {
         if run.phase == RetentionPhase::Reading {
             run.phase = RetentionPhase::Outdated;
         }
-        run.request_id
-            .take()
-            .into_iter()
-            .for_each(|request_id| effects.reply(request_id, CommandReply::Done));
+        if let Some(request_id) = run.request_id.take() {
+            effects.reply(request_id, CommandReply::Done);
+        }
     }
 
     /// The timer has run out: asks the store for the next entries.
     pub(crate) fn on_timer<T>(&mut self, (queries, then): RetentionQueries<'_, T>, effects: &mut Effects) {
         let Some(run) = self.0.as_mut().filter(|run| run.phase == RetentionPhase::Pausing) else { return };
         run.phase = RetentionPhase::Reading;
-        let (after, before, limit) = (run.after, run.before, BATCH_SIZE);
+        let after = run.after;
+        let before = run.before;
+        let limit = BATCH_SIZE;
         let query = StoreQuery::LogBetween { contact: None, after, before, is_backward: false, limit };
         queries.query(then, vec![query], effects);
     }
@@ -116,7 +117,9 @@ impl ArchiveExpiry {
                     removed.extend(range);
                 }
                 let gone = query_result.iter().filter(|row| removed.binary_search(&row.id).is_ok());
-                gone.for_each(|row| super::aliases::delete(row, effects));
+                for row in gone {
+                    super::aliases::delete(row, effects);
+                }
                 run.after = query_result.last().map_or(run.after, |row| row.id);
                 (query_result.len() < BATCH_SIZE as usize).then_some(CommandReply::Done)
             }

@@ -167,7 +167,8 @@ impl ArchiveSearch {
 
     /// Asks for the next entries.
     fn query(&self) -> StoreQuery {
-        let (contact, is_backward) = (self.contact.clone(), self.page.is_backward);
+        let contact = self.contact.clone();
+        let is_backward = self.page.is_backward;
         StoreQuery::LogBetween {
             contact,
             after: self.after,
@@ -220,8 +221,9 @@ impl ArchiveSearch {
         rows: &[LogRow],
         is_end: bool,
     ) -> ArchiveStep {
-        let (with, times, mut words) =
-            (self.with.take(), self.times.clone(), std::mem::take(&mut self.words));
+        let with = self.with.take();
+        let times = self.times.clone();
+        let mut words = std::mem::take(&mut self.words);
         let message = |row: &LogRow| {
             let at =
                 Some(LogEntry::time(&row.value)).filter(|at| times.contains(at) && words.may_match(row))?;
@@ -257,7 +259,9 @@ impl ArchiveSearch {
             true => self.before = last.id,
             false => self.after = last.id,
         }
-        (self.limit, self.with, self.words) = (NEXT_BATCH_SIZE, with, words);
+        self.limit = NEXT_BATCH_SIZE;
+        self.with = with;
+        self.words = words;
         let query = self.words.throttle(self.query());
         ArchiveStep::Query(ArchiveQuery::Search(self), vec![query])
     }

@@ -298,13 +298,17 @@ mod tests {
         for (hours, batch, count) in
             [(steps[0], 1, 200), (steps[1], 16, 300), (steps[2], 64, 100), (steps[3], 7, 90)]
         {
-            let (mut dedup_cache, mut records, mut sent) = (DedupCache::default(), Vec::new(), 0);
+            let mut dedup_cache = DedupCache::default();
+            let mut records = Vec::new();
+            let mut sent = 0;
             for hour in hours {
                 for _ in 0..count {
                     let dedup_keys: Vec<DedupKey> = (sent..sent + batch).map(dedup_key).collect();
                     sent += batch;
                     let mut effects = Effects::new();
-                    dedup_keys.iter().for_each(|mark| dedup_cache.add(at(*hour).unix, *mark));
+                    for mark in dedup_keys.iter() {
+                        dedup_cache.add(at(*hour).unix, *mark);
+                    }
                     dedup_cache.record(at(*hour), &dedup_keys, &mut effects);
                     apply(&mut records, &effects);
                 }
@@ -325,12 +329,15 @@ mod tests {
 
     #[test]
     fn oldest_records_are_deleted() {
-        let (mut dedup_cache, mut records) = (DedupCache::default(), Vec::new());
+        let mut dedup_cache = DedupCache::default();
+        let mut records = Vec::new();
         let sent = 3 * DEDUP_KEYS_MAX as u64;
         for first in (0..sent).step_by(16) {
             let mut effects = Effects::new();
             let dedup_keys: Vec<DedupKey> = (first..first + 16).map(dedup_key).collect();
-            dedup_keys.iter().for_each(|mark| dedup_cache.add(at(1).unix, *mark));
+            for mark in dedup_keys.iter() {
+                dedup_cache.add(at(1).unix, *mark);
+            }
             dedup_cache.record(at(1), &dedup_keys, &mut effects);
             apply(&mut records, &effects);
             assert!(dedup_cache.dedup_keys.len() <= DEDUP_KEYS_MAX && records.len() <= RECORDS_MAX);

@@ -136,7 +136,8 @@ impl<'a> EntryHeader<'a> {
 impl LogEntry {
     /// An entry with the current time.
     pub(crate) fn new(now: Now, direction: EntryDirection, stanza: Stanza) -> Self {
-        let (is_archived, is_watched) = (false, false);
+        let is_archived = false;
+        let is_watched = false;
         Self {
             at: now.unix,
             direction,
@@ -186,7 +187,9 @@ impl LogEntry {
         // No value has a character that would have to be escaped, and a bare JID neither (RFC 7622 3.3.1).
         let mut attribute = |name: &str, value: Option<&dyn Display>| {
             let Some(value) = value else { return };
-            [" ", name, "='"].iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
+            for part in [" ", name, "='"].iter() {
+                out.extend_from_slice(part.as_bytes());
+            }
             let _ = write!(out, "{value}");
             out.push(b'\'');
         };
@@ -260,10 +263,11 @@ impl LogEntry {
             ),
             _ => return Err(EntryParseError),
         };
-        let (original_key, is_archived) =
-            (entry_header.answers.and_then(DedupKey::parse), entry_header.archive == Some("1"));
+        let original_key = entry_header.answers.and_then(DedupKey::parse);
+        let is_archived = entry_header.archive == Some("1");
         let duplicate_of = entry_header.same.and_then(|id| id.parse().ok()).map(LogId);
-        let (alias, is_watched) = (entry_header.alias.and_then(unescape), entry_header.watch == Some("1"));
+        let alias = entry_header.alias.and_then(unescape);
+        let is_watched = entry_header.watch == Some("1");
         let stanza = Stanza::parse(inner).map_err(|_| EntryParseError)?;
         Ok(Self { at, direction, original_key, is_archived, duplicate_of, alias, is_watched, stanza })
     }

@@ -5,10 +5,9 @@ use super::ReliableDelivery;
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use stentor_engine::StoredRecord;
 use stentor_engine::{
     Collection, Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome,
-    InjectedBugs, LogId,
+    InjectedBugs, LogId, StoredRecord,
 };
 use stentor_xmpp::{Jid, StanzaCondition};
 
@@ -151,8 +150,8 @@ mod tests {
     #[test]
     fn oldest_senders_are_forgotten_when_there_are_too_many() {
         let sender = |number: usize| EntityKey::User(BareJid::parse(&format!("{number}@b.example")).unwrap());
-        let (mut delivery, tenth) =
-            (ReliableDelivery::new(sender(0), InjectedBugs::default()), SENDERS_MAX / 10);
+        let mut delivery = ReliableDelivery::new(sender(0), InjectedBugs::default());
+        let tenth = SENDERS_MAX / 10;
         let mut decide = |number: usize| {
             let name = ForwardId { sender: sender(number), id: LogId(number as u64) };
             delivery.record_and_confirm(name, None, ForwardOutcome::Accepted, &mut Effects::new());

@@ -55,10 +55,12 @@ impl ReliableDelivery {
     /// The next id of the log, for an entry with this time.
     pub(crate) fn next_id(&mut self, unix: u64) -> LogId {
         self.ids.tail = self.ids.tail.next().max(first_id_at(unix));
-        (self.ids.is_used, self.unsettled.is_used) = (true, true);
+        self.ids.is_used = true;
+        self.unsettled.is_used = true;
         let lead = id_timestamp(self.ids.tail).saturating_sub(unix);
         if lead > self.max_id_skew() {
-            (self.ids.skew_bits, self.ids.is_skew_changed) = (bits(lead), true);
+            self.ids.skew_bits = bits(lead);
+            self.ids.is_skew_changed = true;
         }
         self.ids.tail
     }

@@ -76,7 +76,8 @@ impl ReliableDelivery {
     ) -> CommandReply {
         let writes = effects.writes();
         let is_stored = !writes.is_empty() && !writes.contains(&StoreWrite::Erase);
-        let (InboundStreams { domains, count }, domain) = (&mut *self.inbound_streams, domain(delivery));
+        let InboundStreams { domains, count } = &mut *self.inbound_streams;
+        let domain = domain(delivery);
         if !domains.contains_key(domain) {
             let oldest =
                 domains.iter().filter(|_| domains.len() >= DOMAINS_MAX).min_by_key(|(_, it)| it.last_used);

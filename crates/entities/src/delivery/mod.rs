@@ -48,10 +48,12 @@ pub(crate) struct ReliableDelivery {
 impl ReliableDelivery {
     /// The mail of the entity with this key, before its first message.
     pub(crate) fn new(key: EntityKey, injected_bugs: InjectedBugs) -> Self {
-        let (outbox, dedup_cache, forward_history) =
-            (Outbox::default(), LazyBox::default(), ForwardHistory::default());
-        let (allocator, unsettled, inbound_streams) =
-            (LogIdAllocator::default(), UnsettledEntries::default(), LazyBox::default());
+        let outbox = Outbox::default();
+        let dedup_cache = LazyBox::default();
+        let forward_history = ForwardHistory::default();
+        let allocator = LogIdAllocator::default();
+        let unsettled = UnsettledEntries::default();
+        let inbound_streams = LazyBox::default();
         Self {
             key,
             injected_bugs,

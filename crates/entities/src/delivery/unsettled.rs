@@ -89,7 +89,8 @@ impl ReliableDelivery {
         let outbox = &self.outbox;
         self.unsettled.close(id, |range| has_open(&range) || outbox.has_open(&range));
         if id < self.unsettled.checked {
-            (self.unsettled.checked, self.unsettled.is_check_outdated) = (LogId(0), true);
+            self.unsettled.checked = LogId(0);
+            self.unsettled.is_check_outdated = true;
         }
     }
 
@@ -160,7 +161,8 @@ mod tests {
     #[test]
     fn runs_contain_only_open_entries() {
         for step in [1, 3, 5, 7, 9, 11] {
-            let (mut entries, mut left) = (UnsettledEntries::default(), (1..=16).collect::<BTreeSet<u64>>());
+            let mut entries = UnsettledEntries::default();
+            let mut left = (1..=16).collect::<BTreeSet<u64>>();
             let mut closed = BTreeSet::new();
             for n in 0..16 {
                 let id = n * step % 16 + 1;

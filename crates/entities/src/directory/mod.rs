@@ -38,7 +38,8 @@ pub(crate) fn query_by_names<T: Into<Box<str>>>(
 
 /// The question for the first records between two names.
 pub(crate) fn query_between(collection: Collection, after: &str, before: &str, limit: usize) -> StoreQuery {
-    let (after, before) = (Some(after.into()), Some(before.into()));
+    let after = Some(after.into());
+    let before = Some(before.into());
     StoreQuery::RecordsBetween { collection, after, before, is_backward: false, limit: query_limit(limit) }
 }
 

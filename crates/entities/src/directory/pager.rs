@@ -58,8 +58,10 @@ impl<L: DirectoryEntry> DirectoryPager<L> {
             PageSource::Indexed(collection) => collection,
             PageSource::All | PageSource::Filtered => LISTINGS,
         };
-        let (after, before) = (self.page.after.clone(), self.page.before.clone());
-        let (is_backward, limit) = (self.page.is_backward, query_limit(self.limit()));
+        let after = self.page.after.clone();
+        let before = self.page.before.clone();
+        let is_backward = self.page.is_backward;
+        let limit = query_limit(self.limit());
         StoreQuery::RecordsBetween { collection, after, before, is_backward, limit }
     }
 

@@ -83,7 +83,8 @@ impl ReportQueue {
         &mut self,
         query_result: Vec<QueryResult>,
     ) -> Option<[Option<Vec<StoredRecord>>; N]> {
-        let (batch, mut answers) = (self.batch.as_mut()?, records(query_result)?.into_iter());
+        let batch = self.batch.as_mut()?;
+        let mut answers = records(query_result)?.into_iter();
         let own: Vec<_> =
             batch.is_queried.iter().map(|is_queried| is_queried.then(|| answers.next()).flatten()).collect();
         batch.seen = answers.next().unwrap_or_default();

@@ -7,7 +7,8 @@ use super::VirtualHost;
 use crate::delivery::SEEN;
 use crate::directory::{LISTINGS, PUBLIC_LISTINGS};
 use crate::groups::{self, GROUP_RECORDS, MEMBERS, PENDING_GROUPS};
-use crate::protocol::{InternalElement, json, operators::EraseEntity};
+use crate::protocol::operators::EraseEntity;
+use crate::protocol::{InternalElement, json};
 use crate::pubsub::model::address;
 use crate::pubsub::service::{NODE_COUNTS, USER_RELATIONS, shards};
 use crate::user::REMOVED;
@@ -72,6 +73,8 @@ pub(crate) fn handle_request(
     let collection = LARGE_COLLECTIONS.into_iter().find(|collection| collection.0 == name);
     let records = stored::decode::<Vec<String>>(erase.records.as_bytes());
     let Some((collection, records)) = collection.zip(records) else { return Some(CommandReply::Failed) };
-    records.into_iter().for_each(|record| effects.delete(collection, record));
+    for record in records {
+        effects.delete(collection, record);
+    }
     Some(CommandReply::Done)
 }

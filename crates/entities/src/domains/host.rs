@@ -56,7 +56,8 @@ impl VirtualHost {
         state: DomainState,
         profile_source: ProfileSource,
     ) -> Self {
-        let (rooms, nodes) = (format!("rooms.{domain}").into(), format!("pubsub.{domain}").into());
+        let rooms = format!("rooms.{domain}").into();
+        let nodes = format!("pubsub.{domain}").into();
         Self {
             domain: domain.into(),
             rooms,

@@ -68,7 +68,9 @@ pub struct DomainRecord {
 impl DomainRecord {
     /// A domain that is being added.
     pub fn new(domain: &str, profile: &str, tenant: Option<&str>) -> Self {
-        let (domain, profile, tenant) = (domain.to_owned(), profile.to_owned(), tenant.map(str::to_owned));
+        let domain = domain.to_owned();
+        let profile = profile.to_owned();
+        let tenant = tenant.map(str::to_owned);
         Self { v: 1, domain, profile, tenant, state: DomainState::Adding, removed_at: None }
     }
 

@@ -125,7 +125,8 @@ impl LoadedGroup {
         local: &str,
         room: Option<&BareJid>,
     ) -> Option<GroupUpdate> {
-        let (head, member) = (&self.stored.head, self.stored.members.get(local)?);
+        let head = &self.stored.head;
+        let member = self.stored.members.get(local)?;
         let membership = (!member.has_left).then(|| GroupMembership {
             created: member.created,
             name: head.name.clone(),
@@ -136,7 +137,9 @@ impl LoadedGroup {
             let others = self.stored.members().filter(|(other, _)| *other != local);
             contacts.extend(others.map(|(other, member)| (other.clone(), member.name.clone())));
         }
-        let (id, version, is_imported) = (self.id.clone(), context.version, member.is_imported);
+        let id = self.id.clone();
+        let version = context.version;
+        let is_imported = member.is_imported;
         Some(GroupUpdate { id, version, membership, is_imported, contacts })
     }
 

@@ -16,12 +16,9 @@ use crate::{Hosts, erasure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, EntityKey, ForwardOutcome, IDLE_RECORD, LOG, LogId, Now, QueryResult, StoreQuery,
-    StoreWrite,
-};
-use stentor_engine::{
-    Effects, Entity, EntityCommand, EntityEvent, Epoch, ForwardConfirmation, ForwardId, ForwardedStanza,
-    LogAppend, RequestId,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
+    ForwardId, ForwardOutcome, ForwardedStanza, IDLE_RECORD, LOG, LogAppend, LogId, Now, QueryResult,
+    RequestId, StoreQuery, StoreWrite,
 };
 use stentor_xmpp::Stanza;
 
@@ -83,13 +80,16 @@ impl GroupService {
             return tasks.into_iter().for_each(|task| abort_task(task, effects));
         };
         self.cached.insert(id.clone(), LoadedGroup::new(id.clone(), stored));
-        tasks.into_iter().for_each(|task| self.run_task(&id, task, effects));
+        for task in tasks {
+            self.run_task(&id, task, effects);
+        }
     }
 
     fn run_task(&mut self, id: &str, task: GroupTask, effects: &mut Effects) {
         match task {
             GroupTask::Change(ask, change) => {
-                let (mut outcome, level) = (GroupChangeOutcome::NotFound, self.hosts.level);
+                let mut outcome = GroupChangeOutcome::NotFound;
+                let level = self.hosts.level;
                 self.modify_group(id, effects, |group, next, effects| {
                     if let Some(refusal) = group.rejection(&change) {
                         outcome = refusal;
@@ -210,13 +210,17 @@ impl GroupService {
     fn abort_all(&mut self, effects: &mut Effects) {
         self.queued_count = 0;
         let tasks = std::mem::take(&mut self.loading).into_values().flatten();
-        tasks.for_each(|task| abort_task(task, effects));
+        for task in tasks {
+            abort_task(task, effects);
+        }
     }
 
     /// Repeats what had no answer, and frees the memory of groups without work.
     fn tick(&mut self, now: Now, effects: &mut Effects) {
         self.cached.retain(|id, _| self.busy.contains(id));
-        self.cached.values_mut().for_each(|group| group.pending.expire(now));
+        for group in self.cached.values_mut() {
+            group.pending.expire(now);
+        }
         let absent =
             self.busy.iter().filter(|id| !self.cached.contains_key(*id) && !self.loading.contains_key(*id));
         for id in absent.cloned().collect::<Vec<_>>() {
@@ -285,7 +289,8 @@ impl Entity for GroupService {
 
     fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
         if let [QueryResult::Tail(tail), QueryResult::Records(busy)] = &query_result[..] {
-            (self.version, self.is_readable) = (tail.0, true);
+            self.version = tail.0;
+            self.is_readable = true;
             self.busy = busy.iter().map(|record| record.key.to_string()).collect();
             self.tick(now, effects);
             self.advance(now, effects);

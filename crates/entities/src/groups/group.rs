@@ -100,15 +100,22 @@ impl GroupDraft<'_> {
             GroupEdit::Put { name, has_room, members, imported: group_import, entry, .. } => {
                 let is_imported = group_import.is_some();
                 if !head.continues_with(entry.as_deref()) {
-                    (head.created, head.room_since) = ((level >= FormatLevel::V3).then_some(self.version), 0);
+                    head.created = (level >= FormatLevel::V3).then_some(self.version);
+                    head.room_since = 0;
                 }
                 if !head.exists || is_imported {
-                    (head.v, head.exists, head.is_directory, head.imported) =
-                        (1, true, change.is_directory, group_import);
+                    head.v = 1;
+                    head.exists = true;
+                    head.is_directory = change.is_directory;
+                    head.imported = group_import;
                 }
-                (head.name, head.has_room, head.entry) = (name, has_room, entry);
+                head.name = name;
+                head.has_room = has_room;
+                head.entry = entry;
                 self.retain_members(&localparts(&members));
-                members.into_iter().for_each(|user| self.add_member(user, is_imported));
+                for user in members {
+                    self.add_member(user, is_imported);
+                }
             }
             GroupEdit::Configure { name, has_room } => {
                 head.name = name.unwrap_or_else(|| head.name.clone());
@@ -125,9 +132,14 @@ impl GroupDraft<'_> {
                     self.add_member(user, false);
                 }
             }
-            GroupEdit::Remove(locals) => locals.iter().for_each(|local| self.remove_member(local)),
+            GroupEdit::Remove(locals) => {
+                for local in locals.iter() {
+                    self.remove_member(local);
+                }
+            }
             GroupEdit::Delete => {
-                (head.exists, head.has_room) = (false, false);
+                head.exists = false;
+                head.has_room = false;
                 self.retain_members(&BTreeSet::new());
             }
         }
@@ -158,7 +170,9 @@ impl GroupDraft<'_> {
     fn retain_members(&mut self, kept: &BTreeSet<&str>) {
         let others =
             self.group.stored.members().map(|(local, _)| local).filter(|it| !kept.contains(it.as_str()));
-        others.cloned().collect::<Vec<_>>().iter().for_each(|local| self.remove_member(local));
+        for local in others.cloned().collect::<Vec<_>>().iter() {
+            self.remove_member(local);
+        }
     }
 
     /// Makes the room get all members.
@@ -203,7 +217,9 @@ impl GroupDraft<'_> {
             ));
         }
         for local in &touched {
-            group.stored.members.get_mut(local).into_iter().for_each(|member| member.changed = version);
+            if let Some(member) = group.stored.members.get_mut(local) {
+                member.changed = version;
+            }
             group.put_member(local, effects);
         }
         group.put_head(effects);

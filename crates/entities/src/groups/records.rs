@@ -116,7 +116,8 @@ pub struct StoredGroup {
 impl StoredGroup {
     /// The questions to the store about the group with this id.
     pub fn queries(id: &str) -> Vec<StoreQuery> {
-        let (after, before) = (Some(format!("{id} ").into()), Some(format!("{id}!").into()));
+        let after = Some(format!("{id} ").into());
+        let before = Some(format!("{id}!").into());
         vec![
             StoreQuery::Record { collection: GROUP_RECORDS, key: id.into() },
             StoreQuery::RecordsBetween {

@@ -63,7 +63,9 @@ impl<T: HostService> ServicesByHost<T> {
 impl<T: HostService> FromIterator<(Box<str>, T)> for ServicesByHost<T> {
     fn from_iter<I: IntoIterator<Item = (Box<str>, T)>>(services: I) -> Self {
         let mut all = Self::default();
-        services.into_iter().for_each(|(domain, service)| all.insert(domain, service));
+        for (domain, service) in services {
+            all.insert(domain, service);
+        }
         all
     }
 }

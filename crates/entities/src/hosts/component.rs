@@ -57,7 +57,9 @@ impl DelegationTable {
 impl FromIterator<NamespaceDelegation> for DelegationTable {
     fn from_iter<I: IntoIterator<Item = NamespaceDelegation>>(delegations: I) -> Self {
         let mut all = Self::default();
-        delegations.into_iter().for_each(|it| all.0.entry(it.host.clone()).or_default().push(it));
+        for it in delegations {
+            all.0.entry(it.host.clone()).or_default().push(it);
+        }
         all
     }
 }
@@ -105,7 +107,9 @@ pub enum PresenceAccess {
 
 impl Default for ComponentPrivileges {
     fn default() -> Self {
-        let (roster, iq, presence) = (IqAccess::None, IqAccess::None, PresenceAccess::Nobody);
+        let roster = IqAccess::None;
+        let iq = IqAccess::None;
+        let presence = PresenceAccess::Nobody;
         Self { roster, has_pushes: true, message: false, iq, presence }
     }
 }

@@ -1,10 +1,8 @@
 //! The address book: it finds who answers for an address. Every entity that sends something uses it, and so does the
 //! runtime.
 
-use crate::protocol::{
-    InternalElement,
-    groups::{GroupMemberRemoval, GroupRoomLoss},
-};
+use crate::protocol::InternalElement;
+use crate::protocol::groups::{GroupMemberRemoval, GroupRoomLoss};
 use crate::pubsub::model::address;
 use crate::pubsub::service::shards;
 use crate::user::is_for_operator;

@@ -69,4 +69,6 @@ macro_rules! each {
     })*};
 }
 
-pub(crate) use {each, each_of_account, each_of_room};
+pub(crate) use each;
+pub(crate) use each_of_account;
+pub(crate) use each_of_room;

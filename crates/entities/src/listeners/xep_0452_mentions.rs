@@ -66,7 +66,8 @@ impl RoomView<'_, MentionListener> {
 
     /// Tells the author of a message that so many people were not notified.
     fn report_skipped_mentions(&mut self, author: &FullJid, count: usize) {
-        let (messages, bytes) = (self.hosts().limits.outbox_max, self.hosts().limits.outbox_bytes_max);
+        let messages = self.hosts().limits.outbox_max;
+        let bytes = self.hosts().limits.outbox_bytes_max;
         let text = format!(
             "{count} of the people whom you mentioned were not notified. \
              The limit of notifications that wait in a room is {messages}, or {bytes} bytes."

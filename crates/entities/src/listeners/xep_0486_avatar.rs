@@ -101,10 +101,11 @@ impl RoomView<'_, RoomAvatar> {
             let reply = card
                 .and_then(|xml| Element::parse(xml, "").ok())
                 .map(|card| request.result_reply(Some(&card)));
-            reply
-                .or_else(|| request.error_reply(StanzaCondition::InternalServerError.into()))
-                .into_iter()
-                .for_each(|reply| room.route(reply));
+            if let Some(reply) =
+                reply.or_else(|| request.error_reply(StanzaCondition::InternalServerError.into()))
+            {
+                room.route(reply);
+            }
         };
         match self.query_store(
             vec![StoreQuery::Record { collection: VCARD, key: AVATAR_RECORD.into() }],

@@ -46,7 +46,8 @@ impl<'a> OccupantSignal<'a> {
         }
         let text = |name| raw_attribute(element.bytes.as_bytes(), name);
         let number = |name| text(name)?.parse().ok();
-        let (session_id, has) = (|| number("stay"), |name| text(name).is_some());
+        let session_id = || number("stay");
+        let has = |name| text(name).is_some();
         Some(match element.name {
             "stay" => Self::Session(session_id()?),
             "welcome" => Self::Welcome { session_id: session_id()?, position: text("id")? },
@@ -217,8 +218,8 @@ mod tests {
     #[test]
     fn short_cut_reads_only_new_messages() {
         for id in [Some("b"), None] {
-            let (signal, mut stanza) =
-                (OccupantSignal::Message { after: "a", id }, Stanza::message(MessageType::Groupchat));
+            let signal = OccupantSignal::Message { after: "a", id };
+            let mut stanza = Stanza::message(MessageType::Groupchat);
             signal.add_to(&mut stanza);
             assert_eq!(OccupantSignal::parse(&stanza), Some(signal));
             assert_eq!(

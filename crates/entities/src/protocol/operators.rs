@@ -3,7 +3,8 @@
 use super::accounts::CreateExternalAccount;
 use super::rooms::CreateRoom;
 use super::{ADMIN, DOMAINS, FieldCodec, FlagAttribute, InternalElement, SortedJsonContent, TextContent};
-use crate::admin_tasks::{AdminCommand, reports::UserReport};
+use crate::admin_tasks::AdminCommand;
+use crate::admin_tasks::reports::UserReport;
 use crate::administration::ledger::{LedgerContent, LedgerRequest};
 use crate::submission::StanzaSubmission;
 use crate::{registry, webhooks};

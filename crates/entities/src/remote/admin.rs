@@ -4,10 +4,8 @@
 use super::RemoteDomain;
 use super::connections::served_domain;
 use super::link::{PeerConnection, RemoteLink, RemoteLinkState};
-use crate::protocol::{
-    InternalElement, IqPayload,
-    remote::{self, ConnectRemote, RemoteLinkList, RemoteLinkRequest},
-};
+use crate::protocol::remote::{self, ConnectRemote, RemoteLinkList, RemoteLinkRequest};
+use crate::protocol::{InternalElement, IqPayload};
 use stentor_engine::{CommandReply, Effects, Now};
 use stentor_xmpp::{Stanza, StanzaCondition};
 

@@ -18,7 +18,8 @@ impl PeerConnection {
         match self.session {
             None => effects.send_peer_command(PeerCommand::Send(self.link, stanza)),
             Some(session) => {
-                let (attachment, stanza) = (self.link.0, stanza.to_bytes());
+                let attachment = self.link.0;
+                let stanza = stanza.to_bytes();
                 let message = ToSession::Outbound { attachment, stanza, entry: None, waiting: LogId(0) };
                 effects.send_to_session(session, message);
             }
@@ -97,7 +98,8 @@ impl RemoteDomain {
     /// The streams of these sessions have ended. Messages that were not acknowledged wait for the next stream. If the
     /// component ends each time at the same stanza, that one is refused. Returns whether one of the streams was in use.
     pub(super) fn unbind(&mut self, is_closed: impl Fn(SessionKey) -> bool, effects: &mut Effects) -> bool {
-        let (mut was_open, mut culprits) = (false, Vec::new());
+        let mut was_open = false;
+        let mut culprits = Vec::new();
         // The link of one of several connections ends with it, so it cannot remember an earlier failure.
         let has_several = self.connections_max() > 1;
         for link in self.links.values_mut() {

@@ -125,9 +125,8 @@ impl RemoteDomain {
 
     /// Lets the newer connections ask the next entity of the domain.
     pub(super) fn hand_over_conflicting(&self, effects: &mut Effects) {
-        self.conflicts
-            .waiting
-            .iter()
-            .for_each(|(session, _)| effects.send_to_session(*session, ToSession::Reattach));
+        for (session, _) in self.conflicts.waiting.iter() {
+            effects.send_to_session(*session, ToSession::Reattach);
+        }
     }
 }

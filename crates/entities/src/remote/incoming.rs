@@ -152,7 +152,9 @@ impl InboundQueue {
                 continue;
             }
             let number = |index: usize| self.handled + 1 + index as u64;
-            let (stream, previous, number) = (self.stream, previous.map(number), number(index));
+            let stream = self.stream;
+            let previous = previous.map(number);
+            let number = number(index);
             let Some(Some(pending)) = self.pending.get_mut(index) else { continue };
             pending.due = now + (RESPONSE_TIMEOUT << pending.attempts.min(DOUBLINGS_MAX));
             pending.attempts = pending.attempts.saturating_add(1);

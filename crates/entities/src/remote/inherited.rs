@@ -2,7 +2,8 @@
 //! slot meanwhile, and arrive first. So an inherited stanza is dropped if a newer one has replaced it. Otherwise old
 //! presence would be the last, or would end the next stay in a room.
 
-use crate::protocol::{InternalElement, remote::InheritedMarker};
+use crate::protocol::InternalElement;
+use crate::protocol::remote::InheritedMarker;
 use crate::stanza::xep_0045_status::{SELF_PRESENCE, codes};
 use std::collections::{HashMap, HashSet};
 use stentor_engine::{ForwardId, Now};

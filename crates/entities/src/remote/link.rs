@@ -1,8 +1,10 @@
 //! The traffic from one served domain to one remote domain: waiting stanzas, sent stanzas that are not confirmed, and
 //! the state of the connection.
 
-use super::limits::{IN_FLIGHT_MAX, SHORT_OUTAGE, WAITING_BYTES_MAX, WAITING_MAX};
-use super::limits::{PERMANENT_FAILURE_TTL, PRESENCE_MAX, RECONNECT_DELAYS, STREAM_FAILURES_MAX};
+use super::limits::{
+    IN_FLIGHT_MAX, PERMANENT_FAILURE_TTL, PRESENCE_MAX, RECONNECT_DELAYS, SHORT_OUTAGE, STREAM_FAILURES_MAX,
+    WAITING_BYTES_MAX, WAITING_MAX,
+};
 use super::superseded::SupersedingPresence;
 use super::watchers::PresenceWatchers;
 use crate::stanza::xep_0334_hints;
@@ -198,7 +200,9 @@ impl RemoteLink {
             let older = self.presence.range(&clients..).take_while(is_of);
             let older = older.filter(|(_, kept)| kept.number < queued_stanza.number);
             let older: Vec<PresenceKey> = older.map(|(key, _)| key.clone()).collect();
-            older.iter().for_each(|key| drop(self.presence.remove(key)));
+            for key in older.iter() {
+                drop(self.presence.remove(key));
+            }
         }
         if self.presence.get(&key).is_none_or(|kept| kept.number < queued_stanza.number) {
             self.presence.insert(key, queued_stanza);

@@ -39,8 +39,9 @@ mod xep_0288_offers;
 pub use arrival::InboundRoute;
 pub use incoming::{InboundDispatch, InboundQueue};
 
+use crate::protocol::InternalElement;
 use crate::protocol::occupant_session::{PresenceReceipt, RoomLogAdvance};
-use crate::protocol::{InternalElement, remote::ReflectionNotice};
+use crate::protocol::remote::ReflectionNotice;
 use crate::{Hosts, PresenceAccess};
 use conflicts::ConflictingConnections;
 use drain::DrainState;
@@ -54,12 +55,9 @@ use receipts::PresenceRounds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, InjectedBugs, PeerCommand, PeerConnectionId, QueryResult, RetireReason, SessionKey,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome,
+    ForwardedStanza, InjectedBugs, Now, PeerCommand, PeerConnectionId, QueryResult, RetireReason, SessionKey,
     StoreQuery, ToSession,
-};
-use stentor_engine::{
-    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome,
-    ForwardedStanza, Now,
 };
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
@@ -219,7 +217,9 @@ impl Entity for RemoteDomain {
                 .into_values()
                 .flat_map(RemoteLink::into_handover_stanzas)
                 .map(inherited::mark_inherited);
-            unrepeated.for_each(|stanza| effects.send(self.key.clone(), EntityEvent::Relay(stanza)));
+            for stanza in unrepeated {
+                effects.send(self.key.clone(), EntityEvent::Relay(stanza));
+            }
         }
         self.offers.clear();
     }

@@ -24,9 +24,9 @@ impl RemoteDomain {
         let taken: Vec<QueuedStanza> =
             self.links.values_mut().flat_map(|link| link.take_waiting(is_meant)).collect();
         let purge_result = PurgeResult { waiting: taken.len() as u64, ..PurgeResult::default() };
-        taken
-            .into_iter()
-            .for_each(|queued_stanza| self.reject(queued_stanza, StanzaCondition::Forbidden.into(), effects));
+        for queued_stanza in taken {
+            self.reject(queued_stanza, StanzaCondition::Forbidden.into(), effects);
+        }
         Some(CommandReply::Response(request.result_reply(Some(&response_payload(&purge_result)))))
     }
 }

@@ -55,7 +55,8 @@ impl RemoteDomain {
             cursor.is_behind |= advance.id > cursor.position || advance.has_more;
             return true;
         }
-        let (is_next, is_new) = (advance.after <= cursor.position, advance.id > cursor.position);
+        let is_next = advance.after <= cursor.position;
+        let is_new = advance.id > cursor.position;
         let is_first_gap = !is_next && !cursor.is_behind;
         if is_next {
             cursor.position = cursor.position.max(advance.id);

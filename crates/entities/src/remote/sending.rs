@@ -49,7 +49,8 @@ impl RemoteDomain {
 
     /// The peer has handled this many stanzas of a connection.
     fn on_ack(&mut self, now: Now, link: PeerConnectionId, count: u64, effects: &mut Effects) {
-        let (mut arrived, mut stanzas) = (Vec::new(), Vec::new());
+        let mut arrived = Vec::new();
+        let mut stanzas = Vec::new();
         for it in self.links.values_mut() {
             let RemoteLinkState::Open(open) = &mut it.state else { continue };
             if open.link != link {
@@ -174,7 +175,8 @@ impl RemoteDomain {
             // A component's other connections get these stanzas.
             return self.redistribute_stanzas();
         }
-        let (is_offered, is_component) = (self.offers.contains_key(from), self.is_component());
+        let is_offered = self.offers.contains_key(from);
+        let is_component = self.is_component();
         let Some(it) = self.links.get_mut(from) else { return };
         if is_offered && !is_permanent && !it.was_interrupted {
             // The messages use the connection that the other server opened.
@@ -189,7 +191,9 @@ impl RemoteDomain {
                 taken.filter_map(|queued_stanza| outage.retain(it, queued_stanza)).collect()
             }
         };
-        refused.into_iter().for_each(|queued_stanza| self.reject(queued_stanza, why.clone(), effects));
+        for queued_stanza in refused {
+            self.reject(queued_stanza, why.clone(), effects);
+        }
     }
 
     pub(super) fn reject(&mut self, queued_stanza: QueuedStanza, why: StanzaError, effects: &mut Effects) {
@@ -243,7 +247,9 @@ impl RemoteDomain {
             _ => StanzaCondition::RemoteServerTimeout.into(),
         };
         let expired = link.take_waiting(is_over);
-        expired.into_iter().for_each(|queued_stanza| self.reject(queued_stanza, why.clone(), effects));
+        for queued_stanza in expired {
+            self.reject(queued_stanza, why.clone(), effects);
+        }
     }
 
     /// Checks one pair of domains. Returns the milliseconds until the next check. `None` if only an event can change
@@ -288,7 +294,9 @@ impl RemoteDomain {
     /// Sends waiting stanzas, and makes sure that the peer confirms them.
     fn send(&mut self, now: Now, from: &str, effects: &mut Effects) -> Option<u64> {
         let is_component = self.is_component();
-        let (mut too_large, mut told, mut arrived) = (Vec::new(), Vec::new(), Vec::new());
+        let mut too_large = Vec::new();
+        let mut told = Vec::new();
+        let mut arrived = Vec::new();
         let link = self.links.get_mut(from)?;
         while let Some(item) = link.pop_next() {
             let RemoteLinkState::Open(open) = &mut link.state else { break };
@@ -319,7 +327,9 @@ impl RemoteDomain {
                 told.push(item);
             }
         }
-        told.into_iter().for_each(|item| link.record_sent_presence(item, effects));
+        for item in told {
+            link.record_sent_presence(item, effects);
+        }
         let RemoteLinkState::Open(open) = &mut link.state else { return None };
         let waits = !open.in_flight.is_empty();
         if waits && !open.is_managed {
@@ -328,16 +338,21 @@ impl RemoteDomain {
         let is_theirs = open.session.is_some();
         let until_ping =
             open.pending_ping.map(|last| (last.at + PING_RETRY_INTERVAL).saturating_sub(now.monotonic));
-        let (number, last_used, silent) =
-            (open.link, open.last_used, now.monotonic.saturating_sub(open.last_progress));
+        let number = open.link;
+        let last_used = open.last_used;
+        let silent = now.monotonic.saturating_sub(open.last_progress);
         if waits && silent >= ACK_TIMEOUT {
             open.close(effects);
         }
-        arrived.into_iter().for_each(|name| self.confirm(name, ForwardOutcome::Accepted, effects));
+        for name in arrived {
+            self.confirm(name, ForwardOutcome::Accepted, effects);
+        }
         // XEP-0478 4: stanzas that are too large for the peer are not sent.
         let error = StanzaError::from(StanzaCondition::PolicyViolation)
             .with_text("The message is larger than the other server accepts.");
-        too_large.into_iter().for_each(|item| self.reject(item, error.clone(), effects));
+        for item in too_large {
+            self.reject(item, error.clone(), effects);
+        }
         if waits && silent >= ACK_TIMEOUT {
             let error = StanzaError::from(StanzaCondition::RemoteServerTimeout)
                 .with_text("The other server does not answer.");

@@ -26,7 +26,9 @@ impl SupersedingPresence {
     /// Begins with the stanzas that were never sent.
     pub(super) fn new<'a>(waiting: impl IntoIterator<Item = &'a QueuedStanza>) -> Self {
         let mut later = Self::default();
-        waiting.into_iter().for_each(|queued_stanza| later.observe(&queued_stanza.stanza));
+        for queued_stanza in waiting {
+            later.observe(&queued_stanza.stanza);
+        }
         later
     }
 

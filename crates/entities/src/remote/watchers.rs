@@ -147,7 +147,8 @@ impl RemoteDomain {
     /// Notifies the next users of a domain that has returned, as long as there is room for their presence. Returns
     /// whether there are more.
     pub(super) fn notify_watchers(&mut self, is_timer: bool, effects: &mut Effects) -> bool {
-        let (mut users, mut has_more) = (Vec::new(), false);
+        let mut users = Vec::new();
+        let mut has_more = false;
         for link in self.links.values_mut() {
             if !matches!(link.state, RemoteLinkState::Open(_)) || link.is_full() {
                 continue;

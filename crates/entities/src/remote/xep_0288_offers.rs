@@ -63,7 +63,9 @@ impl RemoteDomain {
 
     /// Makes the members offer the streams again, to the next entity of the domain.
     pub(super) fn hand_over_offers(&self, effects: &mut Effects) {
-        self.offers.values().for_each(|session| effects.send_to_session(*session, ToSession::Reattach));
+        for session in self.offers.values() {
+            effects.send_to_session(*session, ToSession::Reattach);
+        }
     }
 
     /// True if messages are sent on a stream that the other server opened.

@@ -138,9 +138,9 @@ impl Room {
             let mut waits = false;
             each!(L => waits |= self.listeners.get().is_some_and(|it| L::waits_for(it, &sender)));
             let line = (!waits).then(|| self.parked.release(&sender)).flatten();
-            line.into_iter()
-                .flat_map(|line| line.events)
-                .for_each(|event| self.dispatch_event(now, event, effects));
+            for event in line.into_iter().flat_map(|line| line.events) {
+                self.dispatch_event(now, event, effects);
+            }
         }
     }
 

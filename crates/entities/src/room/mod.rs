@@ -41,28 +41,24 @@ use crate::lazy_box::LazyBox;
 use crate::protocol::InternalElement;
 use crate::state::{ListenerStates, ParkedStanzas, PendingQueries};
 pub(crate) use lifecycle::EXPORTED;
-pub use lifecycle::OWN_FIELDS;
-pub use lifecycle::room_defaults;
+pub use lifecycle::{OWN_FIELDS, room_defaults};
 use lifecycle::{RoomConfig, RoomSubject};
 use messages::{
     PendingRetraction, RelayedMessages, RemoteInvitations, RoomAdminTask, RoomHistory, RoomLogState,
 };
 use occupants::{
-    OccupantIdKey, OccupantTable, PendingOccupantPresence, RecentlyEndedSessions, RelayedIqs,
-    UnconfirmedPresence,
-};
-use occupants::{
-    OccupantListTransfers, OccupantProbes, RecentPresenceChanges, RemoteActivity, RoomHats, VisibilityUpdate,
+    OccupantIdKey, OccupantListTransfers, OccupantProbes, OccupantTable, PendingOccupantPresence,
+    RecentPresenceChanges, RecentlyEndedSessions, RelayedIqs, RemoteActivity, RoomHats, UnconfirmedPresence,
+    VisibilityUpdate,
 };
 use readers::{CatchUpReads, LaggingClients, RemoteReaders, UnreportedEntries};
 use rights::{AffiliationTable, VoiceTable};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::{
-    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, InboundDelivery,
-    RequestId,
+    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome, ForwardedStanza,
+    InboundDelivery, InjectedBugs, LogId, Now, QueryResult, RequestId, RetireReason, StoreQuery,
 };
-use stentor_engine::{ForwardOutcome, InjectedBugs, LogId, Now, QueryResult, RetireReason, StoreQuery};
 use stentor_xmpp::{BareJid, Stanza, StanzaKind};
 use timer::RoomTimer;
 

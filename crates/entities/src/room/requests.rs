@@ -55,7 +55,9 @@ impl Room {
             return;
         }
         if !is_response(stanza) {
-            self.reply_to(now, stanza, effects).into_iter().for_each(|reply| self.hosts.send(reply, effects));
+            if let Some(reply) = self.reply_to(now, stanza, effects) {
+                self.hosts.send(reply, effects);
+            }
         } else if !self.on_list_pong(now, stanza, effects) {
             self.relay_response(stanza, effects);
         }

@@ -1,11 +1,10 @@
 //! A room as one listener sees it, and what the listener can let it do.
 
-use super::RoomFact;
 use super::lifecycle::{RoomConfig, RoomLifecycle};
 use super::listener::{RoomListener, listener_index};
 use super::occupants::{Occupant, OccupantTable, PresenceDetails};
 use super::rights::{AffiliationRecord, AffiliationTable, RoomAffiliation};
-use super::{Room, RoomQuery, RoomSubscribers};
+use super::{Room, RoomFact, RoomQuery, RoomSubscribers};
 use crate::Hosts;
 use crate::delivery::ReliableDelivery;
 use crate::state::{ListenerEffects, READS_MAX};
@@ -121,7 +120,9 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         let [from, address] = [entry.from(), entry.to()].map(|it| it.and_then(Jid::to_full));
         let ((from, address), join) =
             from.zip(address).zip(entry.child("x", ns::MUC)).ok_or(StanzaCondition::BadRequest)?;
-        let (now, user, is_new) = (self.now, from.to_bare(), !self.room.lifecycle.exists());
+        let now = self.now;
+        let user = from.to_bare();
+        let is_new = !self.room.lifecycle.exists();
         let then = |room: &mut Room, effects: &mut Effects| match is_new {
             true => room.create(now, Some(&user), effects),
             false if request.from() == entry.from() => room.accept_invitation(now, &user, effects),
@@ -150,7 +151,8 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         queries: Vec<StoreQuery>,
         callback: impl FnOnce(&mut RoomView<'_, L>, Vec<QueryResult>) + Send + 'static,
     ) -> bool {
-        let (listener_index, pending_queries) = (self.out.listener_index, &mut self.room.queries);
+        let listener_index = self.out.listener_index;
+        let pending_queries = &mut self.room.queries;
         pending_queries
             .count(|room_query| matches!(room_query, RoomQuery::Listener(of, _) if *of == listener_index))
             < READS_MAX
@@ -198,7 +200,8 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
 
     /// Changes the configuration. A room that does not exist is created with it, and has no owner.
     pub(crate) fn configure(&mut self, change: impl FnOnce(&mut RoomConfig)) {
-        let (room, effects) = (&mut *self.room, &mut *self.out.effects);
+        let room = &mut *self.room;
+        let effects = &mut *self.out.effects;
         if room.lifecycle.exists() {
             let mut config = room.config.clone();
             change(&mut config);

@@ -139,7 +139,9 @@ impl RoomFinder {
             SearchPhase::Unindexed(after) => {
                 let records = results.next().unwrap_or_default();
                 *after = records.last().map(|last| last.key.clone());
-                parse_listings(&records).into_iter().for_each(|(room, listing)| self.examine(&room, listing));
+                for (room, listing) in parse_listings(&records) {
+                    self.examine(&room, listing);
+                }
                 records.len() < HEAD_MAX
             }
             SearchPhase::Head { terms, .. } => {
@@ -172,8 +174,8 @@ impl RoomFinder {
             return;
         }
         self.count += 1;
-        let (id, page) =
-            (if self.search.is_by_users { rank(room, &listing) } else { room.to_owned() }, &self.search.page);
+        let id = if self.search.is_by_users { rank(room, &listing) } else { room.to_owned() };
+        let page = &self.search.page;
         let is_after = page.after.as_deref().is_none_or(|after| position(after).is_none() && *id > *after);
         if is_after && page.before.as_deref().is_none_or(|before| *id < *before) {
             self.found.insert(id, listing);
@@ -197,7 +199,9 @@ impl RoomFinder {
             if batch.last.is_some() || self.search.page.after.as_deref().and_then(position).is_some() {
                 return self.finish_batch(batch);
             }
-            batch.found.into_iter().for_each(|(id, listing)| self.examine(address_from_key(&id), listing));
+            for (id, listing) in batch.found {
+                self.examine(address_from_key(&id), listing);
+            }
         }
         let edges = self.found.keys().next().cloned().zip(self.found.keys().next_back().cloned());
         let rooms = self.found.iter().map(|(id, listing)| (address_from_key(id), listing));

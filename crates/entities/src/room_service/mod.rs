@@ -13,14 +13,15 @@ use crate::delivery::ReliableDelivery;
 use crate::directory::{
     self, BUILD_TIMER, DirectoryIndex, DirectoryQuery, LISTINGS, ReportQueue, RequestQueue,
 };
-use crate::protocol::{InternalElement, operators::EraseEntity, rooms};
+use crate::protocol::operators::EraseEntity;
+use crate::protocol::{InternalElement, rooms};
 use crate::{Hosts, erasure};
 use requests::RoomServiceRequest;
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, ForwardOutcome, InjectedBugs, QueryResult, RetireReason, StoreQuery, StoreWrite,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
+    ForwardedStanza, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
 };
-use stentor_engine::{Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, Now};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
 
 /// The entity of a host's room service.
@@ -146,7 +147,8 @@ impl RoomService {
         }
         erasure::handle_request(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
             effects.write(StoreWrite::Erase);
-            (self.index, self.delivery) = (DirectoryIndex::recover(&[], &[]), self.delivery.reset());
+            self.index = DirectoryIndex::recover(&[], &[]);
+            self.delivery = self.delivery.reset();
             CommandReply::Done
         })
     }

@@ -133,7 +133,9 @@ impl HookCall {
         stanza: Option<Stanza>,
         context: Arc<Value>,
     ) -> Self {
-        let (script, responses, effects) = (Arc::clone(script), Vec::new(), HookEffects::default());
+        let script = Arc::clone(script);
+        let responses = Vec::new();
+        let effects = HookEffects::default();
         Self {
             script,
             hook,
@@ -150,10 +152,11 @@ impl HookCall {
 
     /// Gives it kept values, for a trial.
     pub fn seed_values(&mut self, values: impl IntoIterator<Item = (String, Value)>) {
-        let (script, script_value) = (&self.script.name, Arc::make_mut(self.values.get_or_insert_default()));
-        values
-            .into_iter()
-            .for_each(|(name, value)| script_value.put(ScriptValue::new(script, &name, false, None, value)));
+        let script = &self.script.name;
+        let script_value = Arc::make_mut(self.values.get_or_insert_default());
+        for (name, value) in values {
+            script_value.put(ScriptValue::new(script, &name, false, None, value));
+        }
     }
 
     /// Runs the hook, and checks its value.
@@ -220,7 +223,8 @@ impl HookCall {
             return Err(format!("a name has at most {NAME_BYTES_MAX} bytes, and no control character"));
         }
         let script_value = ScriptValue::new(&self.script.name, name, is_timer, until, value);
-        let (key, changes) = (script_value.key(), &mut self.effects.changes);
+        let key = script_value.key();
+        let changes = &mut self.effects.changes;
         if changes.len() >= CHANGES_MAX && !changes.contains_key(&key) {
             return Err(format!("a call can change {CHANGES_MAX} values and timers"));
         }

@@ -127,7 +127,9 @@ impl ScriptRunner {
 
     /// Restores a record.
     pub(crate) fn recover(&mut self, record: &[u8]) {
-        stored::decode(record).into_iter().for_each(|kept| self.values().put(kept));
+        if let Some(kept) = stored::decode(record) {
+            self.values().put(kept);
+        }
     }
 
     /// True if the entity may be unloaded.
@@ -156,7 +158,9 @@ impl ScriptRunner {
         };
         let known = self.suspended.extract_if(.., is_it).next();
         let mut responses = known.map(|it| it.responses).unwrap_or_default();
-        let (mut decision, mut done, context) = (HookDecision::default(), Vec::new(), Arc::new(context));
+        let mut decision = HookDecision::default();
+        let mut done = Vec::new();
+        let context = Arc::new(context);
         let calls =
             hooks.iter().flat_map(|hook| hosts.scripts_for(*hook, owner.domain()).map(|it| (it, *hook)));
         for (script, hook) in calls.filter(|(script, _)| predicate(script)) {
@@ -174,8 +178,8 @@ impl ScriptRunner {
                 Some((request, stanza)) => {
                     responses.push((script.name.clone(), hook, request.service.clone(), None));
                     self.request_count += 1;
-                    let (number, id) =
-                        (self.request_count, format!("{}-{}", to.now.unix, self.request_count));
+                    let number = self.request_count;
+                    let id = format!("{}-{}", to.now.unix, self.request_count);
                     let asks = ScriptServiceRequest { id: id.clone(), script: script.name.clone(), request };
                     to.out.call(asks.to_iq().with_from(owner.to_jid()));
                     to.out.set_timer(script.answer_milliseconds_max + RESPONSE_GRACE, number);
@@ -205,7 +209,9 @@ impl ScriptRunner {
                 let all = &mut decision.returned;
                 all.affiliation = affiliation.or(all.affiliation.take());
                 all.result = result.or(all.result.take());
-                settings.into_iter().for_each(|it| all.settings.get_or_insert_default().extend(it));
+                if let Some(it) = settings {
+                    all.settings.get_or_insert_default().extend(it);
+                }
                 decision.changed = changed.filter(|_| is_changed).or(decision.changed.take());
                 effects
             });
@@ -233,7 +239,9 @@ impl ScriptRunner {
         if changes.is_empty() {
             return;
         }
-        changes.into_iter().for_each(|script_value| self.put(script_value, &mut to));
+        for script_value in changes {
+            self.put(script_value, &mut to);
+        }
         for _ in 0..EXPIRED_MAX {
             if self.take_expired(false, &mut to).is_none() {
                 break;
@@ -325,7 +333,9 @@ impl ScriptRunner {
 impl HookDecision {
     fn merge(&mut self, script: &Script, owner: &BareJid, hook_effects: HookEffects) {
         let HookEffects { changes, actions, log_lines, counters, .. } = hook_effects;
-        log_lines.iter().for_each(|line| script.program.log(owner.as_str(), false, line));
+        for line in log_lines.iter() {
+            script.program.log(owner.as_str(), false, line);
+        }
         if !counters.into_iter().all(|name| script.metrics.increment(name)) {
             script.record_failure(owner.as_str(), "the script has too many counters");
         }

@@ -77,7 +77,8 @@ impl ScriptValues {
 
     /// Replaces or removes a value or a timer.
     pub(super) fn put(&mut self, stored: ScriptValue) {
-        let (key, before) = (stored.key(), self.bytes_of(&stored.script));
+        let key = stored.key();
+        let before = self.bytes_of(&stored.script);
         let old = self.all.remove(&key);
         let bytes = (before + stored.bytes()).saturating_sub(old.as_ref().map_or(0, ScriptValue::bytes));
         self.bytes.insert(stored.script.clone(), bytes);

@@ -33,7 +33,9 @@ pub(crate) fn reply_to(request: &Stanza, response: IqResult) -> Option<Stanza> {
 impl Hosts {
     /// Sends the answer to a request.
     pub(crate) fn respond(&self, request: &Stanza, response: IqResult, effects: &mut Effects) {
-        reply_to(request, response).into_iter().for_each(|reply| self.send(reply, effects));
+        if let Some(reply) = reply_to(request, response) {
+            self.send(reply, effects);
+        }
     }
 
     /// Answers a stanza with an error, unless it must not be answered.

@@ -39,7 +39,8 @@ impl<T> RsmRequest<T> {
             let id = text.map(|id| id.trim()).filter(|id| !id.is_empty());
             id.map(&known).transpose()
         };
-        let (after, before) = (text("after"), text("before"));
+        let after = text("after");
+        let before = text("before");
         Ok(Self {
             max: max.map_or(page_max, |max| max.min(page_max)),
             after: item(after.as_ref())?,

@@ -180,7 +180,9 @@ impl ParkedStanzas {
     /// Declines the stanzas of others, since the entity ends. Sessions hand over their own.
     pub(crate) fn reject(&mut self, hosts: &Hosts, effects: &mut Effects) {
         let lines = self.0.extract_if(.., |line| line.client.is_none());
-        lines.flat_map(|line| line.events).for_each(|event| reject(event, hosts, effects));
+        for event in lines.flat_map(|line| line.events) {
+            reject(event, hosts, effects);
+        }
     }
 }
 
@@ -214,7 +216,8 @@ mod tests {
                 EntityCommand::Deliver(InboundDelivery { stream, number, previous, stanza }),
             )
         };
-        let (from, events) = (Jid::parse("a@far.example").unwrap(), [delivery("a", 1, 5, None)].into());
+        let from = Jid::parse("a@far.example").unwrap();
+        let events = [delivery("a", 1, 5, None)].into();
         let parked_queue = ParkedQueue { from, client: None, events, bytes: 0 };
         assert!(parked_queue.accepts(&delivery("b", 1, 9, Some(5))));
         assert!(

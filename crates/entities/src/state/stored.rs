@@ -67,7 +67,9 @@ pub(crate) fn validate(results: &mut [QueryResult], effects: &mut Effects) {
             *answer = QueryResult::Failed(format!("{} has a newer version", newer.location));
             flaws = vec![newer];
         }
-        flaws.into_iter().for_each(|unreadable| effects.report_unreadable(unreadable));
+        for unreadable in flaws {
+            effects.report_unreadable(unreadable);
+        }
     }
 }
 

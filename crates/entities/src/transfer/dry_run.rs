@@ -48,7 +48,9 @@ impl DryRun {
 
     /// Takes the next portion at this time, in milliseconds since 1970 UTC.
     pub fn import_batch(&mut self, unix: u64, batch: &ImportBatch) -> Vec<ImportWarning> {
-        let (now, mut remarks, effects) = (Now { unix, monotonic: 0 }, Vec::new(), &mut Effects::new());
+        let now = Now { unix, monotonic: 0 };
+        let mut remarks = Vec::new();
+        let effects = &mut Effects::new();
         match &mut self.0 {
             DryRunEntity::User(user) => import_batch(&mut **user, now, batch, &mut remarks, effects),
             DryRunEntity::Room(room) => import_batch(&mut **room, now, batch, &mut remarks, effects),

@@ -67,7 +67,9 @@ pub fn export_page(
     cursor: &ExportCursor,
     query_result: &[QueryResult],
 ) -> Option<ExportPage> {
-    let (mut page, mut bytes, mut last) = (ExportPage::default(), 0, None);
+    let mut page = ExportPage::default();
+    let mut bytes = 0;
+    let mut last = None;
     let mut fits = |size: usize| {
         bytes += size;
         bytes - size < PAGE_BYTES

@@ -131,7 +131,9 @@ pub(crate) trait Importer {
             return;
         };
         imported.is_used = true;
-        imported.contents.iter_mut().for_each(|contents| contents.digests.clear());
+        if let Some(contents) = &mut imported.contents {
+            contents.digests.clear();
+        }
         imported.put(Self::COLLECTION, effects);
     }
 }
@@ -162,7 +164,8 @@ pub fn request_from_json(json: String) -> Option<EntityCommand> {
     const END: &str = "]]>";
     let json = crate::protocol::escape_for_xml(json);
     let json = if json.contains(END) { json.replace(END, "]]\\u003e") } else { json };
-    let (name, ns) = (ImportBatch::NAME, ImportBatch::NAMESPACE);
+    let name = ImportBatch::NAME;
+    let ns = ImportBatch::NAMESPACE;
     let request = format!("<iq type='set' id='{name}'><{name} xmlns='{ns}'><![CDATA[{json}]]></{name}></iq>");
     Stanza::parse(&request).ok().map(EntityCommand::Request)
 }
@@ -257,9 +260,11 @@ pub(super) fn import_batch<E: Importer>(
     entity.end_batch(now, effects);
     let pieces = pieces + batch.pieces.len() as u64;
     if let Some(import_state) = entity.import_state() {
-        (import_state.pieces, import_state.is_finished) = (pieces, batch.is_last);
+        import_state.pieces = pieces;
+        import_state.is_finished = batch.is_last;
         if batch.is_last {
-            (import_state.node, import_state.contents) = (None, batch.contents.clone());
+            import_state.node = None;
+            import_state.contents = batch.contents.clone();
         }
         import_state.put(E::COLLECTION, effects);
     }

@@ -22,5 +22,7 @@ pub(crate) use import::{
 pub use import::{ImportWarning, owner_key, parse_progress, request, request_from_json};
 pub use messages::alias_of;
 pub(crate) use messages::{append_entry, parse_message};
-pub use previous_run::{archived_query, import_state_query, parse_archived, parse_import_state};
-pub use previous_run::{nodes_queries, offline_query, parse_node_records, parse_offline};
+pub use previous_run::{
+    archived_query, import_state_query, nodes_queries, offline_query, parse_archived, parse_import_state,
+    parse_node_records, parse_offline,
+};

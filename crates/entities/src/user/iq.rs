@@ -435,7 +435,8 @@ impl User {
 }
 
 fn request(now: Now, origin: RequestOrigin, stanza: &Stanza) -> Option<IqRequest<'_>> {
-    let (payload, from) = (stanza.payload()?, stanza.from()?);
+    let payload = stanza.payload()?;
+    let from = stanza.from()?;
     let to_domain = stanza.to().unwrap_or(from).domain();
     Some(IqRequest { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
 }

@@ -12,8 +12,10 @@ use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::delivery::{DedupKey, OutgoingMessage, SEEN, SENT};
 use crate::stored::{self, ROWS_MAX};
 use serde_json::Value;
-use stentor_engine::{CommandReply, QueryResult, StoreQuery, StoredRecord, StreamId, ToSession};
-use stentor_engine::{Effects, EntityEvent, Epoch, FromSession, LOG, LogRow, Now};
+use stentor_engine::{
+    CommandReply, Effects, EntityEvent, Epoch, FromSession, LOG, LogRow, Now, QueryResult, StoreQuery,
+    StoredRecord, StreamId, ToSession,
+};
 use stentor_xmpp::{StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError};
 
 /// Milliseconds for which the number of handled stanzas is remembered after a stream has ended.
@@ -157,9 +159,9 @@ impl User {
                     let created = field(&record.value, "at").unwrap_or(0);
                     self.delivery.begin_at(created);
                     let knows_services = field(&record.value, "services").is_some();
-                    self.account
-                        .iter_mut()
-                        .for_each(|account| *account = AccountMetadata { created, knows_services });
+                    if let Some(account) = &mut self.account {
+                        *account = AccountMetadata { created, knows_services };
+                    }
                 }
                 DISABLED => self.disabled = Some(Box::new(DisabledRecord::recover(&record.value))),
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
@@ -211,8 +213,10 @@ impl User {
             let field = |name| field(&record.value, name);
             match (StreamId::parse(&record.key), field("at")) {
                 (Some(stream), Some(at)) if at + ENDED_STREAM_TTL >= now.unix => {
-                    let (handled, by) = (field("handled"), field("by"));
-                    let (recorded, superseded_by) = (handled.unwrap_or(0), by.unwrap_or(0));
+                    let handled = field("handled");
+                    let by = field("by");
+                    let recorded = handled.unwrap_or(0);
+                    let superseded_by = by.unwrap_or(0);
                     self.streams.insert(stream, EndedStream { handled, at, recorded, superseded_by });
                 }
                 _ => effects.delete(STREAMS, record.key.clone()),

@@ -45,18 +45,16 @@ use sessions::ReattachState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
-    self as engine, Collection, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession, SessionHandover,
-};
-use stentor_engine::{
-    InjectedBugs, Now, QueryResult, RetireReason, SessionKey, StoreQuery, StreamId, ToSession,
+    self as engine, Collection, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession, InjectedBugs,
+    Now, QueryResult, RetireReason, SessionHandover, SessionKey, StoreQuery, StreamId, ToSession,
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub(crate) use account::REMOVED;
 pub use account::{
-    CREDENTIALS, DISABLED, GUEST_CREDENTIALS, invitation_id, invitation_probe, invitation_uri,
+    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, GUEST_CREDENTIALS, invitation_id, invitation_probe,
+    invitation_uri, is_later, is_name_reserved, is_suspension, removed_name,
 };
-pub use account::{EXTERNAL, ExternalIdentity, is_later, is_name_reserved, is_suspension, removed_name};
 pub(crate) use contacts::{SharedContacts, bare_presence, named_author};
 pub(crate) use fact::{AccountFact, FilterStage};
 pub(crate) use feature::IqTarget;
@@ -68,8 +66,7 @@ pub(crate) use iq::{
 pub(crate) use listener::{
     AccountListener, ListenerRecoverFn, RoomSubscriptions, WakeableClient, features as listeners_features,
 };
-pub(crate) use messages::is_marker;
-pub(crate) use messages::{add_stanza_id, strip_forged, strip_own};
+pub(crate) use messages::{add_stanza_id, is_marker, strip_forged, strip_own};
 pub(crate) use received::FilterStep;
 pub(crate) use remote::changes_subscription;
 pub(crate) use services::server_info;

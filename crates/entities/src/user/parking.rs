@@ -9,9 +9,11 @@ impl User {
     /// The last stanza of this resource waits, and counts as not handled.
     pub(super) fn park(&mut self, index: usize, stanza: Stanza) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let (number, attachment, management) = (resource.handled, resource.attachment, &resource.management);
-        let (is_managed, is_resumable) =
-            (management.is_some(), management.as_ref().is_some_and(|it| it.is_resumable));
+        let number = resource.handled;
+        let attachment = resource.attachment;
+        let management = &resource.management;
+        let is_managed = management.is_some();
+        let is_resumable = management.as_ref().is_some_and(|it| it.is_resumable);
         resource.handled = number.saturating_sub(1);
         if let Some(session) = resource.session {
             self.parked.park_for_client(
@@ -33,7 +35,9 @@ impl User {
                 .resources
                 .iter_mut()
                 .filter(|it| it.session == Some(*session) && it.management.is_none());
-            leaving.for_each(|resource| resource.is_leaving = true);
+            for resource in leaving {
+                resource.is_leaving = true;
+            }
         }
         self.parked.pass_or_park(event, &self.hosts, effects)
     }
@@ -56,7 +60,11 @@ impl User {
                 self.resources.iter().any(|r| (r.session, r.attachment) == (Some(it.session), it.attachment))
             };
             match line.client.filter(|client| !is_there(*client)) {
-                None => line.events.into_iter().for_each(|event| self.dispatch_event(now, event, effects)),
+                None => {
+                    for event in line.events {
+                        self.dispatch_event(now, event, effects);
+                    }
+                }
                 // The client knows that they were not handled.
                 Some(client) if client.is_managed || self.is_removed() => {}
                 Some(_) => {

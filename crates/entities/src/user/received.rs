@@ -211,7 +211,8 @@ impl User {
         dedup_key: Option<DedupKey>,
         effects: &mut Effects,
     ) {
-        let (delivery, client) = (self.delivery_decision(&stanza).0, origin.client());
+        let delivery = self.delivery_decision(&stanza).0;
+        let client = origin.client();
         let whom = match delivery {
             DeliveryDecision::Named => TargetResources::Addressed,
             DeliveryDecision::All | DeliveryDecision::Offline => TargetResources::Any,
@@ -286,11 +287,13 @@ impl User {
         };
         match index {
             Some(named) => self.deliver_transient(named, bytes, source, effects),
-            None => (0..self.resources.len()).for_each(|taker| {
-                if self.resources.get(taker).is_some_and(|resource| resource.accepts_messages()) {
-                    self.deliver_transient(taker, bytes.clone(), source.clone(), effects);
+            None => {
+                for taker in 0..self.resources.len() {
+                    if self.resources.get(taker).is_some_and(|resource| resource.accepts_messages()) {
+                        self.deliver_transient(taker, bytes.clone(), source.clone(), effects);
+                    }
                 }
-            }),
+            }
         }
         if decision.is_copied {
             self.send_transient_carbons(StanzaDirection::Received, stanza, effects);
@@ -333,7 +336,8 @@ impl User {
 
     /// Why a message from this address would be refused now.
     pub(super) fn rejection_reason(&self, from: &Jid) -> Option<String> {
-        let (own, other) = (&self.jid, from.bare());
+        let own = &self.jid;
+        let other = from.bare();
         Some(match () {
             () if self.is_closed => format!("the domain {} is closed", own.domain()),
             () if self.hosts.is_banned(other, own.domain()) => format!("{other} is banned"),

@@ -9,8 +9,9 @@ use crate::delivery::DedupKey;
 use crate::delivery::entry::LogEntry;
 use crate::{RouteTarget, protocol};
 use stentor_engine::{Effects, EntityEvent, EntityKey, FromSession, Now, ToSession};
-use stentor_xmpp::{IqType, Jid, PresenceType, StanzaCondition, StanzaKind};
-use stentor_xmpp::{Stanza, StanzaError, StreamCondition, StreamError};
+use stentor_xmpp::{
+    IqType, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, StreamCondition, StreamError,
+};
 
 /// Inbound stanzas that are handled without a confirmation to the session. The session's window is several times as
 /// large.
@@ -38,7 +39,9 @@ impl User {
 
     /// Answers a stanza of somebody else with an error, unless it must not be answered.
     pub(super) fn bounce(&self, stanza: &Stanza, error: impl Into<StanzaError>, effects: &mut Effects) {
-        stanza.error_reply(error.into()).into_iter().for_each(|reply| self.route(reply, effects));
+        if let Some(reply) = stanza.error_reply(error.into()) {
+            self.route(reply, effects);
+        }
     }
 
     /// Handles the stanzas of one read, numbered from `first`. Stanzas that a session repeats are skipped if they
@@ -109,7 +112,8 @@ impl User {
             || resource.unconfirmed.1 >= UNCONFIRMED_BYTES_MAX
         {
             resource.unconfirmed = (0, 0);
-            let (attachment, inbound) = (resource.attachment, resource.handled);
+            let attachment = resource.attachment;
+            let inbound = resource.handled;
             if let Some(session) = resource.session {
                 effects.send_to_session(session, ToSession::Confirmed { attachment, inbound });
             }
@@ -214,9 +218,9 @@ impl User {
                 |index: &usize| self.resources.get(*index).is_some_and(|it| it.management.is_some());
             if self.has_capacity_for_error(reply.size()) {
                 let dedup_key = DedupKey::from_stanza(stanza);
-                dedup_key
-                    .into_iter()
-                    .for_each(|dedup_key| self.delivery.recover_dedup_key(now.unix, dedup_key));
+                if let Some(dedup_key) = dedup_key {
+                    self.delivery.recover_dedup_key(now.unix, dedup_key);
+                }
                 self.store_and_deliver(now, LogEntry::error_reply(now, reply, dedup_key), effects);
             } else if let Some(index) = client.filter(is_managed) {
                 return self.hold_back(index, effects);
@@ -329,7 +333,9 @@ impl User {
         if let StanzaDestination::Entity(target) = self.destination(stanza.to()) {
             let after = self.hide_from_clients(&mut stanza, &target);
             effects.send(target, EntityEvent::Relay(stanza));
-            after.into_iter().for_each(|(target, stanza)| effects.send(target, EntityEvent::Relay(stanza)));
+            for (target, stanza) in after {
+                effects.send(target, EntityEvent::Relay(stanza));
+            }
         } else if stanza.to().is_some_and(|to| to.to_bare() == self.jid) {
             effects.send(self.key.clone(), EntityEvent::Relay(stanza));
         }

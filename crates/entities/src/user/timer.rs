@@ -120,9 +120,15 @@ impl User {
             UserTimer::Resumption(attachment) => self.on_resumption_timer(now, attachment, effects),
             UserTimer::Silence(attachment) => self.on_silence_timeout(attachment, effects),
             UserTimer::InitialPresence(attachment) => {
-                self.index_of(attachment).into_iter().for_each(|index| self.start_delivery(index, effects));
+                if let Some(index) = self.index_of(attachment) {
+                    self.start_delivery(index, effects);
+                }
             }
-            _ => FEATURES.iter().for_each(|feature| (feature.on_timer)(self, now, timer, effects)),
+            _ => {
+                for feature in FEATURES.iter() {
+                    (feature.on_timer)(self, now, timer, effects);
+                }
+            }
         }
     }
 }

@@ -149,7 +149,8 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         queries: Vec<StoreQuery>,
         then: impl FnOnce(&mut AccountView<'_, L>, Vec<QueryResult>) + Send + 'static,
     ) -> bool {
-        let (index, questions) = (self.out.listener_index, &mut self.user.queries);
+        let index = self.out.listener_index;
+        let questions = &mut self.user.queries;
         questions
             .count(|continuation| matches!(continuation, UserContinuation::Listener(of, _) if *of == index))
             < READS_MAX

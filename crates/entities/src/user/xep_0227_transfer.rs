@@ -112,8 +112,10 @@ impl Importer for User {
             return;
         }
         effects.write(StoreWrite::Erase);
-        (self.disabled, self.roster, self.inbox, self.ids) =
-            (None, Roster::default(), Inbox::default(), ArchiveIdCipher::default());
+        self.disabled = None;
+        self.roster = Roster::default();
+        self.inbox = Inbox::default();
+        self.ids = ArchiveIdCipher::default();
         self.delivery.rewrite_after_erase(effects);
         self.delivery.preserve_tail(effects);
         (self.imported, self.blocklist, self.preferences, self.last_activity) = Default::default();

@@ -5,7 +5,8 @@
 //! entry also has a serial number. A gap in these numbers counts the events that were dropped.
 
 use super::WebhookEvent;
-use crate::protocol::{InternalElement, operators::WebhookQueueEnvelope};
+use crate::protocol::InternalElement;
+use crate::protocol::operators::WebhookQueueEnvelope;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -152,7 +153,8 @@ impl QueueHead {
     /// The questions for [`WebhookBatch::from_rows`]: so many events at most, which begin in the first `bytes` of the queue.
     pub fn batch_queries(&self, events: u32, bytes: u64) -> Vec<StoreQuery> {
         let first = self.oldest.as_ref().map_or(self.state.removed + 1, |(id, _)| id.0);
-        let (after, before) = (LogId(first.saturating_sub(1)), LogId(first + bytes));
+        let after = LogId(first.saturating_sub(1));
+        let before = LogId(first + bytes);
         vec![
             StoreQuery::LogBetween { contact: None, after, before, is_backward: false, limit: events },
             WebhookQueueState::query(),

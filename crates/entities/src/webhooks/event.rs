@@ -3,7 +3,8 @@
 use super::webhook_name;
 use crate::admin_tasks::truncate_text;
 use crate::protocol;
-use crate::protocol::{InternalElement, operators::WebhookEventEnvelope};
+use crate::protocol::InternalElement;
+use crate::protocol::operators::WebhookEventEnvelope;
 use crate::stanza::xep_0203_delay::timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -10,12 +10,9 @@ use crate::{Hosts, stored};
 use std::collections::HashMap;
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, EntityKey, ForwardOutcome, InjectedBugs, LogId, Now, QueryResult, RetireReason, StoreQuery,
-    StoreWrite,
-};
-use stentor_engine::{
-    Effects, Entity, EntityCommand, EntityEvent, Epoch, ForwardConfirmation, ForwardedStanza, LogAppend,
-    RequestId,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
+    ForwardOutcome, ForwardedStanza, InjectedBugs, LogAppend, LogId, Now, QueryResult, RequestId,
+    RetireReason, StoreQuery, StoreWrite,
 };
 
 /// Sources whose last event is remembered.
@@ -94,7 +91,8 @@ impl WebhookQueue {
     fn append(&mut self, now: Now, event: Option<WebhookEvent>, effects: &mut Effects) {
         self.state.count += 1;
         let queued = event.map(|event| QueuedEvent { v: 1, serial: self.state.count, at: now.unix, event });
-        let (before, value) = (self.state.bytes, stored::encode(&queued));
+        let before = self.state.bytes;
+        let value = stored::encode(&queued);
         self.state.bytes += value.len() as u64;
         effects.append(LogAppend { id: LogId(before + 1), contact: None, value: value.into() });
         let bytes_max = self.webhook().map_or(u64::MAX, |it| it.backlog_bytes_max / u64::from(QUEUE_COUNT));
@@ -129,7 +127,8 @@ impl WebhookQueue {
             {
                 self.remove(id, effects);
                 self.state.settled = self.state.settled.max(serial);
-                (self.state.delivered_at, self.state.failure) = (Some(now.unix), None);
+                self.state.delivered_at = Some(now.unix);
+                self.state.failure = None;
             }
             WebhookQueueRequest::Settle(..) => return effects.reply(request_id, CommandReply::Failed),
             WebhookQueueRequest::Fail(reason) => {
@@ -155,7 +154,8 @@ impl WebhookQueue {
             (Some(_), false) => self.state.orphaned_at = None,
             (Some(since), true) if since.saturating_add(ORPHAN_TTL) <= now.unix => {
                 effects.write(StoreWrite::Erase);
-                (self.state.removed, self.state.orphaned_at) = (self.state.bytes, None);
+                self.state.removed = self.state.bytes;
+                self.state.orphaned_at = None;
                 let name = webhook_name(self.key.jid()).unwrap_or_default();
                 effects.limit_reached(format!(
                     "The settings have had no webhook {name} for a day, so the events that waited for it are dropped."
@@ -208,7 +208,8 @@ impl Entity for WebhookQueue {
             Some(Some(state)) => self.state = state,
             // The record is damaged. The entries are still sent, since no serial number is above its id.
             Some(None) => {
-                (self.state.bytes, self.state.count) = (tail.0, tail.0);
+                self.state.bytes = tail.0;
+                self.state.count = tail.0;
                 self.put_state(effects);
             }
             None => {}

@@ -29,7 +29,8 @@ impl TestClient {
             }
             ToSession::Resumed(resumed) => {
                 let attached = Attachment::resumed(&resumed);
-                let (h, acknowledged) = (attached.handled(), resumed.acknowledged);
+                let h = attached.handled();
+                let acknowledged = resumed.acknowledged;
                 self.received.push(format!("resumed, handled {h}, acknowledged {acknowledged}"));
                 self.received.extend(resumed.resend.iter().map(|copy| text(&copy.stanza)));
                 self.attachment = Some(attached);

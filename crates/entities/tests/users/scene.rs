@@ -287,7 +287,9 @@ impl Scenario {
         let name = client;
         let client = self.clients.get_mut(client).unwrap_or_else(|| panic!("{name} is not connected"));
         let attachment = client.attachment.as_mut().unwrap_or_else(|| panic!("{name} has no resource"));
-        let (key, session, event) = (client.key.clone(), client.session, event(attachment));
+        let key = client.key.clone();
+        let session = client.session;
+        let event = event(attachment);
         self.dispatch(key, EntityEvent::Session(session, event));
     }
 
@@ -343,7 +345,9 @@ impl Scenario {
 
     /// Discards everything that the clients got.
     pub(crate) fn clear(&mut self) {
-        self.clients.values_mut().for_each(|client| client.received.clear());
+        for client in self.clients.values_mut() {
+            client.received.clear();
+        }
     }
 
     /// Delivers an event, and all events that follow from it.
@@ -404,16 +408,20 @@ impl Scenario {
             OutgoingEffect::Event(to, EntityEvent::Relay(stanza))
                 if self.cut_off.as_ref().is_some_and(|it| it.0 == to) =>
             {
-                self.cut_off.iter_mut().for_each(|(_, lost)| lost.push(stanza.clone()));
+                if let Some((_, lost)) = &mut self.cut_off {
+                    lost.push(stanza.clone());
+                }
             }
             OutgoingEffect::Event(to, event) => match &mut self.delayed {
                 Some(delayed) if matches!(to, EntityKey::Node(_)) => delayed.push((to, event)),
                 _ => self.events.push_back((to, event)),
             },
-            OutgoingEffect::Broadcast(broadcast) => broadcast.for_each(|stanza| {
-                let to = stanza.to().and_then(|to| self.hosts.entity_of(to)).unwrap();
-                self.deliver(key, OutgoingEffect::Event(to, EntityEvent::Relay(stanza)));
-            }),
+            OutgoingEffect::Broadcast(broadcast) => {
+                for stanza in broadcast {
+                    let to = stanza.to().and_then(|to| self.hosts.entity_of(to)).unwrap();
+                    self.deliver(key, OutgoingEffect::Event(to, EntityEvent::Relay(stanza)));
+                }
+            }
             OutgoingEffect::Session(session, message) => {
                 let client = self.clients.values_mut().find(|client| client.session == session);
                 let Some(client) = client else { return self.to_components.push(message) };

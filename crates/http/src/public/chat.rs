@@ -68,7 +68,8 @@ async fn page(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse
 /// Scripts may only come from this server, and not from the page itself. The page may load nothing from another
 /// site, not even a picture that a contact has sent: that site would learn the reader's address.
 fn policy(domain: &SiteDomain) -> String {
-    let (url, websocket) = (&domain.url, domain.websocket_url());
+    let url = &domain.url;
+    let websocket = domain.websocket_url();
     format!(
         "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self' 'unsafe-inline'; font-src 'self'; \
          img-src 'self' data: blob: {url}/; media-src 'self' blob: {url}/; \

@@ -114,7 +114,8 @@ async fn show(
     path: web::Path<(String, String)>,
     site: web::Data<PublicSite>,
 ) -> HttpResponse {
-    let ((host, token), page_layout) = (path.into_inner(), PageLayout::new(&request, &site));
+    let (host, token) = path.into_inner();
+    let page_layout = PageLayout::new(&request, &site);
     match find(&site, &host, &token).await {
         Ok(invitation) => {
             InvitationPage { frame: &page_layout, host: &host, invitation }.render(StatusCode::OK, "", "")
@@ -203,7 +204,8 @@ impl InvitationPage<'_> {
     /// `username` is what the guest has typed, and `problem` what was wrong. A password is never sent back.
     fn render(&self, status: StatusCode, username: &str, problem: &str) -> HttpResponse {
         let InvitationDetails { uri, inviter, name, password_length_min, qr_code } = &self.invitation;
-        let (words, host) = (self.frame.language, escaped(self.host));
+        let words = self.frame.language;
+        let host = escaped(self.host);
         let title = match inviter {
             Some(inviter) => words.format("invite-by", inviter),
             None => words.format("invite-to", self.host),
@@ -247,8 +249,8 @@ impl InvitationPage<'_> {
 
 /// The page after the account was created.
 fn welcome(page_layout: &PageLayout<'_>, account: &str) -> HttpResponse {
-    let (words, address) =
-        (page_layout.language, format!("<strong id=\"address\">{}</strong>", escaped(account)));
+    let words = page_layout.language;
+    let address = format!("<strong id=\"address\">{}</strong>", escaped(account));
     let content = format!(
         "<p>{}</p>{}<h2>{}</h2>{}",
         words.format("invite-address", &address),

@@ -25,15 +25,14 @@ pub use page::{OperatorBranding, PageLayout};
 pub use reset::{PasswordResetBackend, PasswordResetRequest};
 pub use site::{ExtraRoutes, PublicSite, SiteDomain, SiteDomainSource};
 pub use uploads::{
-    AccessKeyReader, BucketError, RemovedAccountLookup, S3AccessKey, S3Bucket, UploadLocation, UploadQuota,
-    UploadQuotaSource, UploadSettings, UploadSlotCheck, check_bucket,
+    AccessKeyReader, AccountFileUsage, BucketError, RemovedAccountLookup, S3AccessKey, S3Bucket, UploadAdmin,
+    UploadAdminError, UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings, UploadSlotCheck,
+    UploadedFile, UsageRanking, check_bucket,
 };
-pub use uploads::{AccountFileUsage, UploadAdmin, UploadAdminError, UploadedFile, UsageRanking};
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::sync_channel;
-use std::thread;
+use std::{io, thread};
 
 use actix_http::{HttpService, KeepAlive};
 use actix_service::{IntoServiceFactory as _, Service, ServiceFactory, ServiceFactoryExt as _, map_config};

@@ -59,14 +59,15 @@ impl<'a> PageLayout<'a> {
 
     /// A whole page. `title` is plain text, and also the heading. `content` is HTML.
     pub fn page(&self, status: StatusCode, title: &str, content: &str) -> HttpResponse {
-        let (title, OperatorBranding { name, logo, .. }) = (escaped(title), &self.site.operator);
+        let title = escaped(title);
+        let OperatorBranding { name, logo, .. } = &self.site.operator;
         let logo = logo.iter().map(|(kind, bytes)| {
             format!("<img src=\"data:{kind};base64,{}\" alt=\"\">", STANDARD.encode(bytes))
         });
         let brand: String = logo.chain(name.as_deref().map(escaped)).collect();
         let terms = self.terms().map(|link| format!("<footer>{link}</footer>")).unwrap_or_default();
-        let (code, direction) =
-            (self.language.code, if self.language.is_right_to_left { "rtl" } else { "ltr" });
+        let code = self.language.code;
+        let direction = if self.language.is_right_to_left { "rtl" } else { "ltr" };
         let text = format!(
             "<!doctype html><html lang=\"{code}\" dir=\"{direction}\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" \
              content=\"width=device-width, initial-scale=1\"><meta name=\"robots\" content=\"noindex\">\

@@ -69,7 +69,8 @@ async fn show(
     path: web::Path<(String, String)>,
     site: web::Data<PublicSite>,
 ) -> HttpResponse {
-    let (link, page_layout) = (link(&request, path), PageLayout::new(&request, &site));
+    let link = link(&request, path);
+    let page_layout = PageLayout::new(&request, &site);
     match site.resets.check(&link).await {
         Ok(length_min) => form(&page_layout, StatusCode::OK, &link, length_min, ""),
         Err(error) => unavailable(&page_layout, &error),

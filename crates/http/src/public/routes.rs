@@ -24,7 +24,9 @@ const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
 ];
 
 pub(super) fn configure_all(app: &mut web::ServiceConfig) {
-    ROUTES.iter().for_each(|routes| routes(app));
+    for routes in ROUTES.iter() {
+        routes(app);
+    }
 }
 
 /// An answer that pages of all origins may read. Browsers then send no cookies, so such pages see only what

@@ -56,6 +56,7 @@ pub(super) fn preferences(default: &str, always: &ErlangTerm, never: &ErlangTerm
 
 /// An archived message. Its id is its time in microseconds.
 pub(super) fn archived(microseconds: u64, xml: String) -> TransferMessage {
-    let (id, at) = (Some(microseconds.to_string()), microseconds / 1_000);
+    let id = Some(microseconds.to_string());
+    let at = microseconds / 1_000;
     TransferMessage { id, at, xml, is_archived: true, ..TransferMessage::default() }
 }

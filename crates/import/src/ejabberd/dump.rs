@@ -117,7 +117,8 @@ fn read_account_row(table: &str, row: DumpRow<'_>, collector: &ImportCollector<'
         }
         "roster" => {
             let contact = TransferContact::new(&address(row.get("jid")), &row.text("subscription"));
-            let (name, groups) = (Some(row.text("name")), values(row.get("groups")));
+            let name = Some(row.text("name"));
+            let groups = values(row.get("groups"));
             let contact =
                 TransferContact { name, groups, is_approved: row.get("approved").is_atom("true"), ..contact };
             accounts::contact(owner, contact, &row.text("ask"), &row.text("askmessage"), collector)
@@ -126,7 +127,8 @@ fn read_account_row(table: &str, row: DumpRow<'_>, collector: &ImportCollector<'
         "private_storage" => with_xml("xml", &|xml| collector.add(owner, TransferRecord::Private(xml))),
         "vcard" => with_xml("vcard", &|xml| collector.add(owner, TransferRecord::Card(xml))),
         "push_session" => {
-            let (service, options) = (address(row.get("service")), to_xml(row.get("xml")));
+            let service = address(row.get("service"));
+            let options = to_xml(row.get("xml"));
             collector
                 .add(owner, TransferRecord::Push { service, node: row.text("node"), resource: None, options })
         }
@@ -142,7 +144,8 @@ fn read_account_row(table: &str, row: DumpRow<'_>, collector: &ImportCollector<'
             if !row.get("type").is_atom("groupchat") {
                 return collector.add_at(owner, position, TransferRecord::Message(message));
             }
-            let (author, nick) = (address(row.get("bare_peer")), row.text("nick"));
+            let author = address(row.get("bare_peer"));
+            let nick = row.text("nick");
             rooms::message(&owner.to_string(), [&author, &nick], position, message, collector)
         }),
         _ => {
@@ -204,14 +207,16 @@ fn read_node_row(table: &str, row: DumpRow<'_>, node_importer: &NodeImporter<'_>
             node_importer.add_state(&text(key.at(1)), &address(key.at(0)), &row.text("affiliation"), &states)
         }
         _ => {
-            let (change, payload) = (row.get("modification"), row.get("payload").parts());
+            let change = row.get("modification");
+            let payload = row.get("payload").parts();
             let payload = payload.iter().find(|child| child.at(0).is_atom("xmlel"));
             let Some(xml) = payload.map_or(Some(String::new()), to_xml) else {
                 return node_importer
                     .0
                     .report_omitted(text(key.at(0)), &format!("items of nodes: {INVALID}"));
             };
-            let (at, publisher) = (microseconds(change.at(0)), address(change.at(1)));
+            let at = microseconds(change.at(0));
+            let publisher = address(change.at(1));
             node_importer.add_item(&text(key.at(1)), &text(key.at(0)), at, &publisher, xml)
         }
     }

@@ -7,7 +7,8 @@ use crate::groups::{SharedGroup, SharedGroups};
 impl SharedGroups {
     fn host_group(&mut self, name: &str, host: &str) -> &mut SharedGroup {
         let group = self.entry(&format!("{name}@{host}"));
-        (group.name, group.host) = (name.to_owned(), Some(host.to_owned()));
+        group.name = name.to_owned();
+        group.host = Some(host.to_owned());
         group
     }
 

@@ -52,7 +52,8 @@ impl NodeImporter<'_> {
         affiliation: &str,
         subscriptions: &[&str],
     ) -> Result {
-        let (node, jid) = (String::new, || jid.to_owned());
+        let node = String::new;
+        let jid = || jid.to_owned();
         if affiliation != "none" {
             let affiliation = affiliation.replace('_', "-");
             let record = TransferRecord::Affiliation {

@@ -67,7 +67,8 @@ pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<
             }
             affiliation => (text(affiliation), None),
         };
-        let (node, jid) = (String::new(), address(person.at(0)));
+        let node = String::new();
+        let jid = address(person.at(0));
         collector.add(owner, TransferRecord::Affiliation { node, jid, affiliation, nick: None, reason })?;
     }
     // Newer versions have the subject in several languages, and its author with the real address.

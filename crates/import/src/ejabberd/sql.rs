@@ -61,7 +61,8 @@ pub(crate) fn read_database(
     domain: Option<&str>,
     collector: &ImportCollector<'_>,
 ) -> Result {
-    let (place, mut groups) = (database.display_name(), SharedGroups::default());
+    let place = database.display_name();
+    let mut groups = SharedGroups::default();
     let host_of = |row: SqlRow<'_>| {
         let host = Some(row.get("server_host")).filter(|host| !host.is_empty()).or(domain).map(str::to_owned);
         host.ok_or_else(|| {
@@ -147,13 +148,15 @@ fn word(initial: &str, words: &[&'static str]) -> &'static str {
 }
 
 fn read_account_row(table: &str, jid: &str, row: SqlRow<'_>, collector: &ImportCollector<'_>) -> Result {
-    let (owner, text) = (&TransferOwner::Account(jid.to_owned()), |column| row.get(column).to_owned());
+    let owner = &TransferOwner::Account(jid.to_owned());
+    let text = |column| row.get(column).to_owned();
     match table {
         "users" => match row.get("iterationcount").parse() {
             Ok(iterations @ 1..) => {
                 // Keys of other hash functions than SHA-1 begin with their name and a colon.
                 let stored_key = row.get("password").rsplit(':').next().unwrap_or_default().to_owned();
-                let (salt, server_key) = (text("salt"), text("serverkey"));
+                let salt = text("salt");
+                let server_key = text("serverkey");
                 collector.add_scram_keys(
                     owner,
                     TransferScramKeys { salt, iterations, stored_key, server_key, sasl_prepared: None },
@@ -208,7 +211,8 @@ fn read_account_row(table: &str, jid: &str, row: SqlRow<'_>, collector: &ImportC
 
 fn archived(owner: &TransferOwner, row: SqlRow<'_>, collector: &ImportCollector<'_>) -> Result {
     // The name is a localpart for an account, and a whole address for a room.
-    let (name, position) = (row.get("username"), row.get("timestamp").parse().unwrap_or(0));
+    let name = row.get("username");
+    let position = row.get("timestamp").parse().unwrap_or(0);
     if !row.get("xml").starts_with('<') {
         return collector
             .report_omitted(name, "archived messages: they are in the binary form of compress_xml");

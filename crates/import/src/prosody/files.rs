@@ -86,7 +86,8 @@ fn parse<'a>(files: &'a [ProsodyStoreFile], sender: &SyncSender<FileItemBatch<'a
     // The receiver leaves only with an error of its own, which is the one that counts.
     let send =
         |batch| sender.send(batch).map_err(|_| MigrationError::unreadable("the spool", "it has failed"));
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     for file in files {
         let damage = for_each_statement(&file.path, file.since, |value, size| {
             batch.push((
@@ -148,7 +149,9 @@ fn skip_older(file: &File, since: u64) -> io::Result<(u64, LuaParser<&File>)> {
     if since == 0 {
         return Ok((0, LuaParser::new(file)));
     }
-    let (length, mut back, mut seeker) = (file.metadata()?.len(), PROBE_BYTES, file);
+    let length = file.metadata()?.len();
+    let mut back = PROBE_BYTES;
+    let mut seeker = file;
     while back < length {
         let mut probe = [0; PROBE_BYTES as usize];
         let at = seeker.seek(SeekFrom::Start(length - back))?;

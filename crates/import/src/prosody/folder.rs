@@ -31,7 +31,8 @@ pub(crate) fn is_data_folder(folder: &Path) -> Result<bool> {
 
 /// Reads all stores. `uploads` is the data folder that has the files.
 pub(crate) fn read_folder(folder: &Path, uploads: &Path, collector: &ImportCollector<'_>) -> Result {
-    let (importer, mut listed) = (ProsodyImporter::new(collector, uploads), Vec::new());
+    let importer = ProsodyImporter::new(collector, uploads);
+    let mut listed = Vec::new();
     let mut list = |path: PathBuf, location: [String; 3]| {
         listed.extend(ProsodyStoreFile::new(path, location, &importer)?);
         if listed.len() < FILES_LISTED_MAX {
@@ -41,7 +42,8 @@ pub(crate) fn read_folder(folder: &Path, uploads: &Path, collector: &ImportColle
         }
     };
     for host in entries(folder)?.iter().filter(|host| host.is_dir() && !host.ends_with(OLDER_UPLOADS)) {
-        let (host_name, unchanged) = (name(host), unchanged_accounts(host, collector)?);
+        let host_name = name(host);
+        let unchanged = unchanged_accounts(host, collector)?;
         for store in entries(host)? {
             let store_name = name(&store);
             if !store.is_dir() {
@@ -94,7 +96,8 @@ fn unchanged_accounts(host: &Path, collector: &ImportCollector<'_>) -> Result<BT
             *sum = sum.zip(hash()).map(|(sum, hash)| sum.wrapping_add(hash));
         }
     }
-    let (host, mut unchanged) = (name(host), BTreeSet::new());
+    let host = name(host);
+    let mut unchanged = BTreeSet::new();
     for (user, fingerprint) in fingerprints {
         if let Some(fingerprint) = fingerprint
             && collector.is_unchanged(&TransferOwner::Account(format!("{user}@{host}")), fingerprint)?
@@ -139,7 +142,9 @@ pub(super) fn read_older_uploads(folder: &Path, uploads: &Path, collector: &Impo
                 collector.remember(&format!("upload {}", slot.display()), &())?;
                 collector.add_file(&owner, &slot.to_string_lossy(), &files.join(slot).join(file))
             })?;
-            damage.into_iter().for_each(|damage| collector.report.borrow_mut().damaged.add(damage));
+            if let Some(damage) = damage {
+                collector.report.borrow_mut().damaged.add(damage);
+            }
         }
     }
     for slot in within(&files)? {

@@ -20,7 +20,8 @@ pub(crate) fn read_groups(path: &Path, collector: &ImportCollector<'_>) -> Resul
             format!("it has more than {VALUE_BYTES_MAX} bytes"),
         ));
     }
-    let (mut groups, mut current) = (SharedGroups::default(), "");
+    let mut groups = SharedGroups::default();
+    let mut current = "";
     for line in text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.is_empty()) {
         if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
             current = name.strip_prefix('+').unwrap_or(name);
@@ -31,8 +32,9 @@ pub(crate) fn read_groups(path: &Path, collector: &ImportCollector<'_>) -> Resul
                 );
             }
             let group = groups.entry(current);
-            (group.name, group.label, group.displayed) =
-                (current.into(), current.into(), vec![current.into()]);
+            group.name = current.into();
+            group.label = current.into();
+            group.displayed = vec![current.into()];
             continue;
         }
         let (jid, name) = line.split_once('=').unwrap_or((line, ""));

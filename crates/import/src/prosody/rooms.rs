@@ -32,7 +32,8 @@ const OTHERS: &[&str] =
 
 /// Takes the value of a room in `config`.
 pub(super) fn room(jid: &str, room: &LuaValue, collector: &ImportCollector<'_>) -> Result {
-    let (owner, data) = (&TransferOwner::Room(jid.to_owned()), room.get("_data"));
+    let owner = &TransferOwner::Room(jid.to_owned());
+    let data = room.get("_data");
     if data.get("destroyed").is_true() {
         return collector.report_omitted(owner, "rooms: it was destroyed, and its name is free here");
     }

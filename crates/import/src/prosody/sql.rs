@@ -29,7 +29,9 @@ pub(crate) fn read_database(
 }
 
 fn read_values(database: &mut dyn SourceDatabase, importer: &ProsodyImporter<'_>) -> Result {
-    let (mut location, mut list, mut pairs) = (<[String; 3]>::default(), Vec::new(), Vec::new());
+    let mut location = <[String; 3]>::default();
+    let mut list = Vec::new();
+    let mut pairs = Vec::new();
     let take = |[host, store, user]: &[String; 3], list: Vec<_>, pairs: Vec<_>| match list.len() + pairs.len()
     {
         0 => Ok(()),
@@ -70,7 +72,8 @@ fn row_location<'a>(row: &'a SqlRow<'_>) -> ProsodyLocation<'a> {
 }
 
 fn read_entries(database: &mut dyn SourceDatabase, importer: &ProsodyImporter<'_>) -> Result {
-    let (table, order) = ("prosodyarchive", &format!("{}, sort_id", order(database)));
+    let table = "prosodyarchive";
+    let order = &format!("{}, sort_id", order(database));
     let filter = &format!("store IN ('{}')", ARCHIVES.join("', '"));
     let archive = ArchiveTable { table, filter, keys: &KEYS, time: "when", order };
     let newer = match importer.collector.is_second_run() {
@@ -117,7 +120,8 @@ fn from_json(json: Json) -> LuaValue {
         Json::String(string) => LuaValue::Text(string.into_bytes().into()),
         Json::Array(values) => LuaValue::Table(values.into_iter().map(from_json).collect(), Vec::new()),
         Json::Object(fields) => {
-            let (mut list, mut pairs) = (Vec::new(), Vec::new());
+            let mut list = Vec::new();
+            let mut pairs = Vec::new();
             for (key, value) in fields {
                 match (&*key, from_json(value)) {
                     ("__array", LuaValue::Table(values, _)) => list = values,

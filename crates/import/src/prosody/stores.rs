@@ -100,7 +100,8 @@ impl<'a> ProsodyImporter<'a> {
 
     /// Takes the value of a user in a store.
     pub(super) fn add_value(&self, location: ProsodyLocation<'_>, value: &LuaValue) -> Result {
-        let (collector, account) = (self.collector, &TransferOwner::Account(location.address()));
+        let collector = self.collector;
+        let account = &TransferOwner::Account(location.address());
         match location.store {
             "accounts" => self.add_account(account, value),
             "account_roles" | "roles"
@@ -165,8 +166,10 @@ impl<'a> ProsodyImporter<'a> {
         location: ProsodyLocation<'_>,
         ProsodyListEntry { key, with, at, xml }: ProsodyListEntry,
     ) -> Result {
-        let (key, with) = (&*key, &*with);
-        let (collector, account) = (self.collector, &TransferOwner::Account(location.address()));
+        let key = &*key;
+        let with = &*with;
+        let collector = self.collector;
+        let account = &TransferOwner::Account(location.address());
         let Some(xml) = xml else {
             return collector
                 .report_omitted(account, &format!("an entry of the store {}: {INVALID}", location.store));
@@ -224,9 +227,11 @@ impl<'a> ProsodyImporter<'a> {
 
     /// Takes the name or the members of a group of mod_groups_internal. The place's user is the group's id.
     fn add_circle(&self, location: ProsodyLocation<'_>, value: &LuaValue) {
-        let (key, mut groups) = (location.address(), self.groups.borrow_mut());
+        let key = location.address();
+        let mut groups = self.groups.borrow_mut();
         let group = groups.entry(&key);
-        (group.host, group.displayed) = (Some(location.host.to_owned()), vec![key.clone()]);
+        group.host = Some(location.host.to_owned());
+        group.displayed = vec![key.clone()];
         if location.store == "groups" {
             return value
                 .named()
@@ -258,7 +263,8 @@ impl<'a> ProsodyImporter<'a> {
         };
         let keys = || {
             let LuaValue::Text(salt) = account.get("salt") else { return None };
-            let (stored_key, server_key) = (key("stored_key")?, key("server_key")?);
+            let stored_key = key("stored_key")?;
+            let server_key = key("server_key")?;
             let iterations = account.get("iteration_count").number()? as u32;
             let salt = STANDARD.encode(salt);
             Some(TransferScramKeys { salt, iterations, stored_key, server_key, sasl_prepared: None })

@@ -96,7 +96,9 @@ impl PieDocument {
         if tag.is_empty {
             return Ok(Some(tag.start));
         }
-        let (mut xml, mut buffer, mut depth) = (format!("<{}>", tag.raw), Vec::new(), 1_usize);
+        let mut xml = format!("<{}>", tag.raw);
+        let mut buffer = Vec::new();
+        let mut depth = 1_usize;
         while depth > 0 {
             let event = self.next_event(&mut buffer)?;
             let (before, after) = match event {

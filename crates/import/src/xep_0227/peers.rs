@@ -203,13 +203,16 @@ impl ExportTarget {
                     &format!("accounts: it {why}, so no password fits until it gets a new one"),
                 );
                 let zeros = || STANDARD.encode([0; 20]);
-                let (salt, stored_key, server_key) = (zeros(), zeros(), zeros());
+                let salt = zeros();
+                let stored_key = zeros();
+                let server_key = zeros();
                 TransferScramKeys { salt, iterations: 4_096, stored_key, server_key, sasl_prepared: None }
             }
         };
         // Both prepare passwords by SASLprep.
         if let Some(pair) = keys.sasl_prepared.take() {
-            (keys.stored_key, keys.server_key) = (pair.stored_key, pair.server_key);
+            keys.stored_key = pair.stored_key;
+            keys.server_key = pair.server_key;
         }
         // ejabberd decodes these once, and stores the result as base64.
         if self == Self::Ejabberd {

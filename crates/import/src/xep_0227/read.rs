@@ -169,7 +169,8 @@ impl PieReader<'_> {
     }
 
     fn read_user(&self, user: &Element, host: &str) -> Result<TransferOwner> {
-        let (name, password) = (user.attribute("name").unwrap_or_default(), user.attribute("password"));
+        let name = user.attribute("name").unwrap_or_default();
+        let password = user.attribute("password");
         let owner = TransferOwner::Account(format!("{name}@{host}"));
         for attribute in user.root().attributes() {
             match (attribute.namespace, attribute.name, attribute.value) {
@@ -210,7 +211,8 @@ impl PieReader<'_> {
         parent: &ParentElement,
         owner: &TransferOwner,
     ) -> Result {
-        let (collector, root) = (self.collector, element.root());
+        let collector = self.collector;
+        let root = element.root();
         let attribute = |name| root.attribute(name).unwrap_or_default().to_owned();
         // Prosody leaves stanzas in the namespace of the file.
         let stanza = || serialize(element.clone().with_namespace(PIE, CLIENT).root());
@@ -248,8 +250,8 @@ impl PieReader<'_> {
                 .try_for_each(|it| collector.add(owner, it)),
             (ParentElement::Items(node), "item", _) => {
                 let at = root.attribute_in(OWN, "published").and_then(xml::milliseconds).unwrap_or(0);
-                let (publisher, xml) =
-                    (root.attribute("publisher").map(Into::into), root.children().next().map(serialize));
+                let publisher = root.attribute("publisher").map(Into::into);
+                let xml = root.children().next().map(serialize);
                 let xml = xml.unwrap_or_default();
                 let item = TransferNodeItem { node: node.clone(), id: attribute("id"), at, publisher, xml };
                 collector.add(owner, TransferRecord::Item(item))
@@ -339,7 +341,8 @@ fn fields(configure: ElementRef<'_>) -> TransferFormFields {
 }
 
 fn person(element_ref: &str, person: ElementRef<'_>) -> Option<TransferRecord> {
-    let (element_ref, jid) = (element_ref.to_owned(), person.attribute("jid")?.to_owned());
+    let element_ref = element_ref.to_owned();
+    let jid = person.attribute("jid")?.to_owned();
     Some(match (person.attribute("affiliation"), person.attribute("subscription")) {
         (Some(affiliation), _) => TransferRecord::Affiliation {
             node: element_ref,

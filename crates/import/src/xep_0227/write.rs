@@ -20,7 +20,8 @@ pub const FILES: &str = "files";
 /// # Errors
 /// The spool or `out` has failed.
 pub fn write_export(spool: &ImportSpool, domain: &str, out: &mut dyn Write, path: &Path) -> Result {
-    let (mut writer, host) = (PieWriter::begin(out, path, None)?, host_tags(domain));
+    let mut writer = PieWriter::begin(out, path, None)?;
+    let host = host_tags(domain);
     writer.enter(&host)?;
     let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {

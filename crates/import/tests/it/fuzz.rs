@@ -55,7 +55,8 @@ fn erlang_text(term: &ErlangTerm) -> String {
 pub(crate) fn erlang(data: &[u8]) {
     let read = |text: &[u8]| erlang::ErlangParser::new(text).next_term();
     let Ok(Some(term)) = read(data) else { return };
-    let (text, row) = (erlang_text(&term) + ".", format!("{{{}}}.", erlang_text(&term)));
+    let text = erlang_text(&term) + ".";
+    let row = format!("{{{}}}.", erlang_text(&term));
     assert_eq!(read(text.as_bytes()).ok().flatten(), Some(term), "{text}");
     let cut = row.as_bytes().get(..1 + data.len() % (row.len() - 1)).unwrap_or_default();
     assert!(read(cut).is_err(), "{row} at {}", cut.len());

@@ -26,7 +26,8 @@ fn export(export_target: ExportTarget) -> (BTreeMap<String, String>, MigrationRe
     ] {
         spool.add(&owner, 0, serde_json::from_value(piece).unwrap()).unwrap();
     }
-    let (folder, mut report) = (tempfile::tempdir().unwrap(), MigrationReport::default());
+    let folder = tempfile::tempdir().unwrap();
+    let mut report = MigrationReport::default();
     export_target.write(&spool, "h", folder.path(), &mut report).unwrap();
     let files = std::fs::read_dir(folder.path()).unwrap().map(Result::unwrap);
     let read = |file: std::fs::DirEntry| {

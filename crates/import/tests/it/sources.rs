@@ -68,7 +68,8 @@ pub(crate) fn for_plans(
     spool: ImportSpool,
     mut take: impl FnMut(&mut OwnerImportPlan<'_>),
 ) -> Result<(), MigrationError> {
-    let (spool, mut last) = (Mutex::new(spool), None);
+    let spool = Mutex::new(spool);
+    let mut last = None;
     loop {
         last = spool.lock().owner_after(last.as_ref())?;
         let Some(owner) = &last else { return Ok(()) };
@@ -294,8 +295,8 @@ fn message_keeps_its_time_or_is_named() {
 
 #[test]
 fn message_comes_once_for_its_id() {
-    let (spool, owner) =
-        (ImportSpool::new().unwrap(), stentor_transfer::TransferOwner::Account("a@h".into()));
+    let spool = ImportSpool::new().unwrap();
+    let owner = stentor_transfer::TransferOwner::Account("a@h".into());
     let sent = [
         (2, "b", false, "queue"),
         (1, "a", true, "first"),
@@ -382,8 +383,8 @@ fn latest_activity_in_prosody_is_the_logout() {
     assert_eq!(pieces_by_kind(&all, "a@h", "last_logout")[0]["at"], 6_000);
     assert_eq!(report.left_out["last logouts: there is no such account"].names, ["gone@h"]);
 
-    let (folder, options) =
-        (folder_with(&files), ImportOptions { skips_logouts: true, ..ImportOptions::default() });
+    let folder = folder_with(&files);
+    let options = ImportOptions { skips_logouts: true, ..ImportOptions::default() };
     let (spool, report) =
         read(vec![ImportSource::Path(folder.path().into())], &options, None, &|_| {}).unwrap();
     assert_eq!((spool.added(), report.left_out.len()), (1, 1));

@@ -82,7 +82,8 @@ pub(super) async fn authorize<F: Future<Output = ControlResult<()>>>(
         order => order?,
     };
     publish(challenges(&mut order).await?).await?;
-    let (mut errors, mut authorizations) = (BTreeMap::new(), order.authorizations());
+    let mut errors = BTreeMap::new();
+    let mut authorizations = order.authorizations();
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         let name = authorization.identifier().to_string();
         if authorization.status == AuthorizationStatus::Pending
@@ -96,7 +97,8 @@ pub(super) async fn authorize<F: Future<Output = ControlResult<()>>>(
         }
     }
     // The order is invalid with the first name that fails. So only the authorizations tell which others are good.
-    let (mut rejected_names, mut authorizations) = (RejectedNames::new(), order.authorizations());
+    let mut rejected_names = RejectedNames::new();
+    let mut authorizations = order.authorizations();
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         let mut polls = 0;
         if let Some(error) = errors.remove(&authorization.identifier().to_string())
@@ -129,7 +131,8 @@ fn rejected(problem: &Problem, names: &[String]) -> RejectedNames {
 
 /// The key authorizations for the names that the authority has not validated lately.
 async fn challenges(order: &mut Order) -> Result<Vec<String>, AcmeError> {
-    let (mut challenges, mut authorizations) = (Vec::new(), order.authorizations());
+    let mut challenges = Vec::new();
+    let mut authorizations = order.authorizations();
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         if authorization.status == AuthorizationStatus::Pending {
             let challenge = authorization.challenge(ChallengeType::Http01);

@@ -75,7 +75,9 @@ impl Keystore {
                 .ok_or_else(|| ControlError::refused(format!("{name} gets no orders: {why}")))?;
             let mut record = table.get(&name).cloned().unwrap_or_default();
             let order = &mut record.order;
-            (order.is_asked, order.attempts, order.retries) = (true, 0, 0);
+            order.is_asked = true;
+            order.attempts = 0;
+            order.retries = 0;
             limited_until = order.limited_until;
             Ok([(name.clone(), Some(record))].into())
         })
@@ -104,7 +106,8 @@ impl Keystore {
 
     /// A warning if a certificate lacks names under which its host is reached.
     fn missing_names_warning(&self, domain: &str, certificate: &StoredCertificate) -> Option<String> {
-        let (settings, hosts) = (self.settings(), self.administration.hosts());
+        let settings = self.settings();
+        let hosts = self.administration.hosts();
         let mut names = tls_names(&settings.config, hosts.domains.host(domain)?.host)?;
         names.retain(|name| !covers_domain(&certificate.leaf(), name));
         let names = names.join(", ");

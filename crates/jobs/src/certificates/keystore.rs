@@ -153,7 +153,8 @@ impl Keystore {
         if *read_at > asked {
             return Ok(());
         }
-        let (begun, store) = (Instant::now(), self.administration.store());
+        let begun = Instant::now();
+        let store = self.administration.store();
         loop {
             let position = self.table().position;
             match news(store, position).await? {
@@ -251,7 +252,8 @@ impl Keystore {
     /// The id of the secret for new keys: the first one that all members have. If a member does not answer, it must
     /// be in use already. A member that starts checks its secrets by itself.
     pub(super) async fn common_secret(&self) -> ControlResult<String> {
-        let (members, settings) = (self.sync_members().await, self.settings());
+        let members = self.sync_members().await;
+        let settings = self.settings();
         let table = self.table();
         let obstacle = |id: &str| {
             members.iter().find_map(|(name, ids)| match ids {

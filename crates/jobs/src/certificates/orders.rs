@@ -123,8 +123,10 @@ impl<'a> OrderAttempt<'a> {
                     return Ok(KeystoreWrites::new());
                 }
                 let mut record = seen.clone().unwrap_or_default();
-                let (order, expires) = (&mut record.order, record.certificate.as_ref().map(|it| it.expires));
-                (order.claim, order.attempts) = (Some(self.claim), order.attempts.saturating_add(1));
+                let order = &mut record.order;
+                let expires = record.certificate.as_ref().map(|it| it.expires);
+                order.claim = Some(self.claim);
+                order.attempts = order.attempts.saturating_add(1);
                 order.retries = retry_time(order.attempts, expires, now());
                 // An attempt counts even if it reaches no authority. Otherwise all domains would fail at once.
                 Ok([
@@ -216,8 +218,8 @@ impl<'a> OrderAttempt<'a> {
         self.directory
             .parse::<stentor_outbound::Uri>()
             .map_err(|why| format!("acme.directory is no URL: {why}"))?;
-        let (name, builder) =
-            (ca_record_name(self.directory), Account::builder_with_http(Box::new(client.clone())));
+        let name = ca_record_name(self.directory);
+        let builder = Account::builder_with_http(Box::new(client.clone()));
         let stored = self.keystore.table().get(&name).cloned().unwrap_or_default();
         let opened = stored.key.as_ref().and_then(|key| self.keystore.settings().secrets.open(&name, key));
         let credentials = opened.and_then(|json| serde_json::from_slice::<AccountCredentials>(&json).ok());
@@ -260,7 +262,8 @@ impl<'a> OrderAttempt<'a> {
         table: &KeystoreTable,
         OrderOutcome { issued, missing }: &OrderOutcome,
     ) -> ControlResult<KeystoreWrites> {
-        let (before, now) = (self.claimed_record(table)?, now());
+        let before = self.claimed_record(table)?;
+        let now = now();
         let mut order = AcmeOrderState { missing: missing.clone(), ..AcmeOrderState::default() };
         if issued.is_none() {
             order.is_asked = before.order.is_asked;
@@ -280,9 +283,13 @@ impl<'a> OrderAttempt<'a> {
         acme_error: &AcmeError,
         limited_until: Option<u64>,
     ) -> ControlResult<KeystoreWrites> {
-        let (mut record, now) = (self.claimed_record(table)?, now());
-        let (order, expires) = (&mut record.order, record.certificate.as_ref().map(|it| it.expires));
-        (order.claim, order.challenges, order.error) = (None, Vec::new(), Some(acme_error.text.clone()));
+        let mut record = self.claimed_record(table)?;
+        let now = now();
+        let order = &mut record.order;
+        let expires = record.certificate.as_ref().map(|it| it.expires);
+        order.claim = None;
+        order.challenges = Vec::new();
+        order.error = Some(acme_error.text.clone());
         order.retries = retry_time(order.attempts, expires, now);
         order.limited_until = limited_until.unwrap_or_default();
         let mut writes = KeystoreWrites::from([(self.domain.to_owned(), Some(record))]);

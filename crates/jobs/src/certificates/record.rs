@@ -118,7 +118,8 @@ impl StoredCertificate {
         if chain.iter().map(|one| one.len()).sum::<usize>() > CHAIN_BYTES_MAX {
             return Err(format!("the certificate and its issuers have more than {CHAIN_BYTES_MAX} bytes"));
         }
-        let (chain, der) = (sort_chain(chain, &key), Zeroizing::new(key.secret_der().to_vec()));
+        let chain = sort_chain(chain, &key);
+        let der = Zeroizing::new(key.secret_der().to_vec());
         let leaf = chain.first().ok_or("there is no certificate")?;
         let (_, parsed) =
             X509Certificate::from_der(leaf).map_err(|_| "the certificate is no X.509 certificate")?;

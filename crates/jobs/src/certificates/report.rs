@@ -66,7 +66,8 @@ impl Keystore {
     /// The same, with the names and dates only of the domains' own stored certificates. It opens no file.
     pub async fn list_stored(&self, after: &str) -> ControlResult<(Vec<CertificateEntry>, bool)> {
         self.catch_up().await?;
-        let (hosts, wanted) = (self.administration.hosts(), CERTIFICATES_PAGE_SIZE + 1);
+        let hosts = self.administration.hosts();
+        let wanted = CERTIFICATES_PAGE_SIZE + 1;
         let listed =
             hosts.domains.configured().map(|served| served.host).filter(|host| *host.domain > *after);
         let stored = hosts.domains.stored_after(after).take(wanted).map(|host| &**host);
@@ -117,7 +118,8 @@ impl Keystore {
     }
 
     fn describe(&self, name: &str) -> CertificateEntry {
-        let (settings, entry) = (self.settings(), self.table().entry(name).cloned());
+        let settings = self.settings();
+        let entry = self.table().entry(name).cloned();
         let none = KeystoreRecord::default();
         let record = entry.as_ref().map_or(&none, |entry| &entry.record);
         let is_usable = record.usable_certificate(&settings.secrets).is_some()
@@ -156,7 +158,8 @@ impl Keystore {
     /// When the authority can get the next order. It is never in the past.
     pub(super) fn next_order_time(&self) -> u64 {
         let settings = self.settings();
-        let (acme, table) = (&settings.config.acme, self.table());
+        let acme = &settings.config.acme;
+        let table = self.table();
         let record = acme.directory.as_ref().and_then(|directory| table.get(&ca_record_name(directory)));
         record.map_or(0, |record| record.authority.next_order_time(acme.orders_per_hour_max)).max(now())
     }
@@ -164,7 +167,9 @@ impl Keystore {
     /// The first `count` stored certificates to expire, each with the seconds that it has left. Those of closed or
     /// dropped domains are left out.
     pub fn expiring(&self, count: usize) -> Vec<(Box<str>, i64)> {
-        let (hosts, settings, table) = (self.administration.hosts(), self.settings(), self.table());
+        let hosts = self.administration.hosts();
+        let settings = self.settings();
+        let table = self.table();
         let is_used = |name: &str| {
             table.get(name).is_some_and(|record| record.usable_certificate(&settings.secrets).is_some())
                 && hosts.domains.host(name).map_or(name.starts_with("*."), |it| !it.host.state.is_closed())
@@ -188,7 +193,9 @@ impl Keystore {
 
     /// The numbers for metrics.
     pub fn stats(&self) -> KeystoreStats {
-        let (settings, hosts, table) = (self.settings(), self.administration.hosts(), self.table());
+        let settings = self.settings();
+        let hosts = self.administration.hosts();
+        let table = self.table();
         let unreadable = table.keys_per_secret.iter().filter(|(id, _)| !settings.secrets.contains(id));
         let is_ordered =
             |name: &str| hosts.domains.host(name).is_some_and(|it| uses_acme(&settings.config, it.host));

@@ -64,14 +64,16 @@ pub(super) fn uses_acme(config: &Config, host: &VirtualHost) -> bool {
 impl Keystore {
     /// The names that are ordered for a domain. `None` if it gets no orders.
     pub(super) fn ordered_names(&self, domain: &str) -> Option<Vec<String>> {
-        let (settings, hosts) = (self.settings(), self.administration.hosts());
+        let settings = self.settings();
+        let hosts = self.administration.hosts();
         let host = hosts.domains.host(domain).filter(|served| uses_acme(&settings.config, served.host))?.host;
         tls_names(&settings.config, host)
     }
 
     /// When a domain needs an order, for each reason. It is empty if the domain gets no orders.
     pub(super) fn due_orders(&self, domain: &str) -> Vec<(OrderReason, u64)> {
-        let (settings, entry) = (self.settings(), self.table().entry(domain).cloned());
+        let settings = self.settings();
+        let entry = self.table().entry(domain).cloned();
         let (Some(names), Some(directory)) = (self.ordered_names(domain), &settings.config.acme.directory)
         else {
             return Vec::new();
@@ -228,7 +230,9 @@ mod tests {
             renews: 600,
             directory: directory.map(str::to_owned),
         };
-        let (whole, short, none) = (of(2, Some("ca")), of(1, Some("ca")), AcmeOrderState::default);
+        let whole = of(2, Some("ca"));
+        let short = of(1, Some("ca"));
+        let none = AcmeOrderState::default;
         let missing = [(names[1].clone(), String::new())].into();
         for (certificate, order, expected) in [
             (None, none(), &[(First, 0)][..]),
@@ -264,7 +268,8 @@ mod tests {
 
     #[test]
     fn many_orders_keep_the_hourly_limit() {
-        let (mut ca_state, start) = (CaState::default(), 1_000_000);
+        let mut ca_state = CaState::default();
+        let start = 1_000_000;
         let mut begin = |_| {
             let at = ca_state.next_order_time(90).max(start);
             ca_state.count_order(90, at);

@@ -77,14 +77,15 @@ impl KeystoreTable {
         let query_result = read(store, keystore::key(), vec![StoreQuery::Tail]).await?;
         let [QueryResult::Tail(position)] = query_result[..] else { return Err(unavailable()) };
         let mut table = Self { position, ..Self::default() };
-        let (mut after, mut has_more) = (None, position > LogId(0));
+        let mut after = None;
+        let mut has_more = position > LogId(0);
         while has_more {
             let page = page(store, keystore::key(), RECORDS, after, KEYSTORE_PAGE_SIZE).await?;
             for stored in &page {
                 table.set(&stored.key, decode(stored)?);
             }
-            (after, has_more) =
-                (page.last().map(|last| last.key.clone()), page.len() == KEYSTORE_PAGE_SIZE as usize);
+            after = page.last().map(|last| last.key.clone());
+            has_more = page.len() == KEYSTORE_PAGE_SIZE as usize;
         }
         Ok(table)
     }
@@ -157,7 +158,8 @@ pub(super) async fn news(store: &Store, after: LogId) -> ControlResult<Option<Ke
     if *tail <= after {
         return Ok(None);
     }
-    let (mut position, mut changed) = (after, BTreeMap::new());
+    let mut position = after;
+    let mut changed = BTreeMap::new();
     for entry in entries {
         let Some(names) = keystore::changed_names(&entry.value).filter(|_| entry.id == position.next())
         else {

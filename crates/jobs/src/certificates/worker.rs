@@ -40,14 +40,16 @@ struct KeystoreFollower<'a> {
 
 impl JobContext {
     pub(crate) async fn run_certificate_jobs(&self) {
-        let (keystore, domains) = (&*self.keystore, self.catalog_sync.applied.subscribe());
+        let keystore = &*self.keystore;
+        let domains = self.catalog_sync.applied.subscribe();
         let level = self.administration.level().require(FormatLevel::V2, "ordering certificates");
         if let Some(error) = level.err().filter(|_| keystore.settings().config.acme.directory.is_some()) {
             tracing::warn!(%error, "no certificates are ordered yet");
         }
         let order = async {
             self.administration.wait_for_level(FormatLevel::V2).await;
-            let (changed, reencrypt_at) = (keystore.changed.subscribe(), Instant::now());
+            let changed = keystore.changed.subscribe();
+            let reencrypt_at = Instant::now();
             let worker = CertificateWorker { keystore, changed, schedule: None, reencrypt_at };
             self.run_job("certificates", Some(keystore::ADDRESS), worker).await;
         };
@@ -96,7 +98,8 @@ impl Job for KeystoreFollower<'_> {
 
 impl Job for CertificateWorker<'_> {
     async fn run_standby(&mut self) -> ControlResult<Duration> {
-        (self.schedule, self.reencrypt_at) = (None, Instant::now());
+        self.schedule = None;
+        self.reencrypt_at = Instant::now();
         if self.keystore.has_secret() {
             return Ok(ORDER_CHECK_INTERVAL);
         }
@@ -116,7 +119,8 @@ impl Job for CertificateWorker<'_> {
             return self.run_standby().await;
         }
         self.take_changes();
-        let (keystore, settings) = (self.keystore, self.keystore.settings());
+        let keystore = self.keystore;
+        let settings = self.keystore.settings();
         let config = &settings.config.acme;
         if self.schedule.is_none() {
             keystore.catch_up().await?;
@@ -160,7 +164,8 @@ impl CertificateWorker<'_> {
     }
 
     async fn scan_all_domains(&self) -> OrderSchedule {
-        let (hosts, settings) = (self.keystore.administration.hosts(), self.keystore.settings());
+        let hosts = self.keystore.administration.hosts();
+        let settings = self.keystore.settings();
         let has_orders = settings.config.profiles.iter().any(|profile| profile.settings.acme);
         let listed: Vec<_> =
             hosts.domains.configured().map(|served| Arc::clone(&served.host.domain)).collect();
@@ -168,7 +173,9 @@ impl CertificateWorker<'_> {
         let domains: Vec<_> = listed.into_iter().chain(stored.map(|host| Arc::clone(&host.domain))).collect();
         let mut schedule = OrderSchedule::default();
         for batch in domains.chunks(KEYSTORE_PAGE_SIZE as usize) {
-            batch.iter().for_each(|domain| schedule.add(domain, self.keystore.due_orders(domain)));
+            for domain in batch.iter() {
+                schedule.add(domain, self.keystore.due_orders(domain));
+            }
             // This thread also accepts connections.
             yield_now().await;
         }

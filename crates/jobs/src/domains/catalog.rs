@@ -78,7 +78,8 @@ impl CatalogChanges {
             let change =
                 CatalogChange::decode(&entry.value).ok().filter(|_| entry.id == self.position.next());
             let Some(change) = change else { return false };
-            (self.position, self.salt) = (entry.id, change.salt.or(self.salt));
+            self.position = entry.id;
+            self.salt = change.salt.or(self.salt);
             self.rules.extend(change.rules());
             self.domains.extend(change.domains);
             true
@@ -99,16 +100,18 @@ async fn records(store: &Store) -> ControlResult<CatalogChanges> {
         has_all_rules: true,
         ..CatalogChanges::default()
     };
-    let (mut after, mut has_more) = (None, *position > LogId(0));
+    let mut after = None;
+    let mut has_more = *position > LogId(0);
     while has_more {
         let page = page(store, catalog::key(), DOMAINS, after, CATALOG_PAGE_SIZE).await?;
         for record in &page {
             all.domains.push(decode_domain(record)?);
         }
-        (after, has_more) =
-            (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE_SIZE as usize);
+        after = page.last().map(|last| last.key.clone());
+        has_more = page.len() == CATALOG_PAGE_SIZE as usize;
     }
-    let (mut after, mut has_more) = (None, *position > LogId(0));
+    let mut after = None;
+    let mut has_more = *position > LogId(0);
     while has_more {
         let page = page(store, catalog::key(), RULES, after, CATALOG_PAGE_SIZE).await?;
         for record in &page {
@@ -125,8 +128,8 @@ async fn records(store: &Store) -> ControlResult<CatalogChanges> {
                 }
             }
         }
-        (after, has_more) =
-            (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE_SIZE as usize);
+        after = page.last().map(|last| last.key.clone());
+        has_more = page.len() == CATALOG_PAGE_SIZE as usize;
     }
     // A removed domain frees its names before another one takes them.
     all.domains.sort_by_key(|record| record.state != DomainState::Removed);

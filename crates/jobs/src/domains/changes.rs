@@ -126,7 +126,8 @@ impl CatalogSync {
         plan: impl Fn(&Hosts, Vec<DomainRecord>) -> ControlResult<Vec<DomainRecord>>,
     ) -> ControlResult<MemberSyncStates> {
         let turn = self.change_lock.lock().await;
-        let (begun, unannounced) = (Instant::now(), self.announce_guard());
+        let begun = Instant::now();
+        let unannounced = self.announce_guard();
         let mut has_tried = false;
         loop {
             let earlier = read_domains(self.administration.store(), domains).await?;
@@ -194,7 +195,8 @@ impl CatalogSync {
 impl DomainAddition<'_> {
     /// The new records. A domain that the same command has begun to add needs none.
     fn records(&self, hosts: &Hosts, earlier: &[DomainRecord]) -> ControlResult<Vec<DomainRecord>> {
-        let (mut table, mut records) = (hosts.domains.clone(), Vec::new());
+        let mut table = hosts.domains.clone();
+        let mut records = Vec::new();
         for domain in self.domains {
             let mut record = DomainRecord::new(domain, self.profile, self.tenant);
             let before = earlier.iter().find(|earlier| earlier.domain == *domain);

@@ -87,7 +87,8 @@ impl CatalogSync {
     pub(super) async fn sync_members(&self) -> ControlResult<Vec<(Box<str>, MemberSyncState)>> {
         let Some(membership) = &self.member else { return Ok(Vec::new()) };
         let times = (DOMAIN_RETRY_DELAY, DOMAIN_CHANGE_TIMEOUT);
-        let (administration, LocalMembership { id, cluster, .. }) = (&self.administration, membership);
+        let administration = &self.administration;
+        let LocalMembership { id, cluster, .. } = membership;
         let answers = request_from_all_members(
             administration,
             cluster,

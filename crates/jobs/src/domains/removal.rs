@@ -14,15 +14,15 @@ use tokio::time::sleep;
 
 use super::CatalogSync;
 use super::catalog::{page, read};
-use crate::certificates;
 use crate::job::is_in_charge;
 use crate::limits::{CONCURRENT_ERASURES_MAX, ERASE_ATTEMPTS_MAX, ERASE_BACKOFF, ERASE_PAGE_SIZE};
-use crate::{ControlError, ControlResult};
+use crate::{ControlError, ControlResult, certificates};
 
 impl CatalogSync {
     /// Continues the removal of a host, as far as it can go now. All members must know its state.
     pub(super) async fn erase(&self, host: &VirtualHost) -> ControlResult<()> {
-        let (domain, mut state) = (&*host.domain, host.state);
+        let domain = &*host.domain;
+        let mut state = host.state;
         while let DomainState::Removing(step) = state {
             let (is_done, next) = match step {
                 RemovalStep::Accounts => {
@@ -51,7 +51,8 @@ impl CatalogSync {
     }
 
     async fn erase_accounts(&self, domain: &str) -> ControlResult<bool> {
-        let (mut after, mut is_done) = (None, true);
+        let mut after = None;
+        let mut is_done = true;
         while is_in_charge(&self.administration, ADDRESS).await {
             let owners = self.administration.accounts(Some(domain), after, ERASE_PAGE_SIZE as usize).await;
             let owners = owners.map_err(ControlError::unavailable)?;
@@ -67,9 +68,11 @@ impl CatalogSync {
     /// Erases the rooms or the nodes in the directory of a service.
     async fn erase_directory_entries(&self, host: &VirtualHost, service: &str) -> ControlResult<bool> {
         let Ok(service) = BareJid::parse(service) else { return Ok(true) };
-        let (mut after, mut is_done) = (None, true);
+        let mut after = None;
+        let mut is_done = true;
         while is_in_charge(&self.administration, ADDRESS).await {
-            let (store, owner) = (self.administration.store(), EntityKey::Service(service.clone()));
+            let store = self.administration.store();
+            let owner = EntityKey::Service(service.clone());
             let records = page(store, owner, erasure::DIRECTORY, after, ERASE_PAGE_SIZE).await?;
             let Some(last) = records.last() else { return Ok(is_done) };
             after = Some(last.key.clone());

@@ -19,7 +19,8 @@ impl CatalogSync {
         change: impl Fn(&mut HostRules) -> ControlResult<()>,
     ) -> ControlResult<HostRules> {
         let turn = self.change_lock.lock().await;
-        let (begun, unannounced) = (Instant::now(), self.announce_guard());
+        let begun = Instant::now();
+        let unannounced = self.announce_guard();
         let earlier = loop {
             let position = self.catch_up().await?.position;
             let earlier = self

@@ -79,12 +79,15 @@ impl CatalogSync {
     pub(super) async fn catch_up(&self) -> ControlResult<CatalogSyncState> {
         let mut state = self.state.lock().await;
         let changes = catalog::read_after(self.administration.store(), state.position).await?;
-        let (position, domains, salt) = (changes.position, &changes.domains, changes.salt);
+        let position = changes.position;
+        let domains = &changes.domains;
+        let salt = changes.salt;
         if position == state.position {
             return Ok(*state);
         }
         let was_agreed = self.is_agreed(*state);
-        (state.position, state.salt) = (position, salt.unwrap_or(state.salt));
+        state.position = position;
+        state.salt = salt.unwrap_or(state.salt);
         let is_agreed = self.is_agreed(*state);
         self.administration.change_domains(|table| {
             let mut closed: Vec<_> = domains.iter().filter_map(|record| table.apply_record(record)).collect();
@@ -95,7 +98,9 @@ impl CatalogSync {
             closed
         });
         self.changed.notify_one();
-        domains.iter().for_each(|record| drop(self.applied.send(record.clone())));
+        for record in domains.iter() {
+            drop(self.applied.send(record.clone()));
+        }
         match (was_agreed, is_agreed) {
             (false, true) => {
                 tracing::info!(target: LOG_TARGET, "all members have the same hosts, profiles, webhooks and scripts again")

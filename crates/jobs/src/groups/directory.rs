@@ -41,7 +41,8 @@ impl JobContext {
     /// # Errors
     /// The domain is not served, or the store has failed.
     pub async fn directory_groups(&self, domain: &str) -> ControlResult<Vec<(String, GroupRecord)>> {
-        let (mut groups, mut after) = (Vec::new(), None);
+        let mut groups = Vec::new();
+        let mut after = None;
         loop {
             let page = self
                 .group_heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |it| it.is_directory)
@@ -116,13 +117,15 @@ impl JobContext {
         } else {
             None
         };
-        let (name, has_room) = (group.name.clone(), group.has_room && refusal.is_none());
+        let name = group.name.clone();
+        let has_room = group.has_room && refusal.is_none();
         let entry = group.entry.clone().or_else(|| earlier?.entry.clone());
 
         let names: BTreeMap<&BareJid, Option<&String>> =
             group.members.iter().map(|(jid, name)| (jid, name.as_ref())).collect();
         let known = |jid: &BareJid| {
-            let (local, name) = (jid.local().filter(|_| jid.domain() == domain)?, None);
+            let local = jid.local().filter(|_| jid.domain() == domain)?;
+            let name = None;
             Some(NewGroupMember { local: local.to_owned(), created: stored.member(local)?.created, name })
         };
         let new: Vec<&BareJid> = names.keys().copied().filter(|jid| known(jid).is_none()).collect();

@@ -66,7 +66,8 @@ impl JobContext {
     ) -> ControlResult<Vec<(String, GroupRecord)>> {
         self.require_served(host)?;
         let key = groups::key(&BareJid::parse(host).map_err(ControlError::bad_request)?);
-        let (mut found, mut after) = (Vec::new(), after.map(Box::from));
+        let mut found = Vec::new();
+        let mut after = after.map(Box::from);
         while found.len() < limit {
             let wanted = limit - found.len();
             let query =

@@ -53,14 +53,17 @@ impl JobContext {
             .into_iter()
             .zip(names)
             .filter_map(|(it, name)| Some(NewGroupMember { name: name.clone(), ..it? }));
-        let (name, has_room, revision) = (group.name.clone(), group.has_room, batch.source.clone());
+        let name = group.name.clone();
+        let has_room = group.has_room;
+        let revision = batch.source.clone();
         let group_import = Some(match batch.contents.clone() {
             Some(contents) => {
                 GroupImport::Renewable(Box::new(ImportedOwner { contents, revision, is_used: false }))
             }
             None => GroupImport::Hash(revision),
         });
-        let (members, is_new) = (members.collect(), !head.exists);
+        let members = members.collect();
+        let is_new = !head.exists;
         let edit = GroupEdit::Put { name, has_room, members, is_new, imported: group_import, entry: None };
         self.change_group(address, group.is_directory, edit).await?;
         Ok(ImportProgress::Finished)
@@ -71,8 +74,9 @@ impl JobContext {
         let stored = self.group(address).await?;
         let members =
             stored.members().map(|(local, it)| (format!("{local}@{}", address.domain()), it.name.clone()));
-        let (name, has_room, is_directory) =
-            (stored.head.name.clone(), stored.head.has_room, stored.head.is_directory);
+        let name = stored.head.name.clone();
+        let has_room = stored.head.has_room;
+        let is_directory = stored.head.is_directory;
         let group = TransferGroup { name, has_room, is_directory, members: members.collect() };
         Ok(ExportPage { pieces: vec![(0, TransferRecord::Group(group))], ..ExportPage::default() })
     }

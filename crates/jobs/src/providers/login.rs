@@ -3,7 +3,8 @@
 use crate::requests::check_reply;
 use std::sync::Arc;
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entities::protocol::{InternalElement, scripts::LoginClaims};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::scripts::LoginClaims;
 use stentor_entities::scripts::ScriptHook;
 
 use stentor_auth::{

@@ -33,8 +33,10 @@ impl JobContext {
     pub(crate) async fn recheck_logins(&self) {
         let mut tables = self.providers.table.subscribe();
         let start = |(provider_scope, provider): (&ProviderScope, &Arc<LimitedProvider>)| {
-            let (context, name) = (self.clone(), format!("logins of {}", provider_scope.name()));
-            let (provider_scope, provider) = (provider_scope.clone(), Arc::clone(provider));
+            let context = self.clone();
+            let name = format!("logins of {}", provider_scope.name());
+            let provider_scope = provider_scope.clone();
+            let provider = Arc::clone(provider);
             let job = RecheckJob {
                 context: self.clone(),
                 owner: provider_scope,
@@ -65,10 +67,13 @@ impl ProviderRegistry {
                 .keys()
                 .map(|provider_scope| (provider_scope.clone(), Vec::new()))
                 .collect();
-            let (hosts, mut after, mut has_more) = (self.administration.hosts(), None, true);
+            let hosts = self.administration.hosts();
+            let mut after = None;
+            let mut has_more = true;
             while has_more {
                 let page = self.administration.loaded_users(after, RECHECK_PAGE_SIZE).await;
-                (after, has_more) = (page.last().cloned(), page.len() == RECHECK_PAGE_SIZE);
+                after = page.last().cloned();
+                has_more = page.len() == RECHECK_PAGE_SIZE;
                 for jid in page.into_iter().filter(|jid| jid.local().is_some() && !is_guest(jid)) {
                     let provider_scope =
                         hosts.domains.host(jid.domain()).map(|served| ProviderScope::from_host(served.host));
@@ -111,14 +116,18 @@ impl ProviderRegistry {
         accounts: Vec<BareJid>,
     ) -> Result<(), String> {
         let ask = |jid: BareJid| async move {
-            let (user, mut login_trace) = (jid.local()?, LoginTrace::default());
+            let user = jid.local()?;
+            let mut login_trace = LoginTrace::default();
             self.has_sessions(&jid).await.then_some(())?;
             let status = provider.account_status(user, jid.domain(), &mut login_trace).await;
             Some((jid, status))
         };
         let at_once = (provider.calls_max / 2).clamp(1, CONCURRENT_RECHECKS_MAX);
         let mut answers = stream::iter(accounts).map(ask).buffer_unordered(at_once);
-        let (mut disabled, mut has_enabled, mut failures, mut result) = (Vec::new(), false, 0, Ok(()));
+        let mut disabled = Vec::new();
+        let mut has_enabled = false;
+        let mut failures = 0;
+        let mut result = Ok(());
         while failures < RECHECK_FAILURES_MAX
             && let Some(answer) = answers.next().await
         {
@@ -172,7 +181,8 @@ impl Job for RecheckJob {
     }
 
     fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
-        let (provider, reason) = (self.owner.name(), &error.message);
+        let provider = self.owner.name();
+        let reason = &error.message;
         tracing::warn!(provider, reason, "could not find out whom a login provider has disabled");
         self.due - Instant::now()
     }

@@ -68,7 +68,8 @@ pub(super) fn read_keys(path: &Path) -> Result<SigningKeys, String> {
 
 /// A request with a body in JSON. Without keys, it has no signature.
 pub(super) fn signed(uri: &Uri, keys: &SigningKeys, id: &str, body: Bytes) -> Result<Request<Bytes>, String> {
-    let (mut request, timestamp) = (Request::post(uri.clone()), JobContext::now() / 1_000);
+    let mut request = Request::post(uri.clone());
+    let timestamp = JobContext::now() / 1_000;
     if !keys.is_empty() {
         request = request.header("webhook-signature", signatures(keys, id, timestamp, &body));
     }

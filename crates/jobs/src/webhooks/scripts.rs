@@ -150,7 +150,8 @@ impl WebhookDispatcher {
                 ScriptAction::Send { .. } => "send".to_owned(),
                 ScriptAction::HookCall { operation, .. } => operation.chars().take(64).collect(),
             };
-            let (host, id) = (event.domain.clone().unwrap_or_default(), event.id.clone());
+            let host = event.domain.clone().unwrap_or_default();
+            let id = event.id.clone();
             let Err(error) =
                 action_executor(DueScriptAction { script: script.to_owned(), host, id, action }).await
             else {

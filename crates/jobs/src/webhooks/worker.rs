@@ -44,8 +44,11 @@ impl WebhookWorker {
     /// Runs the courier of a webhook's queue with this number.
     pub(super) async fn run(context: JobContext, name: String, queue_number: u16) {
         let Some(key) = queue_key(&name, queue_number) else { return };
-        let (job, address) = (format!("webhook {name}, queue {queue_number}"), key.jid().to_string());
-        let (webhooks, retry_batch_size, backoff) = (Arc::clone(&context.webhooks), None, None);
+        let job = format!("webhook {name}, queue {queue_number}");
+        let address = key.jid().to_string();
+        let webhooks = Arc::clone(&context.webhooks);
+        let retry_batch_size = None;
+        let backoff = None;
         let worker = Self {
             webhooks,
             name,
@@ -112,8 +115,8 @@ impl WebhookWorker {
         if self.webhooks.metrics.record_failure(&self.name) {
             tracing::warn!(target: LOG_TARGET, webhook = self.name, reason, "could not deliver events; trying again");
         }
-        (self.failures, self.retry_batch_size) =
-            (self.failures.saturating_add(1), Some(batch.entries.max(1)));
+        self.failures = self.failures.saturating_add(1);
+        self.retry_batch_size = Some(batch.entries.max(1));
         self.send_request(WebhookQueueRequest::Fail(reason.clone())).await;
         let pause = pause(self.failures, getrandom::u32().unwrap_or_default());
         self.backoff = Some((pause.max(retry_after.unwrap_or_default()), reloads));
@@ -121,14 +124,16 @@ impl WebhookWorker {
     }
 
     async fn settle(&mut self, head: &QueueHead, batch: &WebhookBatch) -> Option<()> {
-        let (metrics, (_, serial)) = (&self.webhooks.metrics, batch.last);
+        let metrics = &self.webhooks.metrics;
+        let (_, serial) = batch.last;
         if metrics.record_delivered(&self.name, batch.events.len() as u64) {
             tracing::info!(target: LOG_TARGET, webhook = self.name, "events are delivered again");
         }
         if serial >= head.last_serial() {
             metrics.record_backlog(&self.name, self.queue_number, None);
         }
-        (self.failures, self.retry_batch_size) = (0, None);
+        self.failures = 0;
+        self.retry_batch_size = None;
         (self.send_request(batch.settle_request()).await? == CommandReply::Done).then_some(())
     }
 
@@ -164,7 +169,9 @@ impl Job for WebhookWorker {
     }
 
     async fn run_standby(&mut self) -> ControlResult<Duration> {
-        (self.failures, self.retry_batch_size, self.backoff) = (0, None, None);
+        self.failures = 0;
+        self.retry_batch_size = None;
+        self.backoff = None;
         self.webhooks.metrics.record_backlog(&self.name, self.queue_number, None);
         Ok(OWNER_CHECK_INTERVAL)
     }

@@ -41,7 +41,8 @@ pub(crate) fn run(chaos_args: &ChaosArgs) -> Result<bool, String> {
     let seed =
         chaos_args.seed.map_or_else(|| random::system_random().map(|number| number % 1_000_000), Ok)?;
     let (schedule, duration) = chaos_args.schedule(seed)?;
-    let (accounts, upgrade) = (chaos_args.accounts()?, chaos_args.upgrade(seed)?);
+    let accounts = chaos_args.accounts()?;
+    let upgrade = chaos_args.upgrade(seed)?;
     let run = ChaosRun {
         options: chaos_args,
         seed,

@@ -269,7 +269,8 @@ impl ChaosArgs {
 
     /// The user's own cluster, if the options name one.
     pub(super) fn external_cluster(&self) -> Result<Option<TargetServers>, String> {
-        let (own, kinds) = (&self.own, self.traffic());
+        let own = &self.own;
+        let kinds = self.traffic();
         let needs_receiver = self
             .traffic
             .iter()

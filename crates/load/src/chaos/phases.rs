@@ -16,7 +16,8 @@ pub(super) async fn run_phases(
     faults: impl AsyncFnOnce((Millis, Millis)) -> Result<(), String>,
     under_load: impl AsyncFnOnce((Millis, Millis)) -> Result<(), String>,
 ) -> Result<RunHistory, String> {
-    let (clock, history) = (traffic.clock, &traffic.history);
+    let clock = traffic.clock;
+    let history = &traffic.history;
     for phase in [TrafficPhase::Create, TrafficPhase::Join] {
         if let Some((device, waiting_for)) =
             run_phase(traffic, phase, idle_timeout.max(SETUP_TIMEOUT), |_| 0).await.first()
@@ -27,7 +28,8 @@ pub(super) async fn run_phases(
             ));
         }
     }
-    let (start, end) = (clock.now(), clock.now() + length);
+    let start = clock.now();
+    let end = clock.now() + length;
     history.borrow_mut().traffic = start..end;
     traffic.enter_phase(TrafficPhase::Talk);
     let talk = async {
@@ -62,16 +64,23 @@ async fn run_phase(
     open: fn(&RunHistory) -> usize,
 ) -> Vec<(usize, String)> {
     traffic.enter_phase(phase);
-    let (clock, mut least) = (traffic.clock, usize::MAX);
-    let (mut progress, mut last_progress, mut spent) = (0, clock.now(), 0);
+    let clock = traffic.clock;
+    let mut least = usize::MAX;
+    let mut progress = 0;
+    let mut last_progress = clock.now();
+    let mut spent = 0;
     loop {
         // A long history takes time to check, in which the clients stand still.
         pause(200.max(4 * spent)).await;
-        let (now, unfinished, history) = (clock.now(), traffic.unfinished(), traffic.history.borrow());
+        let now = clock.now();
+        let unfinished = traffic.unfinished();
+        let history = traffic.history.borrow();
         let left = unfinished.len() + open(&history);
         spent = clock.now() - now;
         if left < least || history.arrivals + history.pages > progress {
-            (least, progress, last_progress) = (least.min(left), history.arrivals + history.pages, now);
+            least = least.min(left);
+            progress = history.arrivals + history.pages;
+            last_progress = now;
         }
         if left == 0 || now > last_progress + idle_timeout {
             return unfinished;

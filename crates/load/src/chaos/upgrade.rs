@@ -82,11 +82,14 @@ impl RollingUpgrade {
         (start, end): (Millis, Millis),
     ) -> Result<(), String> {
         testbed.spare.use_program(&self.new);
-        let (clock, steps) = (traffic.clock, steps(self.seed, testbed.members().len()));
-        let (share, mut is_rising) = ((end - start) / steps.len() as Millis, true);
+        let clock = traffic.clock;
+        let steps = steps(self.seed, testbed.members().len());
+        let share = (end - start) / steps.len() as Millis;
+        let mut is_rising = true;
         for (number, step) in (0..).zip(steps) {
             clock.wait_until((start + number * share).max(clock.now() + STEP_DELAY)).await;
-            let (name, from) = (step.name(), clock.now());
+            let name = step.name();
+            let from = clock.now();
             let at = traffic.history.borrow().faults.len();
             traffic.history.borrow_mut().faults.push(FaultRecord {
                 is_client_fault: false,

@@ -235,7 +235,8 @@ impl FailoverClient<'_> {
         {
             tokio::time::sleep(BACKOFF).await;
         }
-        let (began, target) = (Instant::now(), &self.run.target);
+        let began = Instant::now();
+        let target = &self.run.target;
         let jid = self.link.jid.clone();
         let mut suspended = self.link.suspend();
         let mut server = target.home_server(self.account);

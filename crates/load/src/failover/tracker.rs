@@ -260,7 +260,8 @@ impl FailoverTracker {
     /// connection was replaced and every contact was informed of that. A client must not leave earlier, because its
     /// logout would look like a loss to the others.
     pub(super) fn are_all_done(&self, jid: &str, is_done: bool) -> bool {
-        let (mut state, jid) = (self.state(), bare(jid));
+        let mut state = self.state();
+        let jid = bare(jid);
         if !is_done {
             state.busy.insert(jid);
             return false;
@@ -274,7 +275,8 @@ impl FailoverTracker {
 
     /// Returns whether all contacts of this client were informed that it is unavailable.
     pub(super) fn are_contacts_notified(&self, jid: &str) -> bool {
-        let (state, from) = (self.state(), bare(jid));
+        let state = self.state();
+        let from = bare(jid);
         state
             .contacts_to_notify(&from)
             .all(|to| state.unavailable.contains_key(&(from.clone(), to.to_owned())))

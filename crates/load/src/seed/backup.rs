@@ -76,8 +76,8 @@ pub(super) struct SeedBackupWriter<W: Write> {
 
 impl<W: Write> SeedBackupWriter<W> {
     pub(super) fn begin(output: W, is_quiet: bool) -> io::Result<Self> {
-        let (output, last_progress) =
-            (BufWriter::with_capacity(BUFFER_BYTES, output), (!is_quiet).then(Instant::now));
+        let output = BufWriter::with_capacity(BUFFER_BYTES, output);
+        let last_progress = (!is_quiet).then(Instant::now);
         let mut backup = Self { output, hash: Sha256::new(), line: Vec::new(), rows: 0, last_progress };
         backup.write(&SeedBackupLine::StentorExport(3))?;
         backup.write(&SeedBackupLine::Secret { owner: "", base64: &BASE64.encode(random::<32>()?) })?;
@@ -101,7 +101,8 @@ impl<W: Write> SeedBackupWriter<W> {
         of: SeedOwner,
         entries: impl Iterator<Item = SeedMessage>,
     ) -> io::Result<()> {
-        let (SeedOwner(kind, owner), mut last) = (of, None);
+        let SeedOwner(kind, owner) = of;
+        let mut last = None;
         for SeedMessage { at, contact, direction, message } in entries {
             let value = format!(
                 "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='{at}' {direction} archive='1'>\

@@ -10,10 +10,12 @@ const ITEMS_MAX: u32 = 10;
 
 pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {
     for number in 0..plan.options.nodes {
-        let (node, by) = (format!("node{number}@pubsub.{}", plan.options.domain), plan.account(number));
+        let node = format!("node{number}@pubsub.{}", plan.options.domain);
+        let by = plan.account(number);
         let owner = SeedOwner('n', &node);
         for (n, at, text) in plan.messages(plan.messages_of_service(number).min(ITEMS_MAX)) {
-            let (count, xml) = (n + 1, format!("<note xmlns='urn:example:load'>{text}</note>"));
+            let count = n + 1;
+            let xml = format!("<note xmlns='urn:example:load'>{text}</note>");
             let item = format!(r#"{{"v":1,"n":{count},"at":{at},"xml":"{xml}","by":"{by}"}}"#);
             backup.write_record(owner, "items", &format!("node{number}\u{1}seed-{n}"), &item)?;
         }
@@ -36,7 +38,8 @@ pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) 
 pub(super) fn write_directory(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {
     let service = format!("pubsub.{}", plan.options.domain);
     let owner = SeedOwner('s', &service);
-    let (nodes, accounts) = (plan.options.nodes, plan.options.accounts);
+    let nodes = plan.options.nodes;
+    let accounts = plan.options.accounts;
     backup.write_directory(owner, nodes)?;
     for number in 0..nodes.min(accounts) {
         let count = (nodes - number).div_ceil(accounts);
@@ -48,7 +51,8 @@ pub(super) fn write_directory(plan: &SeedPlan, backup: &mut SeedBackupWriter<imp
         )?;
     }
     for number in 0..plan.options.nodes {
-        let (name, by) = (format!("node{number}"), plan.account(number));
+        let name = format!("node{number}");
+        let by = plan.account(number);
         let listing = format!(r#"{{"by":"{by}","is_public":true,"title":""}}"#);
         backup.write_record(owner, "listed", &name, &listing)?;
         backup.write_record(owner, "public", &name, &listing)?;

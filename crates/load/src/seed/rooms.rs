@@ -26,7 +26,8 @@ pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) 
             r#"{"v":1,"affiliation":"owner"}"#,
         )?;
         backup.write_record(owner, "room", "config", r#"{"v":1,"is_persistent":true,"is_public":true}"#)?;
-        let (at, secret) = (plan.now, hex(&random::<32>()?));
+        let at = plan.now;
+        let secret = hex(&random::<32>()?);
         let founded = format!(r#"{{"v":1,"at":{at},"is_locked":false,"secret":"{secret}"}}"#);
         backup.write_record(owner, "room", "founded", &founded)?;
         let history = plan.messages(plan.messages_of_service(number)).map(|(n, at, text)| {

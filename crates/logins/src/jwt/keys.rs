@@ -74,7 +74,8 @@ fn parse_pem(text: &[u8]) -> Result<Vec<JwtKey>, String> {
         return Err("has a private key, but the public one is needed".to_owned());
     }
     let readers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
-    let (mut keys, mut issuer) = (Vec::new(), None);
+    let mut keys = Vec::new();
+    let mut issuer = None;
     for (number, block) in (1..).zip(text.split(PEM_BEGIN).skip(1)) {
         let block = format!("{PEM_BEGIN}{block}");
         let (subject, next_issuer) = subject_and_issuer(block.as_bytes()).unzip();

@@ -176,9 +176,11 @@ impl JwtProvider {
     /// The claims of a valid token, or why it is not valid. `None` if no key has signed it.
     fn decode(&self, login: LoginCredentials<'_>, header: &Header) -> Option<Result<Value, String>> {
         let mut validation = Validation::new(header.alg);
-        (validation.leeway, validation.validate_nbf) = (LEEWAY_SECONDS, true);
+        validation.leeway = LEEWAY_SECONDS;
+        validation.validate_nbf = true;
         let wanted = |setting: &Option<String>| setting.as_ref().map(|it| it.replace(DOMAIN, login.domain));
-        let (issuer, audience) = (wanted(&self.settings.issuer), wanted(&self.settings.audience));
+        let issuer = wanted(&self.settings.issuer);
+        let audience = wanted(&self.settings.audience);
         let required = issuer.iter().map(|_| "iss").chain(audience.iter().map(|_| "aud"));
         validation.required_spec_claims.extend(required.map(str::to_owned));
         validation.iss = issuer.clone().map(|it| [it].into());

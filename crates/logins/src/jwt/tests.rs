@@ -92,7 +92,8 @@ async fn each_claim_is_checked() {
 #[tokio::test]
 async fn forged_and_malformed_tokens_are_refused() {
     let jwt = with_file(SECRET, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap();
-    let (plain, same) = (json!({ "alg": "HS256" }), json!({}));
+    let plain = json!({ "alg": "HS256" });
+    let same = json!({});
     let own_key = json!({ "alg": "HS256", "jwk": { "kty": "oct", "k": encoded("other") } });
     for (token, expected) in [
         (token(&json!({ "alg": "none" }), &same, |_| Vec::new()), "no: this is no JWT"),
@@ -141,7 +142,8 @@ async fn public_key_is_never_a_secret() {
 
 #[tokio::test]
 async fn published_keys_rotate_and_outlast_an_outage() {
-    let (random, curve) = (SystemRandom::new(), &ECDSA_P256_SHA256_FIXED_SIGNING);
+    let random = SystemRandom::new();
+    let curve = &ECDSA_P256_SHA256_FIXED_SIGNING;
     let old = EcdsaKeyPair::from_pkcs8(
         curve,
         EcdsaKeyPair::generate_pkcs8(curve, &random).unwrap().as_ref(),

@@ -76,7 +76,9 @@ pub fn fuzz(mut bytes: &[u8]) {
         let parsed = parse_tag(&message).ok();
         assert_eq!(parsed.as_ref().map(|(rest, _)| rest.len()), Some(0));
         let parts = parsed.and_then(|(_, message)| message.expect_constructed());
-        parts.into_iter().flatten().for_each(|part| drop(LdapEntry::parse(part)));
+        for part in parts.into_iter().flatten() {
+            drop(LdapEntry::parse(part));
+        }
     }
 }
 

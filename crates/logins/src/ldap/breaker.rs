@@ -28,7 +28,10 @@ impl CircuitBreaker {
     pub(super) fn try_request(&mut self, now: Instant, time_max: Duration) -> Result<(), String> {
         match &mut self.0 {
             Some(open) if now < open.until => return Err(open.reason.clone()),
-            Some(open) => (open.until, open.is_probed) = (now + time_max, true),
+            Some(open) => {
+                open.until = now + time_max;
+                open.is_probed = true;
+            }
             None => {}
         }
         Ok(())
@@ -59,7 +62,9 @@ mod tests {
 
     #[test]
     fn failed_server_is_probed_ever_more_rarely() {
-        let (start, mut breaker, mut probes) = (Instant::now(), CircuitBreaker::default(), Vec::new());
+        let start = Instant::now();
+        let mut breaker = CircuitBreaker::default();
+        let mut probes = Vec::new();
         assert!(
             breaker.record_failure(start, "down".to_owned())
                 && !breaker.record_failure(start, "down".to_owned())

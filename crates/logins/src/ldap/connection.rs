@@ -86,7 +86,8 @@ pub(super) struct LdapConnection {
 
 impl LdapConnection {
     pub(super) async fn open(url: &LdapUrl, tls: Option<&TlsConnector>) -> Result<Self, LdapCallError> {
-        let (server, (near, far)) = (transport::connect(url, tls).await?, UnixStream::pair()?);
+        let server = transport::connect(url, tls).await?;
+        let (near, far) = UnixStream::pair()?;
         let settings = LdapConnSettings::new().set_std_stream(StdStream::Unix(far.into_std()?));
         let (connection, ldap) = LdapConnAsync::with_settings(settings, "ldapi://relay").await?;
         let driver = async move {
@@ -117,8 +118,8 @@ impl LdapConnection {
     ) -> Result<(), LdapCallError> {
         let failed =
             |why: String| LdapCallError::Request(format!("the search below {} failed: {why}", search.base));
-        let (mut cookie, mut left) =
-            (Vec::new(), if size == SearchSize::Few { MATCHES_MAX } else { ENTRIES_MAX });
+        let mut cookie = Vec::new();
+        let mut left = if size == SearchSize::Few { MATCHES_MAX } else { ENTRIES_MAX };
         for _ in 0..PAGES_MAX {
             let mut ldap = self.ldap.clone();
             if size == SearchSize::Many {
@@ -138,7 +139,8 @@ impl LdapConnection {
 
     /// True if the server shows at least one such entry.
     pub(super) async fn finds_any(&mut self, search: LdapSearch<'_>) -> Result<bool, LdapCallError> {
-        let (mut ldap, mut left) = (self.ldap.clone(), ENTRIES_MAX);
+        let mut ldap = self.ldap.clone();
+        let mut left = ENTRIES_MAX;
         ldap.with_search_options(SearchOptions::new().sizelimit(1));
         let result = self.page(ldap, search, Scope::Subtree, &mut left, &mut drop).await?;
         Ok(left < ENTRIES_MAX || result.rc == LIMIT_EXCEEDED)
@@ -150,7 +152,8 @@ impl LdapConnection {
         dn: &str,
         attributes: &[&str],
     ) -> Result<Option<LdapEntry>, LdapCallError> {
-        let (search, mut found) = (LdapSearch { base: dn, filter: "(objectClass=*)", attributes }, None);
+        let search = LdapSearch { base: dn, filter: "(objectClass=*)", attributes };
+        let mut found = None;
         let result = self
             .page(self.ldap.clone(), search, Scope::Base, &mut 1, &mut |entry| found = Some(entry))
             .await?;
@@ -190,7 +193,8 @@ impl LdapConnection {
     }
 
     async fn drive<T>(&mut self, operation: impl Future<Output = T>) -> Result<T, LdapCallError> {
-        let (mut operation, driver) = (pin!(operation), &mut self.driver);
+        let mut operation = pin!(operation);
+        let driver = &mut self.driver;
         catch_panic(poll_fn(|context| match driver.as_mut().poll(context) {
             Poll::Ready(error) => Poll::Ready(Err(error)),
             Poll::Pending => operation.as_mut().poll(context).map(Ok),

@@ -110,8 +110,9 @@ impl LdapProvider {
         password: Option<&str>,
         login_trace: &mut LoginTrace,
     ) -> Result<ProviderIdentity, ProviderLoginError> {
-        let (schema, end, mut failures) =
-            (self.settings.schema.for_domain(domain), Instant::now() + self.timeout, Vec::new());
+        let schema = self.settings.schema.for_domain(domain);
+        let end = Instant::now() + self.timeout;
+        let mut failures = Vec::new();
         for (index, server) in self.servers.iter().enumerate() {
             // A server that hangs leaves half of the time to those after it.
             let left = end.saturating_duration_since(Instant::now());
@@ -145,7 +146,8 @@ impl LdapProvider {
     /// # Errors
     /// No server has given a whole list of people.
     pub async fn list(&self, domain: &str) -> Result<LdapListing, ProviderUnavailableError> {
-        let (schema, mut failures) = (self.settings.schema.for_domain(domain), Vec::new());
+        let schema = self.settings.schema.for_domain(domain);
+        let mut failures = Vec::new();
         let (down, up): (Vec<_>, Vec<_>) = self.servers.iter().partition(|server| server.is_down());
         for server in up.into_iter().chain(down) {
             let connection = with_timeout(self.timeout, server.connect(&mut LoginTrace::default())).await;

@@ -39,7 +39,8 @@ fn part(text: &str) -> Option<String> {
 
 fn unescaped(value: &str) -> Option<String> {
     let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
-    let (mut bytes, mut plain) = (value.bytes(), Vec::with_capacity(value.len()));
+    let mut bytes = value.bytes();
+    let mut plain = Vec::with_capacity(value.len());
     while let Some(byte) = bytes.next() {
         if byte != b'\\' {
             plain.push(byte);

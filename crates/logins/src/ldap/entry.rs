@@ -17,11 +17,13 @@ impl LdapEntry {
         let text = |tag: StructureTag| String::from_utf8(tag.expect_primitive()?).ok();
         let attribute = |tag: StructureTag| {
             let mut parts = tag.expect_constructed()?.into_iter();
-            let (name, values) = (text(parts.next()?)?, parts.next()?.expect_constructed()?);
+            let name = text(parts.next()?)?;
+            let values = parts.next()?.expect_constructed()?;
             Some((name, values.into_iter().map(StructureTag::expect_primitive).collect::<Option<_>>()?))
         };
         let mut parts = tag.expect_constructed()?.into_iter();
-        let (dn, attributes) = (text(parts.next()?)?, parts.next()?.expect_constructed()?);
+        let dn = text(parts.next()?)?;
+        let attributes = parts.next()?.expect_constructed()?;
         Some(Self { dn, attributes: attributes.into_iter().map(attribute).collect::<Option<_>>()? })
     }
 

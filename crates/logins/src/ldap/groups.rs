@@ -51,8 +51,8 @@ pub(super) async fn list(
         schema.primary_group().1,
         &schema.id_attribute,
     ];
-    let (search, mut unread) =
-        (LdapSearch { base: &schema.group_base, filter: &schema.group_filter, attributes }, Vec::new());
+    let search = LdapSearch { base: &schema.group_base, filter: &schema.group_filter, attributes };
+    let mut unread = Vec::new();
     connection.search(search, SearchSize::Many, |entry| unread.push(entry)).await?;
     let name =
         |entry: &LdapEntry| entry.texts(&schema.group_name_attribute).min().unwrap_or_default().to_owned();
@@ -61,7 +61,8 @@ pub(super) async fn list(
     let mut unread: Vec<_> =
         unread.into_iter().filter_map(|entry| Some((normalised(&entry.dn)?, entry))).collect();
     let mut seen: HashSet<_> = unread.iter().map(|(dn, _)| dn.clone()).collect();
-    let (index, mut groups) = (LdapUserIndex::new(users).await, HashMap::new());
+    let index = LdapUserIndex::new(users).await;
+    let mut groups = HashMap::new();
     while let Some((dn, entry)) = unread.pop() {
         let mut members =
             DirectMembers { users: index.with_primary_group(schema, &entry), others: Vec::new() };
@@ -94,7 +95,8 @@ async fn member_values(
     attribute: &str,
     mut entry: LdapEntry,
 ) -> Result<Vec<String>, LdapCallError> {
-    let (dn, mut values) = (entry.dn.clone(), Vec::new());
+    let dn = entry.dn.clone();
+    let mut values = Vec::new();
     for _ in 0..PAGES_MAX {
         values.extend(entry.texts(attribute).map(str::to_owned));
         let Some(next) = entry.next_range(attribute) else { return Ok(values) };
@@ -158,7 +160,9 @@ impl<'a> LdapUserIndex<'a> {
 /// The people in a group and in all groups within it. Groups may contain each other.
 fn flattened(groups: &HashMap<String, DirectMembers<'_>>, dn: &str) -> BTreeSet<String> {
     let dn = normalised(dn).unwrap_or_default();
-    let (mut users, mut seen, mut rest) = (BTreeSet::new(), HashSet::from([&dn]), vec![&dn]);
+    let mut users = BTreeSet::new();
+    let mut seen = HashSet::from([&dn]);
+    let mut rest = vec![&dn];
     while let Some(dn) = rest.pop() {
         let Some(members) = groups.get(dn) else { continue };
         users.extend(members.users.iter().map(|name| (*name).to_owned()));

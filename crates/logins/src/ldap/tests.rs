@@ -49,7 +49,8 @@ async fn scripted(answers: Vec<ScriptedResponse>) -> (LdapProvider, JoinHandle<S
     login.ldap.schema.disabled_filter.clear();
     login.ldap.schema.group_base = "ou=groups".to_owned();
     let server = tokio::spawn(async move {
-        let ((mut socket, _), mut requests) = (listener.accept().await.unwrap(), String::new());
+        let (mut socket, _) = listener.accept().await.unwrap();
+        let mut requests = String::new();
         for (id, response) in (1..).zip(answers) {
             let mut request = Vec::new();
             while parse_tag(&request).is_err() {

@@ -59,7 +59,8 @@ impl LdapUrl {
 
 impl fmt::Display for LdapUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (scheme, Self { host, port, .. }) = (if self.has_tls { "ldaps" } else { "ldap" }, self);
+        let scheme = if self.has_tls { "ldaps" } else { "ldap" };
+        let Self { host, port, .. } = self;
         match host.contains(':') {
             true => write!(f, "{scheme}://[{host}]:{port}"),
             false => write!(f, "{scheme}://{host}:{port}"),

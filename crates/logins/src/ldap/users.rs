@@ -47,8 +47,8 @@ impl LdapUsers {
         schema: &LdapSchema,
         localpart: Option<&str>,
     ) -> Result<Self, LdapCallError> {
-        let (base, size) =
-            (&*schema.base, if localpart.is_some() { SearchSize::Few } else { SearchSize::Many });
+        let base = &*schema.base;
+        let size = if localpart.is_some() { SearchSize::Few } else { SearchSize::Many };
         let mut disabled = HashSet::new();
         if let Some(filter) = &schema.disabled_users_filter(localpart) {
             let search = LdapSearch { base, filter, attributes: NO_ATTRIBUTES };
@@ -64,8 +64,8 @@ impl LdapUsers {
             PASSWORD_CHANGED[0],
             PASSWORD_CHANGED[1],
         ];
-        let (search, mut people) =
-            (LdapSearch { base, filter: &schema.users_filter(localpart), attributes }, Self::default());
+        let search = LdapSearch { base, filter: &schema.users_filter(localpart), attributes };
+        let mut people = Self::default();
         connection
             .search(search, size, |entry| people.add(schema, &entry, disabled.contains(&entry.dn)))
             .await?;
@@ -122,7 +122,8 @@ fn without_suffix<'a>(value: &'a str, suffix: &str) -> Option<&'a str> {
 }
 
 fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus {
-    let (dn, attribute) = (entry.dn.clone(), &schema.id_attribute);
+    let dn = entry.dn.clone();
+    let attribute = &schema.id_attribute;
     let id = entry_id(schema, entry);
     if id.is_none() && !attribute.is_empty() {
         return LdapUserStatus::Ambiguous(format!("{dn} shows no {attribute} (id_attribute)"));
@@ -201,8 +202,8 @@ mod tests {
 
     #[test]
     fn entry_without_an_id_is_unclear() {
-        let (schema, entry) =
-            (LdapSchema::from_preset(LdapPreset::GroupOfNames), LdapEntry::with_values("cn=a", &[]));
+        let schema = LdapSchema::from_preset(LdapPreset::GroupOfNames);
+        let entry = LdapEntry::with_values("cn=a", &[]);
         assert!(matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Ambiguous(_)));
         let schema = LdapSchema { id_attribute: String::new(), ..schema };
         assert!(matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Enabled { .. }));

@@ -320,7 +320,8 @@ mod tests {
         for has_logged_in in [true, false] {
             let limiter = Arc::new(AddressLimiter::new(limits));
             let come = || limiter.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
-            let (first, crowd) = (come().unwrap(), [(); 10].map(|()| come().unwrap()));
+            let first = come().unwrap();
+            let crowd = [(); 10].map(|()| come().unwrap());
             match has_logged_in {
                 true => first.1.record_success(&juliet, Instant::now()),
                 false => drop(first.1),

@@ -20,7 +20,9 @@ pub(super) async fn run(
 ) {
     let start = Instant::now();
     let (mut from_session, mut to_session) = tokio::io::split(pipe);
-    let (mut read, mut buffer, mut said) = (Vec::new(), vec![0; READ_BYTES], Vec::new());
+    let mut read = Vec::new();
+    let mut buffer = vec![0; READ_BYTES];
+    let mut said = Vec::new();
     let mut first = None;
     while !window.is_over(start.elapsed()) {
         let deadline = (start + window.deadline()).into();
@@ -73,7 +75,9 @@ fn write_to_session(body: &BoshBody, first: Option<&BoshBody>, to_session: &mut 
         // XEP-0206 5: "if the client includes an XML stanza in the body, the connection manager SHOULD ignore it".
         rfc_6455::write_masked(body.open_element(first.unwrap_or(body)).as_bytes(), to_session);
     } else {
-        body.payloads.iter().for_each(|payload| rfc_6455::write_masked(payload.as_bytes(), to_session));
+        for payload in body.payloads.iter() {
+            rfc_6455::write_masked(payload.as_bytes(), to_session);
+        }
     }
     if body.is_terminate {
         rfc_6455::write_masked(format!("<close xmlns='{}'/>", ns::FRAMING).as_bytes(), to_session);

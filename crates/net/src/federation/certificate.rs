@@ -37,7 +37,8 @@ pub(super) fn verify_chain(
     now: UnixTime,
 ) -> Result<bool, String> {
     let certificate = EndEntityCert::try_from(leaf).map_err(describe_error)?;
-    let (algorithms, usage) = (webpki::ALL_VERIFICATION_ALGS, KeyUsage::server_auth());
+    let algorithms = webpki::ALL_VERIFICATION_ALGS;
+    let usage = KeyUsage::server_auth();
     let path = certificate.verify_for_usage(algorithms, &roots.roots, others, now, usage, None, None);
     path.map(|path| is_constrained(&path)).map_err(describe_error)
 }

@@ -6,10 +6,8 @@ use super::limits::{COMPONENT_RECONNECT_TIMEOUT, TRACKED_PRESENCES_MAX};
 use std::collections::HashSet;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_runtime::RuntimeHandle;
-use stentor_runtime::protocol::{
-    InternalElement,
-    remote::{ListRemoteLinks, RemoteLinkList},
-};
+use stentor_runtime::protocol::InternalElement;
+use stentor_runtime::protocol::remote::{ListRemoteLinks, RemoteLinkList};
 use stentor_xmpp::{IqType, Jid, PresenceType, Stanza, StanzaKind};
 use tokio::time::sleep;
 

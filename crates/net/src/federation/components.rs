@@ -37,7 +37,8 @@ pub struct ComponentAcceptor {
 impl ComponentAcceptor {
     /// Accepts components until the future is dropped.
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
-        let (components, security) = (Arc::clone(self), listener.security());
+        let components = Arc::clone(self);
+        let security = listener.security();
         let serve = move |socket: TcpStream, address, entered, load| {
             let components = Arc::clone(&components);
             tokio::task::spawn_local(async move {
@@ -244,7 +245,8 @@ impl ComponentConnection<'_> {
                 }
                 PeerStreamProgress::Action(ComponentAction::Authenticated(_)) => {}
                 PeerStreamProgress::Action(ComponentAction::Failed(error)) => {
-                    let (condition, text) = (error.condition.name(), error.text.as_deref());
+                    let condition = error.condition.name();
+                    let text = error.text.as_deref();
                     let component = self.bindings.first().map(|bindings| bindings.key.jid().to_string());
                     tracing::warn!(component, condition, text, "a component's stream ended with an error");
                     return true;

@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn domain_is_hopeless_only_if_all_servers_are() {
-        let (down, expired) = (|| Connection("refused".into()), || Certificate("expired".into()));
+        let down = || Connection("refused".into());
+        let expired = || Certificate("expired".into());
         let cases = [
             (vec![down(), NoDomain], down()),
             (vec![NoDomain, down()], down()),

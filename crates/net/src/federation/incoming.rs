@@ -314,7 +314,8 @@ impl IncomingS2sConnection {
             }
             ReceivingAction::Closed => self.state = IncomingS2sState::PeerClosed,
             ReceivingAction::Failed(error) => {
-                let (condition, text) = (error.condition.name(), error.text.as_deref());
+                let condition = error.condition.name();
+                let text = error.text.as_deref();
                 tracing::info!(condition, text, address = %self.address, "the stream from another server ended with an error");
             }
         }

@@ -107,7 +107,8 @@ impl FederationManager {
 
     /// Accepts other servers until the future is dropped.
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
-        let (federation, security) = (Arc::clone(self), listener.security());
+        let federation = Arc::clone(self);
+        let security = listener.security();
         let serve = move |socket: TcpStream, address, entered, load| {
             // Another server may be silent for hours. This finds servers that disappeared without closing the
             // connection.

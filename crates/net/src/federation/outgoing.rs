@@ -99,8 +99,11 @@ impl<'a> OutgoingS2sConnection<'a> {
         };
         handle.notify(PeerEvent::Ready { link, is_managed: is_sm_enabled, stanza_bytes_max });
         let inbound = InboundStanzas::new(runtime_handle);
-        let (sent, handled, is_ack_pending, ack_requested_for, next_ack_request_at) =
-            (0, 0, false, 0, Instant::now());
+        let sent = 0;
+        let handled = 0;
+        let is_ack_pending = false;
+        let ack_requested_for = 0;
+        let next_ack_request_at = Instant::now();
         Self {
             established,
             home: handle,
@@ -137,9 +140,10 @@ impl<'a> OutgoingS2sConnection<'a> {
             if needs_ack_request
                 && (self.sent > self.ack_requested_for || self.next_ack_request_at <= Instant::now())
             {
-                (needs_ack_request, self.is_ack_pending) = (false, true);
-                (self.ack_requested_for, self.next_ack_request_at) =
-                    (self.sent, Instant::now() + ACK_REQUEST_INTERVAL);
+                needs_ack_request = false;
+                self.is_ack_pending = true;
+                self.ack_requested_for = self.sent;
+                self.next_ack_request_at = Instant::now() + ACK_REQUEST_INTERVAL;
                 self.established.stream.request_ack(&mut self.established.output);
             }
             stuck = if self.established.output.is_empty() { None } else { stuck.or(Some(Instant::now())) };

@@ -51,8 +51,8 @@ mod tests {
     #[test]
     fn connections_of_a_domain_share_its_rate() {
         let limits = DomainRateLimits::default();
-        let (first, second) =
-            (limits.for_domain("a.example", (1, 10)), limits.for_domain("a.example", (1, 10)));
+        let first = limits.for_domain("a.example", (1, 10));
+        let second = limits.for_domain("a.example", (1, 10));
         assert!(first.consume(10).is_zero());
         assert!(!second.consume(10).is_zero(), "the first has taken it all");
         assert!(limits.for_domain("b.example", (1, 10)).consume(10).is_zero(), "another domain");

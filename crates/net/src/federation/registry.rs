@@ -150,7 +150,8 @@ impl FederationManager {
     pub fn replace_settings(&self, settings: FederationSettings) {
         let settings = Arc::new(settings);
         let before = self.settings.swap(Arc::clone(&settings));
-        let (before, rules) = (&before.streams.rules, &settings.streams.rules);
+        let before = &before.streams.rules;
+        let rules = &settings.streams.rules;
         let is_forbidden = |connection: &S2sConnectionInfo| {
             connection.domains.iter().any(|domain| match rules.for_domain(domain) {
                 PeerRule::Blocked => true,
@@ -177,23 +178,25 @@ impl FederationManager {
             }
         }
         let changed = changed.iter().filter_map(|domain| BareJid::new(None, domain).ok());
-        changed.for_each(|domain| self.administration.on_peer_connected(domain));
+        for domain in changed {
+            self.administration.on_peer_connected(domain);
+        }
     }
 
     /// Closes all connections on which other servers send to this process, after their stanzas have been handled.
     pub fn close_incoming(&self) {
         let registration = self.connections.entries.lock();
-        registration.values().filter(|(it, _)| !it.is_outgoing).for_each(|(_, sender)| {
+        for (_, sender) in registration.values().filter(|(it, _)| !it.is_outgoing) {
             let _ = sender.try_send(IncomingS2sCommand::Close);
-        });
+        }
     }
 
     /// Closes all connections that this process has opened, after the stanzas that wait for them. Other servers may
     /// send on them too (XEP-0288).
     pub fn close_outgoing(&self) {
-        self.links.lock().values().for_each(|orders| {
+        for orders in self.links.lock().values() {
             let _ = orders.try_send(OutgoingS2sCommand::Close);
-        });
+        }
     }
 
     /// Tests whether a stream to a domain can be opened, in the name of a domain of this server. The stream is closed

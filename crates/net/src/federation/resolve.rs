@@ -100,7 +100,8 @@ impl S2sResolver {
     /// Looks up the addresses of a name. If IPv4 and IPv6 both fail, the resolver only reports the error for IPv6,
     /// and most servers have no IPv6 address.
     async fn lookup_ip(&self, host: &str) -> Result<Vec<IpAddr>, S2sError> {
-        let (resolver, name) = (self.0.get().ok_or(S2sError::Dns)?, format!("{host}."));
+        let resolver = self.0.get().ok_or(S2sError::Dns)?;
+        let name = format!("{host}.");
         match resolver.lookup_ip(name.as_str()).await {
             Ok(found) => Ok(found.iter().collect()),
             Err(error) if error.is_no_records_found() => {
@@ -188,7 +189,8 @@ mod tests {
                 target: S2sTarget { host: host.into(), port: 1, is_direct: false },
             }]
         };
-        let (none, dot) = (|| Some(Vec::new()), || Some(srv_record("")));
+        let none = || Some(Vec::new());
+        let dot = || Some(srv_record(""));
         let cases = [
             (none(), none(), "example.org", S2sError::NoService),
             (dot(), dot(), "", S2sError::NoService),

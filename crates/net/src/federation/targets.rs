@@ -31,7 +31,8 @@ pub(super) fn sort_records(
     while let Some(priority) = services.first().map(|srv_record| srv_record.priority) {
         let same = services.iter().take_while(|srv_record| srv_record.priority == priority);
         let total = same.map(|srv_record| u32::from(srv_record.weight)).sum();
-        let (chosen, mut sum) = (random(total), 0);
+        let chosen = random(total);
+        let mut sum = 0;
         let index = services.iter().position(|srv_record| {
             sum += u32::from(srv_record.weight);
             sum >= chosen

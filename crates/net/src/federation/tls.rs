@@ -41,7 +41,8 @@ impl S2sTlsConfig {
         roots: RootCertStore,
         oldest: MinTlsVersion,
     ) -> Result<Self, TlsError> {
-        let (keyring, provider) = (certificates.keyring(), Arc::new(ring::default_provider()));
+        let keyring = certificates.keyring();
+        let provider = Arc::new(ring::default_provider());
         let server = server_config(resolver(&keyring, None), oldest, &provider)?;
         let client = client_config(&keyring.first.1, oldest, &provider)?;
         Ok(Self { keyring, server, client, roots: Arc::new(roots) })

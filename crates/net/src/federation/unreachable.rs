@@ -44,15 +44,17 @@ mod tests {
 
     #[test]
     fn domain_is_listed_until_reached_or_forgotten() {
-        let (unreachable, now) = (UnreachableDomains::default(), Instant::now());
+        let unreachable = UnreachableDomains::default();
+        let now = Instant::now();
         for (domain, s_error) in [("a", S2sError::Dns), ("b", S2sError::Silent), ("typo", S2sError::NoDomain)]
         {
             unreachable.record(domain, Some(&s_error), now);
         }
         unreachable.record("b", None, now);
         assert_eq!(unreachable.list(now), [("a".to_owned(), "DNS does not answer".to_owned())]);
-        (0..2 * UNREACHABLE_MAX)
-            .for_each(|number| unreachable.record(&number.to_string(), Some(&S2sError::Dns), now));
+        for number in 0..2 * UNREACHABLE_MAX {
+            unreachable.record(&number.to_string(), Some(&S2sError::Dns), now);
+        }
         assert_eq!(unreachable.list(now).len(), UNREACHABLE_MAX);
         assert_eq!(unreachable.list(now + UNREACHABLE_TTL), []);
     }

@@ -117,7 +117,9 @@ impl Session {
                 if let Some(unauthenticated) = self.unauthenticated.take() {
                     unauthenticated.record_success(&account, Instant::now());
                 }
-                self.login.iter_mut().for_each(|login| login.mechanism = mechanism.name());
+                if let Some(login) = &mut self.login {
+                    login.mechanism = mechanism.name();
+                }
                 self.rate = self.limits.user_rate(&account, uptime());
                 let user = EntityKey::User(account);
                 self.is_moving = !stentor_runtime::is_local(&user);
@@ -140,7 +142,8 @@ impl Session {
             ClientStreamAction::Register { host, request } => self.register(&host, *request, actor),
             ClientStreamAction::Closed => self.on_peer_closed(),
             ClientStreamAction::Failed(error) => {
-                let (condition, text) = (error.condition.name(), error.text.as_deref());
+                let condition = error.condition.name();
+                let text = error.text.as_deref();
                 tracing::debug!(condition, text, address = %self.address, "a stream ended with an error");
             }
         }

@@ -33,12 +33,14 @@ impl Session {
             unauthenticated.end_attempt();
         }
         let credentials = &self.services.credentials;
-        let (client, credential) = (credentials.client(&account, id), credentials.credential(&account));
+        let client = credentials.client(&account, id);
+        let credential = credentials.credential(&account);
         let providers = Some(&self.services.providers).filter(|it| it.has_provider(account.domain()));
         let provider = providers.map(|providers| (Arc::clone(providers), account.clone()));
         let has_provider = provider.is_some();
         let lookup = async move {
-            let (mut client, credential) = (client.await?, credential.await?);
+            let mut client = client.await?;
+            let credential = credential.await?;
             if let Some(client) = &mut client {
                 let is_admitted = match (&credential, provider) {
                     // The records are read one after the other, so the account may have been disabled in between.
@@ -116,7 +118,8 @@ impl Session {
             return;
         }
         let request = RecordBoundResource { id, resource: jid.resource().into() }.to_iq();
-        let (services, user) = (Arc::clone(&self.services), EntityKey::User(jid.to_bare()));
+        let services = Arc::clone(&self.services);
+        let user = EntityKey::User(jid.to_bare());
         actor.spawn(wrap_future(async move {
             if services.administration.request(user, EntityCommand::Request(request)).await.is_none() {
                 tracing::warn!(
@@ -159,7 +162,8 @@ fn login_request(login: ClientLogin, credential: Option<String>) -> DeviceLogin 
     let ClientLogin { id, software, device, resource, used, token, .. } = login;
     let (token, credential) = token.zip(credential).unzip();
     let (token, mechanism) = token.map(|(number, mechanism)| (number, mechanism.name().into())).unzip();
-    let (forgets, used) = (used.as_ref().is_some_and(|used| used.1), used.map(|used| used.0));
+    let forgets = used.as_ref().is_some_and(|used| used.1);
+    let used = used.map(|used| used.0);
     DeviceLogin {
         id,
         software,

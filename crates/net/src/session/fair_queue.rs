@@ -163,7 +163,8 @@ mod tests {
         actix_rt::System::new().block_on(async {
             // The tasks run in the opposite order of the arrivals.
             for rank in (0..CLIENTS).rev() {
-                let (steps, mut queue_ticket) = (Rc::clone(&steps), QueueTicket::with_rank(rank));
+                let steps = Rc::clone(&steps);
+                let mut queue_ticket = QueueTicket::with_rank(rank);
                 spawn_local(async move {
                     for _ in 0..STEPS {
                         poll_fn(|context| ready_if(queue_ticket.acquire_for_login(rank, context.waker())))

@@ -33,7 +33,9 @@ impl Session {
         let preauth = request.child("preauth", ns::PARS);
         let token: Box<str> =
             preauth.as_ref().and_then(|it| it.attribute("token")).unwrap_or_default().into();
-        let (services, host, own) = (Arc::clone(&self.services), host.to_owned(), token.clone());
+        let services = Arc::clone(&self.services);
+        let host = host.to_owned();
+        let own = token.clone();
         let shown = async move { services.invitation(&host, &own).await };
         let answer = wrap_future::<_, Self>(shown).map(move |shown, session, actor| {
             let answer = match shown {
@@ -105,8 +107,8 @@ impl InvitationClaim {
             .await?
             .map(|it| (it.contact, it.groups))
             .unwrap_or_default();
-        let (contact, groups) =
-            (contact.and_then(|it| BareJid::parse(&it).ok()), groups.unwrap_or_default().into());
+        let contact = contact.and_then(|it| BareJid::parse(&it).ok());
+        let groups = groups.unwrap_or_default().into();
         Ok(Self { host, token, contact, groups })
     }
 

@@ -21,10 +21,16 @@ impl Session {
                 return tracing::warn!(target: LOG_TARGET, %error, address = %self.address, "could not move a connection to another thread");
             }
         };
-        let (services, limits) = (Arc::clone(&self.services), Arc::clone(&self.limits));
-        let (stream, input, rate) = (self.stream.take(), std::mem::take(&mut self.input), self.rate.take());
-        let (websocket, address, entered) = (self.websocket.take(), self.address, self.entered.take());
-        let (key, login) = (user.clone(), self.login.take());
+        let services = Arc::clone(&self.services);
+        let limits = Arc::clone(&self.limits);
+        let stream = self.stream.take();
+        let input = std::mem::take(&mut self.input);
+        let rate = self.rate.take();
+        let websocket = self.websocket.take();
+        let address = self.address;
+        let entered = self.entered.take();
+        let key = user.clone();
+        let login = self.login.take();
         stentor_runtime::spawn_at(&key, move |load| {
             let transport = match transport.attach() {
                 Ok(transport) => transport,

@@ -266,7 +266,8 @@ impl Session {
     ) {
         let stream = Some(new_stream(&services, ConnectionKind::WebSocket));
         let parts = SessionParts::new(transport, stream, address, guard, services, load);
-        let (mut websocket, mut output) = (WebSocketCodec::default(), response);
+        let mut websocket = WebSocketCodec::default();
+        let mut output = response;
         let text = websocket.read(&mut read, &mut output);
         read.truncate(text);
         let websocket = Some(Box::new(websocket));

@@ -62,7 +62,8 @@ impl SessionServices {
     }
 
     async fn check_with_provider(&self, account: &BareJid, password: &str) -> Result<bool, StanzaCondition> {
-        let (domain, secret) = (account.domain().to_owned(), password.to_owned().into());
+        let domain = account.domain().to_owned();
+        let secret = password.to_owned().into();
         let login = ProviderLogin { domain, account: Some(account.clone()), secret };
         match Arc::clone(&self.providers).verify(login).await {
             Err(SaslFailure::TemporaryAuthFailure) => Err(StanzaCondition::RemoteServerTimeout),

@@ -49,7 +49,9 @@ impl Session {
     ) {
         let slow = provider_delay.map(|wait| {
             actor.run_later(wait + SERVER_WAIT_EXEMPTION_MIN, |session, _| {
-                session.unauthenticated.iter_mut().for_each(|one| one.release_permit());
+                if let Some(one) = &mut session.unauthenticated {
+                    one.release_permit();
+                }
             })
         });
         actor.spawn(wrap_future::<_, Self>(response).map(move |response, session, actor| {
@@ -63,6 +65,8 @@ impl Session {
 
     /// Clients try again and again during an outage. That must not bar their address.
     pub(super) fn exempt_address(&mut self) {
-        self.unauthenticated.iter_mut().for_each(|one| one.exempt());
+        if let Some(one) = &mut self.unauthenticated {
+            one.exempt();
+        }
     }
 }

@@ -46,7 +46,9 @@ impl Session {
         attachment.on_attached(number, inbound);
         let enable = attachment.pending_enable_request();
         self.attaching_since = None;
-        (self.outbound, self.reported, self.unreported_bytes) = (0, 0, 0);
+        self.outbound = 0;
+        self.reported = 0;
+        self.unreported_bytes = 0;
         if let Some(event) = enable {
             self.send_to_user(event);
         }

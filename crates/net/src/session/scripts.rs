@@ -5,7 +5,8 @@ use actix::Context;
 use std::sync::Arc;
 use stentor_engine::{AttachRequest, CommandReply, EntityCommand, EntityKey};
 use stentor_runtime::ScriptHook;
-use stentor_runtime::protocol::{InternalElement, scripts::LoginCheck};
+use stentor_runtime::protocol::InternalElement;
+use stentor_runtime::protocol::scripts::LoginCheck;
 use stentor_xmpp::{BareJid, StanzaCondition, StanzaError, StanzaErrorType, is_guest};
 
 impl SessionServices {
@@ -39,8 +40,8 @@ impl Session {
         let request =
             LoginCheck { account: account.to_string(), address: self.address.to_string(), mechanism };
         // A guest has no account before it binds.
-        let (services, owner) =
-            (Arc::clone(&self.services), if is_guest(&account) { account.to_domain() } else { account });
+        let services = Arc::clone(&self.services);
+        let owner = if is_guest(&account) { account.to_domain() } else { account };
         let verdict = async move { services.check_with_scripts(owner, request).await };
         self.await_response(None, verdict, actor, |verdict, session| {
             let (Err(error), Some(stream)) = (verdict, &mut session.stream) else {

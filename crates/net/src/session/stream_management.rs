@@ -77,7 +77,8 @@ impl AckState {
         self.is_requested = true;
         self.requested_at = Some(now);
         self.has_unrequested_message = false;
-        (self.has_received_input, self.is_suspect) = (false, false);
+        self.has_received_input = false;
+        self.is_suspect = false;
     }
 
     /// True if the last `<r/>` was sent at least `timeout` ago, and nothing was received since.

@@ -128,7 +128,9 @@ mod tests {
         state.record_stanza(presence, 24);
         assert!(state.can_wait(24));
         assert!(!state.can_wait(30), "there is something else");
-        (1..IDLE_OUTPUT_MAX).for_each(|_| state.record_stanza(presence, 24));
+        for _ in 1..IDLE_OUTPUT_MAX {
+            state.record_stanza(presence, 24);
+        }
         assert!(!state.can_wait(24 * IDLE_OUTPUT_MAX), "there are many");
         state.on_flushed();
         state.record_stanza(presence, 24);

@@ -79,7 +79,8 @@ impl AsyncRead for HttpConnection {
         buffer.put_slice(here);
         self.position += here.len();
         if self.position == self.read.len() {
-            (self.read, self.position) = (Vec::new(), 0);
+            self.read = Vec::new();
+            self.position = 0;
         }
         Poll::Ready(Ok(()))
     }

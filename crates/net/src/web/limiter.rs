@@ -52,8 +52,9 @@ impl HttpConnectionLimiter {
         let here = address.and_then(|address| counts.by_address.get(&address).copied()).unwrap_or(0);
         if counts.all >= all_max || here >= self.address_max {
             if let Some(suppressed) = counts.refused_log.check(Instant::now()) {
-                let (purpose, all, address) =
-                    (self.purpose, counts.all, address.map(tracing::field::display));
+                let purpose = self.purpose;
+                let all = counts.all;
+                let address = address.map(tracing::field::display);
                 tracing::warn!(target: LOG_TARGET, purpose, address, here, all, unsaid = suppressed, "too many HTTP connections; refused one");
             }
             return None;

@@ -266,7 +266,8 @@ impl ClusterCore {
         let mut seed = [0; 32];
         let is_seeded = getrandom::fill(&mut seed).is_ok();
         if let Some(keys) = self.keys.take().filter(|_| is_seeded) {
-            let (address, cluster) = (self.info.gossip, self.cluster.clone());
+            let address = self.info.gossip;
+            let cluster = self.cluster.clone();
             let config = GossipConfig { member: me, address, cluster, keys };
             self.gossip = Some(Gossip::new(config, seed, now()));
         }
@@ -275,7 +276,8 @@ impl ClusterCore {
     fn connect(&mut self, member: MemberId, info: MemberInfo) {
         let (Some(me), Some(version)) = (self.me, WireVersion::common(info.wire_versions)) else { return };
         tracing::info!(member = member.0, name = %info.name, address = %info.link, "connecting to a member");
-        let (now, name) = (now_ms(), self.info.name.clone());
+        let now = now_ms();
+        let name = self.info.name.clone();
         let settings = LinkSettings { cluster: self.cluster_number, me, name, peer: member };
         let link = Link::new(now, settings, self.table.version()).with_budget(&self.link_budget);
         let channel = Arc::new(LinkChannel::new(link, version));
@@ -297,8 +299,8 @@ impl ClusterCore {
     pub(super) fn start_links(&mut self) {
         let Some(shared) = &self.shared else { return };
         for (member, channel, target) in self.links.drain(..) {
-            let (links_state, panic_guard) =
-                (Arc::clone(&self.links_state), PanicGuard(Arc::clone(&self.published)));
+            let links_state = Arc::clone(&self.links_state);
+            let panic_guard = PanicGuard(Arc::clone(&self.published));
             let ours = Arc::clone(shared);
             shared.spawn_on(member.0, move || {
                 tokio::task::spawn_local(async move {
@@ -312,7 +314,8 @@ impl ClusterCore {
     fn install(&mut self, table: Arc<RoutingTable>) {
         let before = std::mem::replace(&mut self.table, Arc::clone(&table));
         for slot in Slot::all() {
-            let (was, is) = (before.owner(slot), table.owner(slot));
+            let was = before.owner(slot);
+            let is = table.owner(slot);
             if was != is {
                 self.quiescing.remove(&slot);
                 self.gathering.remove(&slot);

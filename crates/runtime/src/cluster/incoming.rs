@@ -56,7 +56,8 @@ impl ClusterCore {
 
     fn on_link_lost(&mut self, now: u64, member: MemberId, lost: DisconnectReason) {
         let Some(known) = self.members.get_mut(&member) else { return };
-        let (was_linked, name) = (std::mem::take(&mut known.is_linked), known.info.name.clone());
+        let was_linked = std::mem::take(&mut known.is_linked);
+        let name = known.info.name.clone();
         // This member has just joined, and the other one's table does not contain it yet.
         let is_early = matches!(lost, DisconnectReason::Refused(HandshakeError::UnknownMember));
         let is_refused =
@@ -79,7 +80,8 @@ impl ClusterCore {
     /// A connection to a member could not be opened.
     pub(super) fn on_connect_failed(&mut self, now: u64, member: MemberId, error: &io::Error) {
         let Some(known) = self.members.get(&member) else { return };
-        let (name, address) = (known.info.name.clone(), known.info.link);
+        let name = known.info.name.clone();
+        let address = known.info.link;
         if self.may_warn(now, "unreached") {
             tracing::warn!(member = member.0, %name, %address, %error, "could not connect to a member");
         }

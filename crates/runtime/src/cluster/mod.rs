@@ -165,7 +165,8 @@ struct ClusterThread {
 
 impl ClusterThread {
     fn run(self) {
-        let (published, links_state) = (Arc::clone(&self.published), Arc::clone(&self.links_state));
+        let published = Arc::clone(&self.published);
+        let links_state = Arc::clone(&self.links_state);
         let _watch = PanicGuard(Arc::clone(&published));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let registering = match runtime {
@@ -188,7 +189,9 @@ impl ClusterThread {
     /// Runs until the membership ends. Only the register's threads may still run then.
     async fn drive(self) -> Vec<JoinHandle<()>> {
         let Self { info, cluster, keys, listener, socket, input, links_state, published, .. } = self;
-        let (register, register_threads, joining) = (self.register, self.register_threads, self.joining);
+        let register = self.register;
+        let register_threads = self.register_threads;
+        let joining = self.joining;
         let sockets = tokio::net::TcpListener::from_std(listener)
             .and_then(|listener| Ok((listener, Rc::new(tokio::net::UdpSocket::from_std(socket)?))));
         let (listener, socket) = match sockets {

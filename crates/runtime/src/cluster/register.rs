@@ -40,9 +40,11 @@ pub(super) fn start(
     register: Box<dyn ClusterRegister>,
     inputs: UnboundedSender<ClusterInput>,
 ) -> io::Result<(RegisterClient, Vec<JoinHandle<()>>)> {
-    let (renewing, warnings) = (register.try_clone(), Arc::default());
+    let renewing = register.try_clone();
+    let warnings = Arc::default();
     let (all, thread) = spawn_worker("stentor-register", register, inputs.clone(), Arc::clone(&warnings))?;
-    let (mut client, mut threads) = (RegisterClient::new(all), vec![thread]);
+    let mut client = RegisterClient::new(all);
+    let mut threads = vec![thread];
     if let Some(renewing) = renewing {
         let (renew, thread) = spawn_worker("stentor-lease", renewing, inputs, warnings)?;
         client.renew = renew;
@@ -118,6 +120,8 @@ mod tests {
         unlock.send(()).expect("it waits");
         assert!(matches!(input.blocking_recv(), Some(ClusterInput::Reply(RegisterRequestKind::Table, _))));
         drop(asking);
-        threads.into_iter().for_each(|thread| thread.join().expect("it ends"));
+        for thread in threads {
+            thread.join().expect("it ends");
+        }
     }
 }

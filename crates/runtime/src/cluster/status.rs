@@ -93,7 +93,8 @@ impl ClusterCore {
             }
         }
         let members = self.table.members().iter().map(|(id, member)| {
-            let (known, is_me) = (self.members.get(id), Some(*id) == self.me);
+            let known = self.members.get(id);
+            let is_me = Some(*id) == self.me;
             let (waiting_frames, waiting_bytes) = known.map_or((0, 0), |known| known.channel.waiting());
             let (held_frames, malformed_frames) = known.map_or((0, 0), |known| known.channel.receive_stats());
             let liveness = match self.alive.get(id) {

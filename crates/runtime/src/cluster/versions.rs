@@ -44,7 +44,8 @@ mod tests {
     #[test]
     fn earlier_question_answers_no_caller() {
         let leases = |version| RegistryResponse::Leases { version, counters: Vec::new() };
-        let (mut waiters, (caller, mut answer)) = (VersionWaiters::default(), oneshot::channel());
+        let mut waiters = VersionWaiters::default();
+        let (caller, mut answer) = oneshot::channel();
         waiters.on_request(&RegistryRequest::Leases);
         waiters.wait(caller);
         waiters.on_reply(&leases(1));

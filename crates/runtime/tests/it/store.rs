@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
-use stentor_engine::LogId;
 use stentor_engine::{
-    CommandReply, CommitError, EntityCommand, EntityKey, QueryResult, StoreQuery, WriteBatch,
+    CommandReply, CommitError, EntityCommand, EntityKey, LogId, QueryResult, StoreQuery, WriteBatch,
 };
 use stentor_entities::{ArchiveRetention, HostProfile, Hosts, UserLimits, VirtualHost};
 use stentor_runtime::limits::{ENTITY_IDLE_TIMEOUT, VACANT_MAX};
@@ -119,7 +118,8 @@ const IN_FLIGHT: &str = "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:
 async fn unsent_message_leaves_after_a_restart() {
     let row = |name: &str, row: StoredRow| OwnedRow { owner: RowOwner::from(&user(name)), row };
     let account = |name: &str| {
-        let (collection, key) = ("account".into(), "credentials".into());
+        let collection = "account".into();
+        let key = "credentials".into();
         row(name, StoredRow::Record { collection, key, version: 1, value: Bytes::from_static(b"{\"v\":1}") })
     };
     let entry = StoredRow::Entry { id: LogId(7), contact: None, value: IN_FLIGHT.into() };
@@ -198,7 +198,8 @@ async fn loaded_users_are_listed_in_order() {
         expected.push(user.jid().clone());
     }
     expected.sort();
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     loop {
         let page = administration.loaded_users(after, 7).await;
         let is_last = page.len() < 7;

@@ -89,7 +89,8 @@ fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Re
 
 /// Copies a backup, and checks that it has its last line.
 fn copy(from: impl BufRead, to: impl Write) -> io::Result<()> {
-    let (mut to, mut is_whole) = (BufWriter::new(to), false);
+    let mut to = BufWriter::new(to);
+    let mut is_whole = false;
     for line in from.split(b'\n') {
         let line = line?;
         is_whole = line.starts_with(br#"{"end":"#) && line.ends_with(b"}}");

@@ -37,7 +37,8 @@ pub(super) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(), CliEr
         lines.extend(listeners.iter().map(describe));
         lines.push(format!("{}: fine, serves {}", file.display(), domains.join(", ")));
         if let (Some(member), Some(digest)) = (member, &digest) {
-            let (id, name) = (&member.id, &member.name);
+            let id = &member.id;
+            let name = &member.name;
             lines.push(format!("member {name} of cluster {id}; all members must show the number {digest}"));
         }
         lines
@@ -56,7 +57,9 @@ fn unchecked(error: &str) -> Vec<String> {
 
 /// A risk is no failure, and neither is a database that does not answer: a server starts in both cases.
 fn warn(risks: &[String], output: &CliOutput) {
-    risks.iter().for_each(|risk| output.print_warning(&format!("database: {risk}"), None));
+    for risk in risks.iter() {
+        output.print_warning(&format!("database: {risk}"), None);
+    }
 }
 
 /// `stentor check database`. Unlike `stentor check`, it fails if the database does not answer.

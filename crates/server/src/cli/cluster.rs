@@ -89,7 +89,8 @@ pub(super) fn certificate(
 /// A member's certificate and its key. While a cluster changes its authority, `authority.crt` has several, and the key
 /// decides which one signs.
 fn sign_with_ca_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<String>), CliError> {
-    let (certificate_file, key_file) = (ca_file(folder, "crt"), ca_file(folder, "key"));
+    let certificate_file = ca_file(folder, "crt");
+    let key_file = ca_file(folder, "key");
     let missing = |path: &Path, error: &std::io::Error| {
         let hint = "`stentor cluster init` creates an authority";
         CliError::new(ControlErrorKind::from_io_error(error), format!("{}: {error}; {hint}", path.display()))
@@ -309,7 +310,8 @@ mod tests {
     #[test]
     fn authority_of_another_program_can_sign() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (authority, member) = (folder.path().join("authority"), folder.path().join("member"));
+        let authority = folder.path().join("authority");
+        let member = folder.path().join("member");
         init(&authority, &[], &QUIET).expect("made");
         let old = fs::read_to_string(authority.join("authority.crt")).expect("it is there");
         let mut params = CertificateParams::default();

@@ -39,7 +39,8 @@ impl ByteProgress<'_> {
     }
 
     fn line(&self) -> String {
-        let (bytes, verb) = ((self.bytes)(), self.verb);
+        let bytes = (self.bytes)();
+        let verb = self.verb;
         let done = bytes / 1_000_000;
         match self.total.filter(|total| *total > 0) {
             Some(total) => format!("{done} of {} MB {verb} ({} %)", total / 1_000_000, bytes * 100 / total),
@@ -80,7 +81,8 @@ mod tests {
     #[test]
     fn progress_is_shown_while_the_work_runs() {
         for (total, expected) in [(None, "3 MB read"), (Some(12_000_000), "3 of 12 MB read (25 %)")] {
-            let (count, (shown, lines)) = (AtomicU64::new(0), std::sync::mpsc::channel());
+            let count = AtomicU64::new(0);
+            let (shown, lines) = std::sync::mpsc::channel();
             io::copy(&mut CountingIo(io::repeat(0).take(3_000_000), &count), &mut io::sink()).unwrap();
             let progress = ByteProgress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
             let show = |line: &str| shown.send(line.to_owned()).unwrap();

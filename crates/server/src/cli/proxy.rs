@@ -133,7 +133,8 @@ fn caddy(config: &Config, server: SocketAddr) -> String {
         ),
     };
     for (name, port, host) in public_endpoints(config) {
-        let (certificate, key) = (path(&host.certificate), path(&host.key));
+        let certificate = path(&host.certificate);
+        let key = path(&host.key);
         let _ = write!(text, "https://{name}:{port} {{\n    tls {certificate} {key}\n{routes}}}\n");
     }
     text

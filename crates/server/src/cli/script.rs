@@ -64,8 +64,8 @@ pub(super) fn run(
     arguments: &ScriptTryArguments,
     output: &CliOutput,
 ) -> Result<(), CliError> {
-    let (config, usage) =
-        (source.load()?.config, |message: String| CliError::with_kind(CliErrorKind::Usage, message));
+    let config = source.load()?.config;
+    let usage = |message: String| CliError::with_kind(CliErrorKind::Usage, message);
     let ScriptTryArguments { name, with, values, answer, .. } = arguments;
     let settings = config.scripts.iter().find(|script| script.name == *name);
     let settings = settings.ok_or_else(|| {
@@ -102,7 +102,8 @@ pub(super) fn run(
         "nickname": "Juliet", "affiliation": "none", "role": "participant", "occupants": 0,
     });
     let about = Arc::new(fields(Some(&usual)).chain(fields(with.as_ref())).collect::<Value>());
-    let (mut asked, mut responses) = (Vec::new(), answer.iter());
+    let mut asked = Vec::new();
+    let mut responses = answer.iter();
     let mut given = Vec::new();
     let (call, hook_result) = loop {
         let mut call =
@@ -156,8 +157,9 @@ pub(super) fn run(
 
 fn effects(hook_effects: &HookEffects, now: u64) -> Vec<String> {
     let kept = hook_effects.changes.values().map(|it| {
-        let (name, value, seconds) =
-            (&it.name, &it.value, it.until.map(|until| until.saturating_sub(now) / 1_000));
+        let name = &it.name;
+        let value = &it.value;
+        let seconds = it.until.map(|until| until.saturating_sub(now) / 1_000);
         match seconds {
             _ if it.is_removal() => format!("removes {name}"),
             Some(seconds) if it.is_timer => {

@@ -30,7 +30,9 @@ pub(super) fn run(
     source: &ConfigSource,
     output: &CliOutput,
 ) -> Result<(), CliError> {
-    let (path, before, domain) = (source.path()?, source.read()?.config, &arguments.domain);
+    let path = source.path()?;
+    let before = source.read()?.config;
+    let domain = &arguments.domain;
     let old = File::open(&path)
         .map(TextReader::new)
         .and_then(io::read_to_string)
@@ -161,7 +163,8 @@ fn wait_for_certificate(
     domain: &str,
     directory: &str,
 ) -> Result<CertificateEntry, CliError> {
-    let (show, begun) = (Show { domain: domain.to_owned() }, Instant::now());
+    let show = Show { domain: domain.to_owned() };
+    let begun = Instant::now();
     let cli_error = |entry: CertificateEntry| {
         entry.error.filter(|_| entry.next_order > Some(AdminContext::timestamp(AdminContext::now() + 2_000)))
     };
@@ -249,7 +252,8 @@ mod tests {
     #[test]
     fn each_block_of_the_manual_can_be_pasted_into_the_installed_file() {
         assert!(parse(PACKAGED).unwrap().admin.listen[0].ip().is_loopback());
-        let (installed, mut blocks) = (set_up(PACKAGED, "example.org").unwrap(), 0);
+        let installed = set_up(PACKAGED, "example.org").unwrap();
+        let mut blocks = 0;
         for page in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")).unwrap() {
             let path = page.unwrap().path();
             let page = fs::read_to_string(&path).unwrap_or_default();

@@ -109,7 +109,9 @@ fn the_command_line_is_sound() {
     check("cluster certificate authority --authority x", Some("and is not \"authority\""));
     check("init juliet@example.org", Some("a domain contains no @"));
     let labels = ["a", "ü"].map(|character| character.repeat(64) + ".example");
-    labels.iter().for_each(|label| check(&format!("init {label}"), Some("has at most 63 bytes")));
+    for label in labels.iter() {
+        check(&format!("init {label}"), Some("has at most 63 bytes"));
+    }
     check(&format!("init {}.example", "a".repeat(63)), None);
     check("init ../../etc", Some("a domain contains no /"));
     check("session kick @", Some("error"));
@@ -314,7 +316,9 @@ fn certificate_may_use_xmpp_names() {
         std::fs::write(stem.with_extension("org.key"), key.serialize_pem()).expect("written");
         assert_eq!(load(folder.path(), SystemTime::now()).is_ok(), is_right, "{oid:?} {text}");
     };
-    let (srv, xmpp, other) = ([1, 3, 6, 1, 5, 5, 7, 8, 7], [1, 3, 6, 1, 5, 5, 7, 8, 5], [1, 2, 3, 4]);
+    let srv = [1, 3, 6, 1, 5, 5, 7, 8, 7];
+    let xmpp = [1, 3, 6, 1, 5, 5, 7, 8, 5];
+    let other = [1, 2, 3, 4];
     check(&srv, "_xmpp-client.example.org", true);
     check(&srv, "_xmpp-server.example.org", false);
     check(&xmpp, "example.org", true);
@@ -419,7 +423,8 @@ fn issue(folder: &Path, usage: ExtendedKeyUsagePurpose) {
     let key = || KeyPair::generate().expect("a key");
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let (authority_key, member_key) = (key(), key());
+    let authority_key = key();
+    let member_key = key();
     let root = authority.self_signed(&authority_key).expect("signed");
     let mut params = CertificateParams::new(vec!["a.stentor-cluster".to_owned()]).expect("a name");
     params.extended_key_usages = vec![usage];

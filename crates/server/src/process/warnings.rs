@@ -29,7 +29,8 @@ impl<S: Subscriber> Layer<S> for RecentWarnings {
         if level > Level::WARN {
             return;
         }
-        let (mut message, mut details) = (String::new(), Vec::new());
+        let mut message = String::new();
+        let mut details = Vec::new();
         event.record(&mut |field: &Field, value: &dyn Debug| match field.name() {
             "message" => message = format!("{value:?}"),
             name => details.push(format!("{name}={value:?}")),
@@ -53,7 +54,9 @@ mod tests {
     fn only_the_last_warnings_are_kept() {
         let recent = RecentWarnings::default();
         tracing::subscriber::with_default(tracing_subscriber::registry().with(recent.clone()), || {
-            (0..=WARNINGS_MAX).for_each(|number| tracing::warn!(number, "a warning"));
+            for number in 0..=WARNINGS_MAX {
+                tracing::warn!(number, "a warning");
+            }
             tracing::error!(long = "x".repeat(2 * WARNING_CHARS_MAX), "an error");
             tracing::info!("no warning");
         });

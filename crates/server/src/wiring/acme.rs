@@ -15,7 +15,8 @@ const SETTING: &str = "acme.listen";
 
 /// Binds the port on each of its addresses, if certificates are ordered.
 pub(crate) fn bind_challenge_ports(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
-    let (addresses, mut listeners) = (config.acme.addresses(), Vec::new());
+    let addresses = config.acme.addresses();
+    let mut listeners = Vec::new();
     for &address in addresses {
         match stentor_net::listen(address, BACKLOG) {
             Ok(listener) => listeners.push(listener),

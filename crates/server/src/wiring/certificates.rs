@@ -19,7 +19,8 @@ pub(crate) fn check_certificates(config: &Config, connections: &ConnectionServic
         Ok(false) => {}
         Err(error) => tracing::error!(%error, "could not load the certificates; the old ones stay in use"),
     }
-    let (services, keystore) = (&connections.services, &connections.jobs.keystore);
+    let services = &connections.services;
+    let keystore = &connections.jobs.keystore;
     for warning in warnings(config, &services.certificates, |host| keystore.has_certificate(host)) {
         tracing::warn!(%warning, "certificate");
     }

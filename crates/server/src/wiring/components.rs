@@ -59,7 +59,8 @@ pub(crate) fn accept_components(
 ) -> Result<Vec<JoinHandle<()>>, ServeError> {
     let components = components(config, runtime, services)?;
     accept(ports, |listener| {
-        let (runtime, components) = (Arc::clone(runtime), Arc::clone(&components));
+        let runtime = Arc::clone(runtime);
+        let components = Arc::clone(&components);
         async move { components.accept(&listener, &runtime).await }
     })
 }

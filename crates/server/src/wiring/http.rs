@@ -87,7 +87,8 @@ impl ReadyState {
     }
 
     async fn metrics(&self) -> Vec<Metric> {
-        let (context, administration) = (&self.context, &self.context.administration);
+        let context = &self.context;
+        let administration = &self.context.administration;
         let (entities, _, sessions) = administration.count().await;
         let (sets, queries) = administration.store().waiting();
         let statements = administration.store().statements() as usize;

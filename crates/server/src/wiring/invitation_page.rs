@@ -30,7 +30,8 @@ impl InvitationBackend for InvitationPages {
         Box::pin(async move {
             let shown =
                 self.services.invitation(host, token).await.map_err(|error| to_guest_error(error.into()))?;
-            let (name, inviter) = (shown.name.as_deref(), shown.contact.as_deref());
+            let name = shown.name.as_deref();
+            let inviter = shown.contact.as_deref();
             Ok(InvitationDetails {
                 uri: invitation_uri(host, token, name, inviter, true),
                 inviter: inviter.map(str::to_owned),

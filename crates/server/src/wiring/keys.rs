@@ -37,7 +37,8 @@ pub(crate) fn load_certificates(
     table: &LiveDomainTable,
     keystore: &Arc<Keystore>,
 ) -> Result<TlsCertificates, ServeError> {
-    let (table, keystore) = (table.clone(), Arc::clone(keystore));
+    let table = table.clone();
+    let keystore = Arc::clone(keystore);
     // The cluster reads this file too, and reports its errors.
     let shared = config.cluster.as_ref().and_then(|member| read_gossip_keys(&member.gossip_keys).ok());
     let tickets = shared.and_then(|provider| provider.first().map(|key| TlsTicketSecret::new(key)));
@@ -86,7 +87,8 @@ impl CertificateSource for CertificateProvider {
         let hosts = self.table.hosts();
         let profile = hosts.domains.stored_host(host)?.profile_name()?;
         let files = self.profiles.iter().find(|it| it.name == profile)?.certificate_files(host);
-        let (before, now) = (self.cache.lock().get(&files).cloned(), Instant::now());
+        let before = self.cache.lock().get(&files).cloned();
+        let now = Instant::now();
         if let Some(cache) = before.as_ref().filter(|cache| now < cache.expires) {
             return cache.key.clone();
         }

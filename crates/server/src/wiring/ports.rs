@@ -47,7 +47,8 @@ pub(crate) fn bind_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> 
 /// Binds the ports for other servers. If another process has one, the server only fails to start if the ports were
 /// configured. Without them, users of this server can still chat with each other.
 pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
-    let (federation, usual) = (&config.federation, FederationConfig::default());
+    let federation = &config.federation;
+    let usual = FederationConfig::default();
     let ports = [
         ("federation.listen", &federation.listen, &usual.listen, TlsMode::StartTls),
         ("federation.listen_tls", &federation.listen_tls, &usual.listen_tls, TlsMode::Direct),

@@ -268,7 +268,8 @@ fn certificate(config: &Config, host: &HostConfig) -> Result<HostCertificate, Un
     } else {
         self_signed(host)?
     };
-    let (domain, client_common_names) = (host.domain.clone(), host.client_common_names);
+    let domain = host.domain.clone();
+    let client_common_names = host.client_common_names;
     Ok(HostCertificate { domain, chain, key, client_cas, client_crls, client_common_names })
 }
 

@@ -152,7 +152,8 @@ fn load(files: &ConfigFiles) -> Result<(String, Vec<String>), Vec<String>> {
     let gossip = read_gossip_keys(&cluster.gossip_keys).expect("the same");
     let member = format!("{component:?} {calls:?} {ca:?} {chain:?} {:?} {gossip:?}", key.secret_der());
     let given = hosts.iter().map(|host| {
-        let (key, roots) = (host.key.secret_der(), host.client_cas.len());
+        let key = host.key.secret_der();
+        let roots = host.client_cas.len();
         format!("{} {:?} {key:?} {roots} {:?}", host.domain, host.chain, host.client_crls)
     });
     let given = given.chain(database.password).chain([member]).collect::<Vec<_>>().concat();

@@ -49,7 +49,8 @@ pub(crate) fn settings(
 
 fn removed_accounts(runtime_handle: RuntimeHandle) -> RemovedAccountLookup {
     RemovedAccountLookup(Arc::new(move |account| {
-        let (runtime_handle, account) = (runtime_handle.clone(), BareJid::parse(account).ok());
+        let runtime_handle = runtime_handle.clone();
+        let account = BareJid::parse(account).ok();
         Box::pin(async move {
             let account = account?;
             let with_domain = last_removal(&runtime_handle, account.domain()).await.ok().flatten();
@@ -61,7 +62,8 @@ fn removed_accounts(runtime_handle: RuntimeHandle) -> RemovedAccountLookup {
 /// A slot may also be that of a component, which has no account. While the store is away, slots hold.
 fn slot_check(runtime_handle: RuntimeHandle) -> UploadSlotCheck {
     UploadSlotCheck(Arc::new(move |account, given| {
-        let (runtime_handle, account) = (runtime_handle.clone(), BareJid::parse(account));
+        let runtime_handle = runtime_handle.clone();
+        let account = BareJid::parse(account);
         Box::pin(async move {
             let Ok(account) = account else { return true };
             runtime_handle.permits(&account).await.is_none_or(|it| !it.status.exists || it.is_valid(given))

@@ -70,7 +70,8 @@ pub(crate) fn accept_web(
     let account = config.web.account.then(|| stentor_console::account_page(Arc::clone(context)));
     let pages = PublicHttpServer::start(PublicSite { account, ..site(config, key, bosh, services)? })
         .map_err(ServeError::Http)?;
-    let (upload_admin, uploaded) = (pages.clone(), pages.files());
+    let upload_admin = pages.clone();
+    let uploaded = pages.files();
     runtime
         .shared()
         .set_removal_handler(Box::new(move |account| upload_admin.on_account_removed(account.as_str())));
@@ -81,7 +82,8 @@ pub(crate) fn accept_web(
     };
     let web = Arc::new(WebAcceptor::new(Arc::clone(services), config.web.proxies.clone(), limits, pass_on));
     let accepting = crate::serve::accept(ports, |listener| {
-        let (web, runtime) = (Arc::clone(&web), Arc::clone(runtime));
+        let web = Arc::clone(&web);
+        let runtime = Arc::clone(runtime);
         async move { web.run(&listener, &runtime).await }
     })?;
     Ok((accepting, Some(uploaded)))

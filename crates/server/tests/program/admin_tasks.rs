@@ -55,7 +55,8 @@ fn stop(mut server: CheckedServer) {
 #[test]
 fn spammer_is_reported_traced_and_banned() {
     let server = start();
-    let (mut spammer, mut juliet) = (online(&server, "spam"), online(&server, "juliet"));
+    let mut spammer = online(&server, "spam");
+    let mut juliet = online(&server, "juliet");
     server.ensure_account("away@example.net");
     let file = upload(&server, &mut spammer);
     run_json(&server, "invite spam@example.org");

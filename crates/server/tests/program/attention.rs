@@ -21,7 +21,8 @@ fn named(concerns: &Value) -> String {
 
 #[test]
 fn status_reload_and_overview_name_the_same() {
-    let (server, service) = (CheckedServer::start(&[]), MockService::start());
+    let server = CheckedServer::start(&[]);
+    let service = MockService::start();
     let status = || named(&server.run_json(&["status"])["concerns"]);
     assert_eq!(status(), "");
 
@@ -49,7 +50,9 @@ fn status_reload_and_overview_name_the_same() {
         "\"report\" \"A report of spam or abuse is open.",
         "\"settings\" \"Changed settings wait for a restart: control.drain_seconds.",
     ];
-    expected.iter().for_each(|concern| wait_for(concern, || status().contains(concern)));
+    for concern in expected.iter() {
+        wait_for(concern, || status().contains(concern));
+    }
     assert_eq!(named(&server.run_json(&["overview"])["members"][0]["concerns"]), status());
 
     service.respond_always(200, r#"{"allow":false}"#);

@@ -216,7 +216,8 @@ fn each_page_needs_a_login_and_its_role() {
 #[test]
 fn form_of_another_site_changes_nothing() {
     let console = ConsoleFixture::start();
-    let (login, other) = (console.log_in_by_link(""), console.log_in_by_link(""));
+    let login = console.log_in_by_link("");
+    let other = console.log_in_by_link("");
     let form = format!("jid={JULIET}&_back=//elsewhere.example");
     let long = "x".repeat(200_000);
     for (site, csrf_token, sure, status) in [
@@ -265,7 +266,8 @@ fn login_ends_with_its_token_or_role() {
         csrf_token: String::new()
     }));
     let logins: Vec<ConsoleLogin> = std::thread::scope(|scope| {
-        let (console, link) = (&console, &link);
+        let console = &console;
+        let link = &link;
         [(); 4]
             .map(|()| scope.spawn(move || console.log_in(link, "")))
             .into_iter()
@@ -311,7 +313,9 @@ fn second_factor_guards_the_login_until_the_shell_removes_it() {
         console
             .log_in("/console/login", &format!("address={JULIET}&password={}&code={code}", encoded(PASSWORD)))
     };
-    let (login, other, link) = (log_in("").unwrap(), log_in("").unwrap(), console.log_in_by_link(""));
+    let login = log_in("").unwrap();
+    let other = log_in("").unwrap();
+    let link = console.log_in_by_link("");
     crate::domains::change_file(&console.server, |text| text + "[admin]\nsecond_factor_required = true\n");
     console.run("reload", "");
     for response in [console.get(&login, "accounts"), console.post(&login, "do/token.create", "name=a")] {
@@ -358,7 +362,8 @@ fn second_factor_guards_the_login_until_the_shell_removes_it() {
 
 #[test]
 fn provider_checks_logins_to_the_console() {
-    let (console, service) = (ConsoleFixture::start(), MockService::start());
+    let console = ConsoleFixture::start();
+    let service = MockService::start();
     let login = format!("provider = 'http'\nhttp.url = '{}'\ntimeout_seconds = 120", service.url);
     console.server.ensure_account("boss@example.net");
     console.run("admin grant boss@example.net --role read", "");
@@ -442,7 +447,8 @@ fn markup_and_formulas_stay_text() {
 #[test]
 fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
     let console = ConsoleFixture::start();
-    let (login, stranger) = (console.log_in_by_link(""), console.log_in_by_link("--domain example.net"));
+    let login = console.log_in_by_link("");
+    let stranger = console.log_in_by_link("--domain example.net");
     for (login, operation, form) in [
         (&login, "user.add", "jid=john.doe&password=a+long+password"),
         (&login, "user.add", "jid=mercutio&_domain=example.net&password=a+long+password"),
@@ -493,13 +499,15 @@ fn reset_link_sets_one_password() {
         let form = format!("password={0}&repeated={0}", encoded(password));
         exchange(console.server.web.unwrap(), &format!("POST {link}"), OWN_SITE, &form).status
     };
-    let (replaced, outdated) = (link(JULIET), link(JULIET));
+    let replaced = link(JULIET);
+    let outdated = link(JULIET);
     assert_eq!([open(&console, &replaced), open(&console, &outdated)], [404, 200]);
     console.server.command_with(&["user", "passwd", "--password-stdin", JULIET], PASSWORD.as_bytes());
     assert_eq!(open(&console, &outdated), 404);
 
     console.server.ensure_account(ODD);
-    let (good, odd) = (link(JULIET), link(ODD));
+    let good = link(JULIET);
+    let odd = link(ODD);
     assert_eq!(open(&console, &odd), 200);
     console.run(&format!("user disable {ODD}"), "");
     assert!(!console.server.command(&["user", "reset", ODD]).status.success());
@@ -540,8 +548,8 @@ fn wrong_passwords_count_against_the_forwarded_address() {
         let console = ConsoleFixture::from_server(server);
         console.run(&format!("admin grant {JULIET} --role read"), "");
         let status = |from: &str, password: &str| {
-            let (headers, form) =
-                (format!("X-Forwarded-For: {from}\r\n"), format!("address={JULIET}&password={password}"));
+            let headers = format!("X-Forwarded-For: {from}\r\n");
+            let form = format!("address={JULIET}&password={password}");
             exchange(console.address, "POST /console/login", &headers, &form).status
         };
         assert!((0..1_000).any(|_| status("192.0.2.66", "guess") != 403));
@@ -573,7 +581,8 @@ fn pages_follow_the_browser_and_show_the_operator() {
         ("STENTOR__WEB__LOGO", logo.path().to_str().unwrap()),
         ("STENTOR__WEB__TERMS_URL", "https://example.org/terms"),
     ]);
-    let (reset, invitation) = (console.link(&format!("user reset {JULIET}")), console.link("invite"));
+    let reset = console.link(&format!("user reset {JULIET}"));
+    let invitation = console.link("invite");
     let page = |request: String, language: &str, form: &str| {
         exchange(console.server.web.unwrap(), &request, &format!("Accept-Language: {language}\r\n"), form)
             .body
@@ -609,7 +618,8 @@ fn pages_follow_the_browser_and_show_the_operator() {
 #[test]
 fn pages_ask_for_ten_characters() {
     let console = ConsoleFixture::start();
-    let (login, reset) = (console.log_in_by_link(""), console.link(&format!("user reset {JULIET}")));
+    let login = console.log_in_by_link("");
+    let reset = console.link(&format!("user reset {JULIET}"));
     let invitation = console.link("invite --host example.net");
     let web = |request: String, form: &str| exchange(console.server.web.unwrap(), &request, OWN_SITE, form);
     let short = "password=123456789&repeated=123456789";

@@ -9,7 +9,8 @@ use stentor_testkit::tools::require;
 
 /// The command under `strace`, which appends each sync with its path to the file `synced`.
 fn traced(folder: &Path, arguments: &[&str]) -> Command {
-    let (inner, mut command) = (stentor(folder, arguments), Command::new("strace"));
+    let inner = stentor(folder, arguments);
+    let mut command = Command::new("strace");
     command.args(["-f", "-y", "-e", "trace=fsync", "-A", "-o", "synced"]).current_dir(folder);
     command.arg(inner.get_program()).args(arguments);
     command.envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));

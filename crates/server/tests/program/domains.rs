@@ -195,7 +195,8 @@ fn closed_domain_refuses_and_keeps_its_data() {
     add(&server, "a.example", "");
     server.ensure_account("away@a.example");
     assert_succeeds(&server, "room create hall@rooms.a.example --owner away@a.example");
-    let (mut anna, mut juliet) = (online(&server, "anna@a.example"), online(&server, "juliet@example.org"));
+    let mut anna = online(&server, "anna@a.example");
+    let mut juliet = online(&server, "juliet@example.org");
     enter_room(&mut juliet, "hall@rooms.a.example");
     // The account answers this after it has stored the message.
     send_chat(&mut juliet, "away@a.example", "before");
@@ -228,7 +229,8 @@ fn removal_erases_all_and_returns_waiting_messages() {
     let server = start();
     add(&server, "a.example", "");
     add(&server, "b.example", "");
-    let (mut anna, mut bert) = (online(&server, "anna@a.example"), online(&server, "bert@b.example"));
+    let mut anna = online(&server, "anna@a.example");
+    let mut bert = online(&server, "bert@b.example");
     server.ensure_account("away@a.example");
     assert_succeeds(&server, "user befriend anna@a.example bert@b.example");
     assert_succeeds(&server, "group create staff@a.example anna@a.example away@a.example --room");
@@ -336,7 +338,8 @@ fn tenants_keep_their_directories() {
         ("example.net", "example.org", true),
     ] {
         let mut client = online(&server, &format!("user@{own}"));
-        let (rooms, nodes) = (format!("rooms.{other}"), format!("pubsub.{other}"));
+        let rooms = format!("rooms.{other}");
+        let nodes = format!("pubsub.{other}");
         let answers = [
             send_iq(&mut client, "get", &rooms, ITEMS),
             send_iq(&mut client, "get", &rooms, search),
@@ -361,7 +364,8 @@ fn reload_adds_and_drops_hosts() {
     write_certificate(server.folder(), "h.example");
     change_file(&server, |text| text + HOST);
     assert_eq!(reload(), changed("not served", "served"));
-    let (mut hans, mut juliet) = (online(&server, "hans@h.example"), online(&server, "juliet@example.org"));
+    let mut hans = online(&server, "hans@h.example");
+    let mut juliet = online(&server, "juliet@example.org");
     send_chat(&mut hans, "juliet@example.org", "here");
     juliet.read_until("<body>here</body>");
 

@@ -55,7 +55,9 @@ fn stop(mut server: CheckedServer) {
 #[test]
 fn connected_clients_follow_the_commands() {
     let server = CheckedServer::start(&[]);
-    [ANNA, BERT].iter().for_each(|account| server.ensure_account(account));
+    for account in [ANNA, BERT].iter() {
+        server.ensure_account(account);
+    }
     let [mut anna, mut bert] = [ANNA, BERT].map(|account| {
         let mut client = TestClient::online(&server, address("groups"), &format!("{account}/a"));
         client.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
@@ -92,7 +94,9 @@ fn connected_clients_follow_the_commands() {
 #[test]
 fn mistakes_are_refused_and_change_nothing() {
     let server = CheckedServer::start(&[]);
-    [ANNA, BERT, "other@example.net"].iter().for_each(|account| server.ensure_account(account));
+    for account in [ANNA, BERT, "other@example.net"].iter() {
+        server.ensure_account(account);
+    }
     run_json(&server, &format!("group create {SALES} {ANNA}"));
     run_json(&server, &format!("room create {ROOM} --owner {BERT}"));
     for (command, expected) in [
@@ -170,7 +174,8 @@ fn import(server: &CheckedServer, sources: &[&Path]) -> Value {
 
 /// Imports so many accounts from Prosody, with this groups file.
 fn import_prosody(server: &CheckedServer, accounts: &[String], groups: &str) -> Value {
-    let (folder, file) = (server.folder().join("prosody"), server.folder().join("groups.txt"));
+    let folder = server.folder().join("prosody");
+    let file = server.folder().join("groups.txt");
     fs::create_dir_all(folder.join("example%2eorg/accounts")).unwrap();
     for account in accounts {
         let name = account.split('@').next().unwrap();
@@ -204,7 +209,8 @@ fn export(server: &CheckedServer) -> String {
 
 #[test]
 fn groups_are_imported_and_exported() {
-    let (one, accounts) = (CheckedServer::start(&[]), [ANNA.to_owned(), BERT.to_owned()]);
+    let one = CheckedServer::start(&[]);
+    let accounts = [ANNA.to_owned(), BERT.to_owned()];
     let file = format!("[Sales]\n{ANNA}=Anna A.\n{BERT}\nnobody@example.org\n");
     let report = import_prosody(&one, &accounts, &file);
     assert_eq!([&report["counts"]["groups"], &report["counts"]["members of groups"]], [1, 2]);

@@ -35,8 +35,8 @@ fn item(key: &str, second: usize, attributes: &str, more: &str) -> String {
 
 /// Writes the folder. Juliet's archive has so many messages from Romeo, of which the last still waits.
 fn prosody(server: &CheckedServer, messages: usize) -> PathBuf {
-    let (received, sent) =
-        (r#"from = "romeo@example.org/a""#, r#"from = "romeo@example.org/a"; to = "juliet@example.org""#);
+    let received = r#"from = "romeo@example.org/a""#;
+    let sent = r#"from = "romeo@example.org/a"; to = "juliet@example.org""#;
     let archive: String =
         (1..=messages).map(|number| item(&format!("old-{number}"), number, received, "")).collect();
     let id = format!(
@@ -183,7 +183,8 @@ fn terminal(server: &CheckedServer) -> CliSession {
 
 /// The owners that a second run knows.
 fn known(server: &CheckedServer) -> Vec<Value> {
-    let (mut all, mut cursor) = (Vec::new(), json!({ "stage": 0 }));
+    let mut all = Vec::new();
+    let mut cursor = json!({ "stage": 0 });
     while !cursor.is_null() {
         let json = json!({ "owners": ["example.org", cursor] }).to_string();
         let page = terminal(server).call(&transfer::QueryPrevious { json }).unwrap();

@@ -25,7 +25,8 @@ fn clients_connect_by_ipv6() {
         let header = "<stream:stream to='example.org' version='1.0' xmlns='jabber:client' \
                       xmlns:stream='http://etherx.jabber.org/streams'>";
         client.write_all(header.as_bytes()).expect("sent");
-        let (mut got, mut piece) = (String::new(), [0; 1_024]);
+        let mut got = String::new();
+        let mut piece = [0; 1_024];
         while !got.contains("<starttls") {
             let read = client.read(&mut piece).expect("an answer");
             assert!(read > 0, "{got}");

@@ -12,7 +12,8 @@ use crate::domains::{assert_succeeds, change_file, stop};
 
 #[test]
 fn overview_shows_each_job_and_its_failure() {
-    let (server, receiver) = (web::start(), MockService::start());
+    let server = web::start();
+    let receiver = MockService::start();
     let jobs = || server.run_json(&["overview"])["members"][0]["jobs"].as_array().unwrap().clone();
     for name in ["certificates", "domains", "keystore", "retention", "uploads"] {
         let works =

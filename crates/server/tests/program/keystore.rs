@@ -127,9 +127,10 @@ fn unusable_certificates_are_refused() {
     change_file(&server, |text| text + SETTING);
     assert_succeeds(&server, "reload");
     for (file, begins, ends) in [("old.pem", 2000, 2001), ("early.pem", 3000, 3001)] {
-        let (mut params, key) =
-            (CertificateParams::new(["example.org".to_owned()]).unwrap(), KeyPair::generate().unwrap());
-        (params.not_before, params.not_after) = (date_time_ymd(begins, 1, 1), date_time_ymd(ends, 1, 1));
+        let mut params = CertificateParams::new(["example.org".to_owned()]).unwrap();
+        let key = KeyPair::generate().unwrap();
+        params.not_before = date_time_ymd(begins, 1, 1);
+        params.not_after = date_time_ymd(ends, 1, 1);
         fs::write(server.folder().join(file), params.self_signed(&key).unwrap().pem() + &key.serialize_pem())
             .unwrap();
     }
@@ -162,7 +163,9 @@ fn secret_changes_and_can_be_given_up() {
     let mut server = start();
     // More than are encrypted at once.
     let names: Vec<_> = (0..9).map(|number| format!("*.d{number}.example")).collect();
-    names.iter().map(String::as_str).chain(["example.org"]).for_each(|name| add(&server, name));
+    for name in names.iter().map(String::as_str).chain(["example.org"]) {
+        add(&server, name);
+    }
     let old = entry(&server, "example.org")["encrypted_by"].as_str().unwrap().to_owned();
     write_secrets(&server, &[2]);
     assert_fails(&server, "reload", &format!("stored keys (10) are encrypted with the secret {old}"));
@@ -218,7 +221,8 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
     // The backup gets copies of the domain's record and of its certificate. No client asks for those.
     assert_succeeds(&server, "backup backup");
     let backup = server.folder().join("backup");
-    let (mut text, mut rows) = (String::new(), 0);
+    let mut text = String::new();
+    let mut rows = 0;
     for line in fs::read_to_string(&backup).unwrap().lines() {
         let row: Value = serde_json::from_str(line).unwrap();
         let copies = if row["record"]["key"] == "d0.example" { 10_000 } else { 1 };

@@ -172,7 +172,9 @@ fn missing_accounts_do_not_stay_loaded() {
 fn listing_accounts_loads_no_users() {
     let server = CheckedServer::start(&[]);
     let jids = ["juliet@example.org", "romeo@example.org"];
-    jids.iter().for_each(|jid| server.ensure_account(jid));
+    for jid in jids.iter() {
+        server.ensure_account(jid);
+    }
     let server = server.kill_and_restart();
     for list in ["user", "session"] {
         let listed = server.command(&[list, "list"]);
@@ -207,8 +209,8 @@ fn health_check_may_begin_with_a_proxy_header() {
             ("STENTOR__LISTEN__LOAD_BALANCED", "['components']"),
         ]);
         let is_ready = |header: &str| {
-            let (mut stream, mut response) =
-                (TcpStream::connect(server.http.unwrap()).unwrap(), String::new());
+            let mut stream = TcpStream::connect(server.http.unwrap()).unwrap();
+            let mut response = String::new();
             stream
                 .write_all(
                     format!("{header}GET /ready HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").as_bytes(),

@@ -141,7 +141,8 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
 #[ignore = "needs PostgreSQL"]
 fn single_server_stops_when_a_member_joins() {
     let postgres = TestDatabase::postgres();
-    let (one, other) = (initialised(), with_certificates());
+    let one = initialised();
+    let other = with_certificates();
     let mut first = ServerProcess::spawn(&mut on(&postgres, one.path(), &["serve"], &[]));
     first.wait_for("ready");
     let mut second = ServerProcess::spawn(&mut on(&postgres, other.path(), &["serve"], MEMBER));
@@ -197,7 +198,8 @@ fn single_server_continues_on_a_promoted_standby() {
 #[ignore = "needs PostgreSQL"]
 fn a_backup_from_elsewhere_shuts_nobody_out() {
     let postgres = TestDatabase::postgres();
-    let (one, other) = (initialised(), initialised());
+    let one = initialised();
+    let other = initialised();
     let mut server = ServerProcess::spawn(&mut on(&postgres, one.path(), &["serve"], &[]));
     server.wait_for("ready");
     let kept = on(&postgres, other.path(), &["backup", "kept"], &[]).output().expect("it runs");

@@ -45,7 +45,8 @@ fn register_phone(server: &CheckedServer, fields: &[(&str, &str)]) {
 }
 
 fn with_fcm() -> (CheckedServer, MockService) {
-    let (server, google) = (CheckedServer::start(&[]), MockService::start());
+    let server = CheckedServer::start(&[]);
+    let google = MockService::start();
     let account = json!({ "project_id": "p", "client_email": "a@b.example", "token_uri": google.url, "private_key": key("RSA") });
     fs::write(server.folder().join("key"), account.to_string()).unwrap();
     let url = google.url.strip_suffix("/auth").unwrap();
@@ -137,7 +138,8 @@ fn only_an_unregistered_device_is_forgotten() {
 #[test]
 #[ignore = "needs OpenSSL"]
 fn web_push_calls_no_private_address_unless_allowed() {
-    let (server, service) = (CheckedServer::start(&[]), MockService::start());
+    let server = CheckedServer::start(&[]);
+    let service = MockService::start();
     service.respond_always(201, "");
     fs::write(server.folder().join("key"), key("EC -pkeyopt ec_paramgen_curve:P-256")).unwrap();
     let settings = "service = 'webpush'\ncontact = 'mailto:admin@example.org'";

@@ -53,7 +53,8 @@ fn backup_of_the_last_release_is_used() {
 
 /// A server on the store of `f7c30a5`, and the receiver of its webhook.
 pub(crate) fn on_data_of_level_2() -> (CheckedServer, MockService) {
-    let (server, receiver) = (CheckedServer::start(&[]), MockService::start());
+    let server = CheckedServer::start(&[]);
+    let receiver = MockService::start();
     receiver.respond_always(200, "");
     let secret = STANDARD.encode([1; 32]);
     write_private(&server.folder().join("secrets"), &secret);
@@ -130,7 +131,8 @@ fn directories(alice: &mut TestClient) {
 }
 
 fn accounts(server: &CheckedServer, alice: &mut TestClient) {
-    let (archive, preferences) = ("<query xmlns='urn:xmpp:mam:2'/>", "<prefs xmlns='urn:xmpp:mam:2'/>");
+    let archive = "<query xmlns='urn:xmpp:mam:2'/>";
+    let preferences = "<prefs xmlns='urn:xmpp:mam:2'/>";
     let private = "<query xmlns='jabber:iq:private'><notes xmlns='urn:example:notes'/></query>";
     for (kind, payload, expected) in [
         ("get", "<query xmlns='jabber:iq:roster'/>", &["name='Bob'", "Friends", "subscription='both'"][..]),

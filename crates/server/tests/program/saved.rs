@@ -61,7 +61,8 @@ fn restore_names_accounts_without_a_host() {
 
 #[test]
 fn backup_of_a_stopped_server_goes_through_a_pipe() {
-    let (old, new) = (initialised(), initialised());
+    let old = initialised();
+    let new = initialised();
     backup(old.path());
     // The new server has made a secret of its own.
     backup(new.path());

@@ -134,7 +134,9 @@ fn messages_between_arbiters_stay_in_order() {
     for (from, client) in &mut clients {
         let mut burst = String::new();
         for n in 0..50 {
-            jids.iter().for_each(|to| burst += &message(to, &format!("{from} {n}.")));
+            for to in jids.iter() {
+                burst += &message(to, &format!("{from} {n}."));
+            }
         }
         client.send(&burst);
     }
@@ -156,7 +158,9 @@ fn messages_between_arbiters_stay_in_order() {
 fn accounts_and_sessions_are_listed() {
     let server = CheckedServer::start(&[]);
     let jids = ["away@example.org", "juliet@example.net", "juliet@example.org", "romeo@example.org"];
-    jids.iter().for_each(|jid| server.ensure_account(jid));
+    for jid in jids.iter() {
+        server.ensure_account(jid);
+    }
     let server = server.kill_and_restart();
     let here = ["juliet@example.net/b", "juliet@example.org/a", "juliet@example.org/c"];
     let _clients = here.map(|jid| TestClient::online(&server, address("lists"), jid));

@@ -27,7 +27,9 @@ An environment variable can also set each setting, and overrides the file: `STEN
 
 /// Adds the settings that `example` explains to the page. Settings that are already on the page are left out.
 fn describe(example: &str, page: &mut String, left: &mut Vec<SettingInfo>) {
-    let (mut section, mut heading, mut text) = (String::new(), String::new(), Vec::new());
+    let mut section = String::new();
+    let mut heading = String::new();
+    let mut text = Vec::new();
     let mut is_example = false;
     for line in example.lines() {
         // A comment has a space after its `#`. A setting that is commented out has none.

@@ -79,7 +79,8 @@ fn database_outage_loses_no_acknowledged_message() {
     client.enable_sm();
     messages(&mut client, 0..3);
     client.read_until("h='3'");
-    let (before, after) = (server.folder().join("before"), server.folder().join("after"));
+    let before = server.folder().join("before");
+    let after = server.folder().join("after");
     assert!(server.command(&["backup", before.to_str().unwrap()]).status.success());
     assert!(server.command(&["cluster", "init", "cluster", "--member", "a"]).status.success());
 

@@ -18,7 +18,9 @@ const ACCOUNTS: usize = 48;
 /// A member with these settings, and with accounts of which none is loaded.
 fn member(postgres: &TestDatabase, more: &[(&'static str, &str)]) -> CheckedServer {
     let server = CheckedServer::start(&[("STENTOR__RUNTIME__THREADS", "1")]);
-    (0..ACCOUNTS).for_each(|n| server.ensure_account(&format!("u{n}@example.org")));
+    for n in 0..ACCOUNTS {
+        server.ensure_account(&format!("u{n}@example.org"));
+    }
     let backup = server.folder().join("backup");
     assert!(server.command(&["backup", backup.to_str().unwrap()]).status.success());
     assert!(server.command(&["cluster", "init", "cluster", "--member", "a"]).status.success());
@@ -99,7 +101,8 @@ fn storm_is_admitted_with_few_statements() {
     let server = member(&postgres, &limits);
     let mut inside = Vec::new();
     for accounts in [0..8, 8..36] {
-        let (logins, before) = (accounts.len(), metric(&server, "stentor_store_statements_total"));
+        let logins = accounts.len();
+        let before = metric(&server, "stentor_store_statements_total");
         inside.extend(storm(&server, accounts, || {}));
         let statements = metric(&server, "stentor_store_statements_total") - before;
         println!("{statements} statements for {logins} logins");
@@ -111,11 +114,15 @@ fn storm_is_admitted_with_few_statements() {
     storm(&server, 36..ACCOUNTS, || {
         wait_for("all have connected", || metric(&server, "stentor_connections") == ACCOUNTS);
         let mut silent = TestClient::connect_plain(&server, address("silent"));
-        inside.iter_mut().for_each(|client| drop(client.sync()));
+        for client in inside.iter_mut() {
+            drop(client.sync());
+        }
         assert!(silent.read_to_end().contains("<connection-timeout"), "it came later, and its time is over");
         drop(table_lock);
     });
-    inside.iter_mut().for_each(|client| drop(client.sync()));
+    for client in inside.iter_mut() {
+        drop(client.sync());
+    }
     drop(inside);
     stop(server);
 }
@@ -160,7 +167,8 @@ fn overload_slows_senders_and_drops_nobody() {
     let limits = [("STENTOR__LIMITS__IDLE_SECONDS", "5"), ("STENTOR__LIMITS__ANSWER_SECONDS_MAX", "3")];
     let server = member(&postgres, &limits);
     let accepted = || metric(&server, "stentor_stanzas_received_total{kind=\"message\"}");
-    let (senders, may_begin) = (ACCOUNTS - 2, &AtomicBool::new(false));
+    let senders = ACCOUNTS - 2;
+    let may_begin = &AtomicBool::new(false);
     std::thread::scope(|scope| {
         for n in 0..senders {
             let client = online(&server, n);

@@ -119,7 +119,8 @@ fn scram_done_wrong(server: &CheckedServer) {
         let message = change(scram::finish(&challenge, "s055", PASSWORD, binding));
         scram::respond(client, &message)
     };
-    let (sha, plus) = ("SCRAM-SHA-256", "SCRAM-SHA-256-PLUS");
+    let sha = "SCRAM-SHA-256";
+    let plus = "SCRAM-SHA-256-PLUS";
     // The server offered channel binding. The client claims that it did not.
     check("<not-authorized", &|c| exchange(c, sha, &ClientChannelBinding::Unused, &|m| m));
     check("<not-authorized", &|c| {
@@ -201,7 +202,8 @@ fn offer_is_signed(server: &CheckedServer) {
         let names = features.split(begin).skip(1).map(|rest| rest.split(end).next().unwrap().to_owned());
         names.collect()
     };
-    let (mut mechanisms, mut bindings) = (named("<mechanism>", '<'), named("<channel-binding type='", '\''));
+    let mut mechanisms = named("<mechanism>", '<');
+    let mut bindings = named("<channel-binding type='", '\'');
     // Each mechanism is listed twice, because XEP-0388 has a list of its own.
     mechanisms.sort();
     mechanisms.dedup();
@@ -282,7 +284,8 @@ fn out_of_order(server: &CheckedServer) {
 
 fn brute_force(server: &CheckedServer) {
     server.ensure_account("s060@example.org");
-    let (stranger, user) = (address("S060 stranger"), address("S060 user"));
+    let stranger = address("S060 stranger");
+    let user = address("S060 user");
     let attempt = |from, local: &str, password: &str| {
         let (mut client, _) = TestClient::starttls(server, from, "example.org");
         client.authenticate("SCRAM-SHA-256", local, password, &ClientChannelBinding::None)

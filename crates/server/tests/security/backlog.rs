@@ -132,7 +132,9 @@ fn s042_half_closed_connection_ends() {
         TestClient::online(&server, from, "half@example.org/plain"),
         managed,
     ];
-    stages.iter().for_each(|client| client.socket().shutdown(Shutdown::Write).unwrap());
+    for client in stages.iter() {
+        client.socket().shutdown(Shutdown::Write).unwrap();
+    }
     wait_for("the server lets go of them", is_over);
     drop(stages);
     let mut again = TestClient::authenticated(&server, from, "half@example.org");

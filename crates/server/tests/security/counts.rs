@@ -61,7 +61,9 @@ fn storm(server: &CheckedServer) {
     let (mut client, _) = managed(server);
     let burst = format!("<a {SM} h='1'/>").repeat(1_000);
     let mut round = |count: usize| {
-        (0..count).for_each(|_| client.send(&burst));
+        for _ in 0..count {
+            client.send(&burst);
+        }
         // The answer raises the number of stanzas sent. The next round still repeats the old count.
         client.send(&format!("<r {SM}/>"));
         client.read_until("<a ");

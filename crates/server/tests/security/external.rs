@@ -77,7 +77,8 @@ fn revoked_certificates(server: &CheckedServer) {
     let by = server.ca();
     let numbered =
         |serial: u64| by.issue_user(&["s062@example.org"], |p| p.serial_number = Some(serial.into()));
-    let (one, other) = (numbered(4_711), numbered(4_712));
+    let one = numbered(4_711);
+    let other = numbered(4_712);
     let mut n = 0;
     let mut check = |certified: &UserCertificate, is_accepted: bool| {
         n += 1;

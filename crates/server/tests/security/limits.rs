@@ -193,7 +193,9 @@ fn configured_limits_take_effect() {
     let mut refused = TestClient::connect_plain(&server, from);
     let _ = refused.send_bytes(header("example.org").as_bytes());
     assert_eq!(refused.read_to_end(), "");
-    held.iter_mut().for_each(|client| drop(client.sync()));
+    for client in held.iter_mut() {
+        drop(client.sync());
+    }
     held.pop();
     wait_for("room for a stream", || {
         let mut again = TestClient::connect_plain(&server, from);

@@ -66,7 +66,9 @@ fn non_contact_learns_nothing(server: &CheckedServer) {
     }
     let mut online = TestClient::online(server, from, "s109@example.org/a");
     let mut non_contact = TestClient::online(server, from, "stranger@example.org/a");
-    PROBES.iter().for_each(|text| assert_same_responses(&mut non_contact, text));
+    for text in PROBES.iter() {
+        assert_same_responses(&mut non_contact, text);
+    }
     let seen = online.sync();
     assert!(!seen.contains("<iq type='get'") && !seen.contains("<iq type='set'"), "{seen}");
     // The user shows presence to the stranger and then takes it back. After that, the answers are the same as before.
@@ -75,15 +77,21 @@ fn non_contact_learns_nothing(server: &CheckedServer) {
     online.send("<presence to='stranger@example.org/a' type='unavailable'/>");
     non_contact.read_until("type='unavailable'");
     non_contact.sync();
-    PROBES.iter().for_each(|text| assert_same_responses(&mut non_contact, text));
+    for text in PROBES.iter() {
+        assert_same_responses(&mut non_contact, text);
+    }
     let times = TARGETS.map(|local| {
         let begun = Instant::now();
-        (0..100).for_each(|_| drop(probe(&mut non_contact, local, "NAME@example.org", PROBES[8])));
+        for _ in 0..100 {
+            drop(probe(&mut non_contact, local, "NAME@example.org", PROBES[8]));
+        }
         begun.elapsed() / 100
     });
     println!("S109: {TARGETS:?} answer, all in all, within {times:?}");
     // This comes last, because a subscription request makes the stranger known to the user.
     assert_same_responses(&mut non_contact, "<presence type='subscribe' to='TO'/>");
     online.read_until("type='subscribe'");
-    PROBES.iter().for_each(|text| assert_same_responses(&mut non_contact, text));
+    for text in PROBES.iter() {
+        assert_same_responses(&mut non_contact, text);
+    }
 }

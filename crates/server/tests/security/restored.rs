@@ -48,7 +48,9 @@ fn s003_restored_xml_is_read_strictly() {
         rows = rows.replace(&body, hostile);
     }
     let mut hash = String::new();
-    Sha256::digest(&rows).iter().for_each(|byte| write!(hash, "{byte:02x}").unwrap());
+    for byte in Sha256::digest(&rows).iter() {
+        write!(hash, "{byte:02x}").unwrap();
+    }
     let before = end.split("\"sha256\":\"").nth(1).unwrap().split('"').next().unwrap();
     export = rows.clone() + &end.replace(before, &hash);
     std::fs::write(&path, export).unwrap();

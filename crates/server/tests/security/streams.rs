@@ -171,8 +171,11 @@ fn tiny_stanzas(server: &CheckedServer) {
     socket.set_recv_buffer_size(64 * 1_024).unwrap();
     socket.set_send_buffer_size(64 * 1_024).unwrap();
     let before = server.resident_bytes();
-    let (mut sent, mut received, mut turns) = (0, 0, 0);
-    let (mut out, mut read) = (Vec::new(), String::new());
+    let mut sent = 0;
+    let mut received = 0;
+    let mut turns = 0;
+    let mut out = Vec::new();
+    let mut read = String::new();
     let mut heard = Instant::now();
     while received < count {
         assert!(heard.elapsed() < TIMEOUT, "nothing arrives after {received} of {sent} stanzas");
@@ -193,7 +196,8 @@ fn tiny_stanzas(server: &CheckedServer) {
             let whole = read.rfind("</body>").map_or(0, |at| at + "</body>".len());
             for message in read.get(..whole).unwrap().split_terminator("</body>") {
                 assert!(message.ends_with(&format!("<body>{received}")), "{received}: {message}");
-                (received, heard) = (received + 1, Instant::now());
+                received = received + 1;
+                heard = Instant::now();
             }
             read.drain(..whole);
         }

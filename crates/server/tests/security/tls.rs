@@ -7,8 +7,7 @@ use rustix::process::Signal;
 use rustls::ClientConnection;
 use rustls_pki_types::ServerName;
 
-use crate::SecurityCase;
-use crate::scan;
+use crate::{SecurityCase, scan};
 use stentor_testkit::certificates::{certificate, write_certificate};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
 use stentor_testkit::client::{TestClient, TestTlsConfig, connect, header};
@@ -299,7 +298,8 @@ fn alpn(server: &CheckedServer) {
 }
 
 fn connections_of_one_address(server: &CheckedServer) {
-    let (one, other) = (address("S041 one"), address("S041 other"));
+    let one = address("S041 one");
+    let other = address("S041 other");
     server.ensure_account("s041@example.org");
     // Clients that have logged in do not count.
     let mut inside: Vec<TestClient> =
@@ -314,7 +314,9 @@ fn connections_of_one_address(server: &CheckedServer) {
     assert_eq!(refused.read_to_end(), "");
     let mut elsewhere = TestClient::online(server, other, "s041@example.org/elsewhere");
     elsewhere.sync();
-    inside.iter_mut().for_each(|client| drop(client.sync()));
+    for client in inside.iter_mut() {
+        drop(client.sync());
+    }
     // Thirty people behind one router log in at once.
     let mut class: Vec<TestClient> =
         (0..30).map(|_| TestClient::starttls(server, other, "example.org").0).collect();

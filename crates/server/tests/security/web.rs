@@ -249,7 +249,9 @@ fn slot_is_refused_without_room() {
         ]);
         server.ensure_account("s158@example.org");
         let mut client = TestClient::online(&server, address("S158"), "s158@example.org/a");
-        (0..files).for_each(|_| drop(upload(&server, &mut client)));
+        for _ in 0..files {
+            drop(upload(&server, &mut client));
+        }
         assert!(server.command(&["reload"]).status.success());
         client.send(
             "<iq type='get' id='slot' to='upload.example.org'><request xmlns='urn:xmpp:http:upload:0' \
@@ -280,8 +282,9 @@ fn files_go_with_their_account() {
         assert!(added.status.success(), "{added:?}");
         TestClient::online(server, address("files"), &format!("{name}@example.org/a"))
     };
-    let (mut tybalt, mut paris, mut romeo) =
-        (online(&server, "tybalt"), online(&server, "paris"), online(&server, "romeo"));
+    let mut tybalt = online(&server, "tybalt");
+    let mut paris = online(&server, "paris");
+    let mut romeo = online(&server, "romeo");
     let [by_command, by_client, kept] =
         [&mut tybalt, &mut paris, &mut romeo].map(|client| upload(&server, client));
     // Links keep a file's time, with which it is put back below.
@@ -294,7 +297,9 @@ fn files_go_with_their_account() {
     wait_for("the files are deleted", || server.run_json(&["status"])["uploads"]["used_bytes"] == 5);
     assert!(!is_served(&server, &by_command) && !is_served(&server, &by_client));
     // The state after a process that died between the removal and the deletion.
-    paths.iter().for_each(|path| std::fs::hard_link(folder.join("copy"), folder.join(path)).unwrap());
+    for path in paths.iter() {
+        std::fs::hard_link(folder.join("copy"), folder.join(path)).unwrap();
+    }
     let successor = upload(&server, &mut online(&server, "tybalt"));
     drop((tybalt, paris, romeo));
     let server = server.kill_and_restart();
@@ -311,7 +316,8 @@ fn number_of_bosh_sessions_is_a_setting() {
     ]);
     let begin = "<body xmlns='http://jabber.org/protocol/httpbind' rid='1' to='example.org' wait='50' hold='1' \
                  ver='1.6' xmpp:version='1.0' xmlns:xmpp='urn:xmpp:xbosh'/>";
-    let (first, second) = (bosh(&server, begin), bosh(&server, begin));
+    let first = bosh(&server, begin);
+    let second = bosh(&server, begin);
     assert!(first.contains(" sid='") && second.contains("policy-violation"), "{first}\n{second}");
     let sid = first.split(" sid='").nth(1).and_then(|rest| rest.split('\'').next()).expect("an id");
     let end =

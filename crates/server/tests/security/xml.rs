@@ -153,7 +153,9 @@ fn malformed(server: &CheckedServer) {
             NESTED,
         ),
     ] {
-        texts.iter().for_each(|text| check(server, "S004", text, expected));
+        for text in texts.iter() {
+            check(server, "S004", text, expected);
+        }
     }
     // S009: namespaces that only resemble the right one.
     for ns in ["jabber:client\n", "jabber:client&#10;", " jabber:client", "jabber:client#", "jabber:client x"]

@@ -58,10 +58,12 @@ impl SimDriver<'_> {
     }
 
     pub(super) fn handle_mail(&mut self, key: &EntityKey, number: u64, message: SupervisorMessage) {
-        let (now, hosts) = (self.sim.time(), Arc::clone(&self.arbiter.hosts));
+        let now = self.sim.time();
+        let hosts = Arc::clone(&self.arbiter.hosts);
         let actor = self.arbiter.entities.get_mut(key);
         let Some(actor) = actor.filter(|actor| actor.number == number) else { return };
-        let (epoch, is_idle) = (actor.supervisor.epoch(), matches!(message, SupervisorMessage::StopIfIdle));
+        let epoch = actor.supervisor.epoch();
+        let is_idle = matches!(message, SupervisorMessage::StopIfIdle);
         // When this entity is loaded again, it will believe that a stream which waits to be resumed has ended.
         let waits = matches!(message, SupervisorMessage::Committed(_, Err(_)))
             && actor.supervisor.streams().iter().any(|(session, _)| session.is_none());

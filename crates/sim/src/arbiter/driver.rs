@@ -146,7 +146,8 @@ impl ArbiterDriver for SimDriver<'_> {
 
     fn send_to_member(&mut self, member: MemberId, what: ToMember) {
         let state = &self.arbiter.state;
-        let (from, table) = (state.number(), state.table().version());
+        let from = state.number();
+        let table = state.table().version();
         self.out.envelopes.push(MemberEnvelope { from, table, to: member, what });
     }
 

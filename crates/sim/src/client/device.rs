@@ -78,7 +78,9 @@ impl SimClient {
     /// Handles a notification or a carbon. Returns whether the message is one.
     pub(super) fn handle_device_message(&self, stanza: &Stanza, bytes: &[u8], sim: &mut SimContext) -> bool {
         let (Some(devices), Some(stream)) = (&mut sim.devices, &self.stream) else { return false };
-        let (client, stream, text) = (self.index, stream.number, String::from_utf8_lossy(bytes));
+        let client = self.index;
+        let stream = stream.number;
+        let text = String::from_utf8_lossy(bytes);
         let is_sent = stanza.has_child("sent", ns::CARBONS);
         let is_copy = is_sent || stanza.has_child("received", ns::CARBONS);
         sim.coverage.carbons += u64::from(is_copy);

@@ -43,7 +43,9 @@ impl SimClient {
                     .flat_map(|stream| stream.unacknowledged.iter().map(|(_, stanza)| stanza.clone()))
                     .collect();
                 sim.coverage.resent += waiting.len() as u64;
-                waiting.into_iter().for_each(|stanza| self.write(FromClient::Stanza(stanza), sim));
+                for stanza in waiting {
+                    self.write(FromClient::Stanza(stanza), sim);
+                }
             }
             FromServer::Failed(h) => self.on_resume_failed(h, sim),
             FromServer::Enabled(id) => {
@@ -91,7 +93,8 @@ impl SimClient {
     fn on_bound(&mut self, jid: FullJid, sim: &mut SimContext) {
         let Some((_, phase)) = &mut self.connection else { return };
         *phase = ConnectionPhase::Bound;
-        (self.lost, self.closes) = (None, false);
+        self.lost = None;
+        self.closes = false;
         self.streams += 1;
         self.period += 1;
         self.room_state = None;
@@ -126,7 +129,8 @@ impl SimClient {
         let Some(stream) = &mut self.stream else { return };
         let h = u64::from(h.0);
         if h < stream.acknowledged || h > stream.sent {
-            let (before, sent) = (stream.acknowledged, stream.sent);
+            let before = stream.acknowledged;
+            let sent = stream.sent;
             let client = self.index;
             return sim
                 .history
@@ -144,7 +148,8 @@ impl SimClient {
     /// meanwhile.
     fn check_stream_retained(&self, sim: &mut SimContext) {
         let Some(lost) = self.lost.filter(|_| !self.closes) else { return };
-        let (away, kept) = (sim.queue.now() - lost, u64::from(sim.plan.resume_seconds) * 1_000);
+        let away = sim.queue.now() - lost;
+        let kept = u64::from(sim.plan.resume_seconds) * 1_000;
         let may_fail = sim.coverage.refused_commits + sim.coverage.full > 0;
         // The clocks differ, and the request needs time to arrive.
         if sim.is_fault_free && !may_fail && away + 10_000 < kept {

@@ -237,7 +237,8 @@ pub(crate) fn check_room(clients: &[SimClient], sim: &mut SimContext) {
             let seen = &room_state.seen;
             sim.history.violate(format!("client {index} sees {seen:?} in the room, where {nicks:?} are"));
         }
-        let (last, end) = (room_state.last.max(room_state.joined_at), sim.history.room_message_count());
+        let last = room_state.last.max(room_state.joined_at);
+        let end = sim.history.room_message_count();
         if last < end && sim.plan.stores_messages {
             sim.history.violate(format!("client {index} heard what was said up to {last}, but not at {end}"));
         }

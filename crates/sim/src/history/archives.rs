@@ -69,7 +69,9 @@ impl MessageHistory {
                 }
             }
         }
-        wrong.into_iter().for_each(|what| self.violate(what));
+        for what in wrong {
+            self.violate(what);
+        }
     }
 
     /// The acknowledged messages that a client has received, each with the sender's and the receiver's account.
@@ -86,7 +88,9 @@ impl MessageHistory {
     /// Rebuilds the records from the disk after a crash.
     pub(crate) fn recover(&mut self, disk: &MemoryStore) {
         self.entries.clear();
-        self.messages.values_mut().for_each(|message| message.entries = 0);
+        for message in self.messages.values_mut() {
+            message.entries = 0;
+        }
         let mut last = None;
         for row in disk.rows() {
             let StoredRow::Entry { id, value, .. } = row.row else { continue };

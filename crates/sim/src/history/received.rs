@@ -24,8 +24,10 @@ impl MessageHistory {
             return self.violate(format!("client {client} got {id}, which was never sent"));
         };
         let before = message.received.entry(client).or_default();
-        let (is_first, is_first_here) = (before.is_empty(), before.insert(stream));
-        let (is_unconfirmed, sent_on) = (message.is_unconfirmed, message.stream);
+        let is_first = before.is_empty();
+        let is_first_here = before.insert(stream);
+        let is_unconfirmed = message.is_unconfirmed;
+        let sent_on = message.stream;
         // If messages are only in memory, one on its way to a stream that ends is answered by an error.
         if !message.errors.is_empty() && !message.is_unconfirmed && self.stores_messages {
             return self.violate(format!("client {client} got {id}, and its sender got an error"));

@@ -36,7 +36,8 @@ impl MessageHistory {
         find: impl Fn(SimMessageId) -> RemoteDelivery<'a>,
         is_safe: impl Fn(&Jid) -> bool,
     ) -> u64 {
-        let (mut count, mut wrong) = (0, Vec::new());
+        let mut count = 0;
+        let mut wrong = Vec::new();
         for (id, message) in self.messages.iter().filter(|(_, message)| message.is_remote()) {
             let RemoteDelivery { copies, errors, is_stored, received } = find(*id);
             count += u64::from(message.is_acknowledged);
@@ -62,7 +63,9 @@ impl MessageHistory {
                 wrong.push(format!("{id} was answered {errors} times, and has failed {failed} times"));
             }
         }
-        wrong.into_iter().for_each(|what| self.violate(what));
+        for what in wrong {
+            self.violate(what);
+        }
         count
     }
 }

@@ -18,7 +18,8 @@ enum ClientObservation {
 
 /// The violation that these events cause.
 fn check(observation: &[ClientObservation]) -> Option<String> {
-    let (mut history, mut coverage) = (MessageHistory::new(true), Coverage::default());
+    let mut history = MessageHistory::new(true);
+    let mut coverage = Coverage::default();
     for n in 1..=3 {
         let to = account(1).to_jid();
         history.send(SimMessageId { client: SENDER, n }, 1, account(0), to, Vec::new());
@@ -61,7 +62,8 @@ fn duplicate_message_or_error_is_detected() {
 
 #[test]
 fn false_unavailable_presence_is_detected() {
-    let (mut presence, mut coverage) = (PresenceChecker::default(), Coverage::default());
+    let mut presence = PresenceChecker::default();
+    let mut coverage = Coverage::default();
     let stay = presence.on_available(SENDER, 0);
     presence.on_unavailable_seen(7, (RECEIVER, 1), stay, &mut coverage);
     assert_eq!(presence.check_still_bound(SENDER, 7), None, "its stream may have ended just then");

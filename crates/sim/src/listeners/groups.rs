@@ -60,7 +60,8 @@ impl GroupChecker {
     pub(super) fn check(&self, disk: &MemoryStore, coverage: &mut Coverage) -> Result<(), String> {
         let groups = IDS.map(|id| stored(disk, id));
         for (client, (number, shared)) in &self.0 {
-            let (own, mut expected) = (account(*number), BTreeSet::new());
+            let own = account(*number);
+            let mut expected = BTreeSet::new();
             let local = own.local().unwrap_or_default();
             for group in groups.iter().filter(|group| group.member(local).is_some()) {
                 let others = group.members().filter(|(other, _)| *other != local);
@@ -80,8 +81,10 @@ impl SimContext {
     /// Asks this member for a random change of a group.
     pub(crate) fn change_group(&mut self, process_id: ProcessId) {
         let candidates = self.plan.accounts.min(CANDIDATES_MAX);
-        let (id, number) = (*self.random.pick(&IDS).unwrap_or(&""), self.random.below(candidates));
-        let (jid, disk) = (account(number), self.disk.durable());
+        let id = *self.random.pick(&IDS).unwrap_or(&"");
+        let number = self.random.below(candidates);
+        let jid = account(number);
+        let disk = self.disk.durable();
         let local = jid.local().unwrap_or_default().to_owned();
         let Some(created) = account_created_at(&read(disk, &EntityKey::User(jid), &account_query())) else {
             return;
@@ -100,7 +103,9 @@ impl SimContext {
             },
             (true, false) => GroupEdit::Add(members),
             (true, true) => {
-                (0..candidates).for_each(|other| self.presence.unsubscribed(number, other));
+                for other in 0..candidates {
+                    self.presence.unsubscribed(number, other);
+                }
                 GroupEdit::Remove(vec![local])
             }
         };

@@ -54,7 +54,9 @@ impl PushChecker {
         let is_selected = |phone: &&mut SleepingPhone| {
             phone.connection.is_none() && phone.account != from && account(phone.account).to_jid() == *to
         };
-        self.0.values_mut().filter(is_selected).for_each(|phone| phone.messages.push(id));
+        for phone in self.0.values_mut().filter(is_selected) {
+            phone.messages.push(id);
+        }
     }
 
     pub(super) fn check(&self, history: &MessageHistory, coverage: &mut Coverage) -> Result<(), String> {

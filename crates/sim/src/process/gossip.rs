@@ -33,7 +33,8 @@ impl SimProcess {
     ) {
         let Some(gossip) = &mut self.gossip else { return };
         let refused = |gossip: &Gossip| gossip.rejections().values().sum::<u64>();
-        let (before, mut outputs) = (refused(gossip), Vec::new());
+        let before = refused(gossip);
+        let mut outputs = Vec::new();
         run(gossip, Duration::from_millis(now), &mut outputs);
         sim.coverage.gossip_refused += refused(gossip) - before;
         for output in outputs {

@@ -26,9 +26,9 @@ impl Simulation {
             FaultEvent::Drain if !is_ending => self.drain(),
             FaultEvent::Repair(fault) => {
                 let arrives = self.sim.repair(fault);
-                arrives
-                    .into_iter()
-                    .for_each(|(process_id, what)| self.handle_process_event(process_id, what));
+                for (process_id, what) in arrives {
+                    self.handle_process_event(process_id, what);
+                }
             }
             FaultEvent::RandomFault { .. }
             | FaultEvent::KillRandom

@@ -84,13 +84,16 @@ impl FederatedSimulation {
     /// Handles the next event. Returns false at the end of the run.
     fn step(&mut self) -> bool {
         let [a, b] = &self.worlds;
-        let (a, b) = (a.sim.queue.next_at(), b.sim.queue.next_at());
+        let a = a.sim.queue.next_at();
+        let b = b.sim.queue.next_at();
         let Some(now) = a.into_iter().chain(b).chain(self.plan.next_at()).min() else { return false };
         if now > self.length + IDLE_AFTER {
             self.check_final();
             return false;
         }
-        self.worlds.iter_mut().for_each(|world| world.sim.queue.advance(now));
+        for world in self.worlds.iter_mut() {
+            world.sim.queue.advance(now);
+        }
         if self.plan.next_at() == Some(now) {
             if let Some(what) = self.plan.pop() {
                 self.handle_wire_event(&what);
@@ -101,7 +104,9 @@ impl FederatedSimulation {
         let Some(world) = self.worlds.get_mut(side) else { return false };
         let goes_on = world.run_next_event();
         let orders = world.sim.remote.as_mut().map(|remote| std::mem::take(&mut remote.to_wire));
-        orders.into_iter().flatten().for_each(|what| self.handle_wire_message(side, what));
+        for what in orders.into_iter().flatten() {
+            self.handle_wire_message(side, what);
+        }
         self.close_dead_connections();
         goes_on
     }
@@ -169,7 +174,8 @@ impl FederatedSimulation {
         }
         // Each stanza has at most one error as its answer, and an error has none.
         if self.wire.errors > self.wire.stanzas / 2 {
-            let (errors, stanzas) = (self.wire.errors, self.wire.stanzas);
+            let errors = self.wire.errors;
+            let stanzas = self.wire.stanzas;
             a.sim.history.violate(format!("{errors} of {stanzas} stanzas between the clusters are errors"));
         }
         check_messages(a, b, &self.wire, 0);

@@ -65,7 +65,9 @@ impl StoreBackend for MemoryBackend {
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
         let mut memory = self.memory.write();
-        rows.into_iter().for_each(|row| memory.restore(row));
+        for row in rows {
+            memory.restore(row);
+        }
         Ok(())
     }
 }

@@ -66,7 +66,8 @@ impl MemoryStore {
         if let Err(refused) = self.members.advance(lane, batch) {
             return refused;
         }
-        let (table, ignores_epochs) = (Arc::clone(&self.members.table), self.members.ignores_epochs());
+        let table = Arc::clone(&self.members.table);
+        let ignores_epochs = self.members.ignores_epochs();
         let refused = self.commit_unless(batch, |set| {
             let owner = table.owner(set.owner.slot());
             (owner.member, owner.epoch) != (Some(lane.member), set.epoch) && !ignores_epochs
@@ -93,8 +94,11 @@ impl MemoryStore {
         }
         reject_orphans(batch, &mut refused);
         for (owner, sets) in owners.into_iter().filter(|(owner, _)| !is_rejected(&refused, owner)) {
-            let (stored, writes) = (self.stored(owner), || sets.iter().copied().flatten());
-            writes().for_each(|write| stored.write(write));
+            let stored = self.stored(owner);
+            let writes = || sets.iter().copied().flatten();
+            for write in writes() {
+                stored.write(write);
+            }
             self.update_index(&RowOwner::from(owner), &ChangedRows::from_writes(writes()));
         }
         refused
@@ -139,7 +143,8 @@ impl OwnerData {
         writes: impl Iterator<Item = &'a StoreWrite>,
     ) -> Result<(), CommitError> {
         let mut versions = BTreeMap::new();
-        let (mut tail, mut is_erased) = (self.tail, false);
+        let mut tail = self.tail;
+        let mut is_erased = false;
         for write in writes {
             backend::check(owner, write)?;
             match write {
@@ -164,7 +169,8 @@ impl OwnerData {
                 StoreWrite::Amend { .. } | StoreWrite::Trim { .. } => {}
                 StoreWrite::Erase => {
                     versions.clear();
-                    (tail, is_erased) = (LogId(0), true);
+                    tail = LogId(0);
+                    is_erased = true;
                 }
             }
         }
@@ -192,7 +198,9 @@ impl OwnerData {
             StoreWrite::Amend { id, value } => self.amend(*id, value.as_ref()),
             StoreWrite::Trim { first, last } => {
                 let ids: Vec<LogId> = self.log.range(first..=last).map(|(id, _)| *id).collect();
-                ids.into_iter().for_each(|id| self.amend(id, None));
+                for id in ids {
+                    self.amend(id, None);
+                }
             }
             StoreWrite::Erase => *self = Self { facts: self.facts, ..Self::default() },
         }

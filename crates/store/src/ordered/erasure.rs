@@ -57,7 +57,8 @@ pub(super) fn delete_entries(
     changes: &mut RowChanges,
     mut has_room: impl FnMut(usize) -> bool,
 ) -> Result<LogId, StoreError> {
-    let (first, last) = (keys.row(RowLocation::Log(first)), keys.row(RowLocation::Log(last)));
+    let first = keys.row(RowLocation::Log(first));
+    let last = keys.row(RowLocation::Log(last));
     let mut below = LogId(0);
     view.scan(
         (Bound::Included(&first), Bound::Included(&last)),
@@ -83,7 +84,8 @@ pub(super) fn delete_entries(
 
 /// The first floor, with the keys of its owner.
 fn first_floor(view: &impl TableView) -> Result<Option<(RowKeys, LogId)>, StoreError> {
-    let (end, mut found) = (layout::after_prefix(FLOORS.to_vec()), None);
+    let end = layout::after_prefix(FLOORS.to_vec());
+    let mut found = None;
     view.scan(
         (Bound::Included(FLOORS), Bound::Excluded(&end)),
         ScanDirection::Forward,
@@ -103,11 +105,14 @@ fn first_floor(view: &impl TableView) -> Result<Option<(RowKeys, LogId)>, StoreE
 /// The changes that delete the next portion, and the number of its entries.
 fn next_batch(view: &impl TableView) -> Result<Option<(RowChanges, usize)>, StoreError> {
     let Some((keys, below)) = first_floor(view)? else { return Ok(None) };
-    let (mut changes, mut entries, mut bytes) = (RowChanges::new(), 0, 0);
+    let mut changes = RowChanges::new();
+    let mut entries = 0;
+    let mut bytes = 0;
     let erased = (LogId(0), LogId(below.0.saturating_sub(1)));
     let below = delete_entries(view, &keys, erased, &mut changes, |size| {
         let has_room = entries < SWEPT_ENTRIES_MAX && bytes < SWEEP_BYTES_MAX;
-        (entries, bytes) = (entries + usize::from(has_room), bytes + size);
+        entries = entries + usize::from(has_room);
+        bytes = bytes + size;
         has_room
     })?;
     set_floor(&keys, below, &mut changes);

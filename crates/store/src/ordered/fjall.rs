@@ -161,7 +161,8 @@ impl OpenDatabase {
         self.seal_if_full()?;
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
         // The memtable keeps all rows of a batch equally long. In one allocation, they need no header each.
-        let (all, mut end) = (concatenate(changes), 0);
+        let all = concatenate(changes);
+        let mut end = 0;
         let mut next = |part: &[u8]| {
             end += part.len();
             all.slice(end - part.len()..end)

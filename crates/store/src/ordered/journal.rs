@@ -32,7 +32,8 @@ const COPY_CHUNK_BYTES: usize = 64 * 1024;
 /// # Errors
 /// The files cannot be read or replaced.
 pub(super) fn repair_journals(files: &Path) -> io::Result<bool> {
-    let (journals, mut is_used) = (journals(files)?, false);
+    let journals = journals(files)?;
+    let mut is_used = false;
     for path in &journals {
         is_used |= repair_journal(files, path, Some(path) == journals.last())?;
     }
@@ -98,7 +99,9 @@ fn intact_length(file: &File) -> io::Result<u64> {
 /// The bytes after `end`, without zeros at their end. fjall creates the file longer than its content.
 fn after(file: &mut File, end: u64) -> io::Result<Vec<u8>> {
     file.seek(SeekFrom::Start(end))?;
-    let (mut batch, mut read, mut used) = (vec![0; COPY_CHUNK_BYTES], 0, 0);
+    let mut batch = vec![0; COPY_CHUNK_BYTES];
+    let mut read = 0;
+    let mut used = 0;
     loop {
         let count = file.read(&mut batch)?;
         let Some(bytes) = batch.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
@@ -140,7 +143,9 @@ fn read_batch(from: &mut impl Read) -> io::Result<u64> {
     check(array(from)? == [START])?;
     let items = u32::from_le_bytes(array(from)?);
     let _sequence_number: [u8; 8] = array(from)?;
-    let (mut hash, mut content, mut read) = (Xxh3::new(), Vec::new(), 1 + 4 + 8);
+    let mut hash = Xxh3::new();
+    let mut content = Vec::new();
+    let mut read = 1 + 4 + 8;
     for _ in 0..items {
         let tag = array(from)?;
         hash.update(&tag);

@@ -112,7 +112,9 @@ impl RowKeys {
         let mut row = Vec::with_capacity(self.prefix.len() + 1 + length);
         row.extend_from_slice(&self.prefix);
         row.push(tag);
-        parts.iter().for_each(|part| row.extend_from_slice(part));
+        for part in parts.iter() {
+            row.extend_from_slice(part);
+        }
         row
     }
 }

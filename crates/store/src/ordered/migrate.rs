@@ -18,7 +18,8 @@ pub(super) fn run(table: &impl OrderedTable) -> Result<(), StoreError> {
     let (mut done, mut next) = stored.map(|row| layout::read_migrated(&row)).transpose()?.unwrap_or_default();
     let mut progress = MigrationProgress::default();
     while *next < *layout::OWNERS_END {
-        let (view, mut changes) = (table.view(), RowChanges::new());
+        let view = table.view();
+        let mut changes = RowChanges::new();
         for _ in 0..MIGRATED_OWNERS_MAX {
             let Some(owner) = first_owner(&view, &next)? else {
                 next = layout::OWNERS_END.into();
@@ -31,7 +32,8 @@ pub(super) fn run(table: &impl OrderedTable) -> Result<(), StoreError> {
                 }
                 updated => updated?,
             }
-            (done, next) = (done + 1, RowKeys::from(&owner).end());
+            done = done + 1;
+            next = RowKeys::from(&owner).end();
         }
         drop(view);
         changes.insert(layout::MIGRATED.into(), Some(layout::migrated_value(done, &next)));

@@ -123,7 +123,8 @@ impl<T: OrderedTable> OrderedBackend<T> {
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
     fn stage(&self, batch: &WriteBatch, head_cache: &mut HeadCache) -> (Vec<RowChanges>, Vec<RejectedOwner>) {
-        let (mut staged, mut refused) = (Vec::new(), Vec::new());
+        let mut staged = Vec::new();
+        let mut refused = Vec::new();
         for (owner, sets) in group_by_owner(batch) {
             match self.table.read(|view| stage_owner(view, head_cache, owner, &sets)) {
                 Ok(own) => staged.push((owner, own)),
@@ -207,7 +208,8 @@ impl<T: OrderedTable> StoreBackend for OrderedBackend<T> {
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
         *self.write_lock.lock() = HeadCache::default();
-        let (mut changes, mut changed) = (RowChanges::new(), BTreeMap::<RowOwner, ChangedRows>::new());
+        let mut changes = RowChanges::new();
+        let mut changed = BTreeMap::<RowOwner, ChangedRows>::new();
         for OwnedRow { owner, row } in rows {
             let keys = RowKeys::from(&owner);
             changed.entry(owner).or_default().add_restored(&row);
@@ -243,8 +245,8 @@ impl<T: OrderedTable> StoreReader for OrderedBackend<T> {
         if let Some(failure) = self.failure.get() {
             return queries.iter().map(|_| QueryResult::Failed(failure.clone())).collect();
         }
-        let (keys, failed) =
-            (RowKeys::from(owner), |error: StoreError| QueryResult::Failed(error.to_string()));
+        let keys = RowKeys::from(owner);
+        let failed = |error: StoreError| QueryResult::Failed(error.to_string());
         self.table.read(|view| {
             // An entity is loaded by a dozen queries, also if nothing is stored at its address.
             if queries.len() > 4 && read::has_no_rows(view, &keys).unwrap_or(false) {

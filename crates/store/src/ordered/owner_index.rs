@@ -35,7 +35,8 @@ pub(super) fn update(
         return Ok(());
     }
     changes.insert(row_location, (after != IndexedState::default()).then(|| layout::facts_value(&after)));
-    let (old, new) = (before.index_entries(owner), after.index_entries(owner));
+    let old = before.index_entries(owner);
+    let new = after.index_entries(owner);
     for index_entry in old.iter().filter(|index_entry| !new.contains(index_entry)) {
         changes.insert(layout::index_entry_key(&index_entry.key()), None);
     }
@@ -60,7 +61,8 @@ pub(super) fn list(
         if found.len() == limit {
             break;
         }
-        let (start, end) = (layout::index_entry_key(&start), layout::index_entry_key(&end));
+        let start = layout::index_entry_key(&start);
+        let end = layout::index_entry_key(&end);
         view.scan(
             (Bound::Excluded(&start), Bound::Excluded(&end)),
             ScanDirection::Forward,

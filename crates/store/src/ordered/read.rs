@@ -63,10 +63,8 @@ pub(super) fn query(
             found.collect::<Result<_, _>>().map(QueryResult::Records)
         }
         StoreQuery::LogAfter { after, limit } => {
-            let (first, last) = (
-                keys.row(RowLocation::Log(behind_floor(after)?)),
-                keys.row(RowLocation::Log(LogId(u64::MAX))),
-            );
+            let first = keys.row(RowLocation::Log(behind_floor(after)?));
+            let last = keys.row(RowLocation::Log(LogId(u64::MAX)));
             log(view, (Bound::Excluded(&first), Bound::Included(&last)), ScanDirection::Forward, *limit)
                 .map(QueryResult::Log)
         }
@@ -77,8 +75,8 @@ pub(super) fn query(
             log(view, (Bound::Included(&first), end), ScanDirection::Backward, *limit).map(QueryResult::Log)
         }
         StoreQuery::LogBetween { contact: None, after, before, is_backward, limit } => {
-            let (first, last) =
-                (keys.row(RowLocation::Log(behind_floor(after)?)), keys.row(RowLocation::Log(*before)));
+            let first = keys.row(RowLocation::Log(behind_floor(after)?));
+            let last = keys.row(RowLocation::Log(*before));
             log(view, (Bound::Excluded(&first), Bound::Excluded(&last)), order(*is_backward), *limit)
                 .map(QueryResult::Log)
         }
@@ -91,12 +89,11 @@ pub(super) fn query(
         StoreQuery::LogOpen { limit } => {
             let row = view.get(&keys.row(RowLocation::Record(LOG.0, OPEN_RECORD)))?;
             let record = row.as_deref().map(layout::read_record).transpose()?;
-            let (mut found, floor) = (Vec::new(), floor()?);
+            let mut found = Vec::new();
+            let floor = floor()?;
             for (first, last) in open_runs(record.map(|(_, value)| value))? {
-                let (first, last) = (
-                    keys.row(RowLocation::Log(LogId(first).max(floor))),
-                    keys.row(RowLocation::Log(LogId(last))),
-                );
+                let first = keys.row(RowLocation::Log(LogId(first).max(floor)));
+                let last = keys.row(RowLocation::Log(LogId(last)));
                 let left = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
                 let span = (Bound::Included(&*first), Bound::Included(&*last));
                 found.extend(log(view, span, ScanDirection::Forward, left)?);

@@ -64,10 +64,13 @@ pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), StoreError> {
 
 /// Returns what is lost. `None` if nothing of the table can be read.
 fn copy_rows(path: &Path, mut writer: Writer) -> lsm_tree::Result<Option<String>> {
-    let (bytes, old) = (fs::read(path)?, open(path));
+    let bytes = fs::read(path)?;
+    let old = open(path);
     let range = old.as_ref().map(|old| &old.metadata.key_range);
     // Each gap has the keys before and behind it.
-    let (mut gaps, mut last, mut rows) = (Vec::new(), range.map(|range| range.min().clone()), 0);
+    let mut gaps = Vec::new();
+    let mut last = range.map(|range| range.min().clone());
+    let mut rows = 0;
     let is_among_rows =
         |block: &Option<Block>| block.as_ref().is_none_or(|it| it.header.block_type == BlockType::Data);
     for block in blocks(&bytes).take_while(is_among_rows) {
@@ -76,7 +79,8 @@ fn copy_rows(path: &Path, mut writer: Writer) -> lsm_tree::Result<Option<String>
             continue;
         };
         for row in block.iter().map(|row| row.materialize(block.as_slice())) {
-            (last, rows) = (Some(row.key.user_key.clone()), rows + 1);
+            last = Some(row.key.user_key.clone());
+            rows = rows + 1;
             if let Some([_, behind @ None]) = gaps.last_mut() {
                 behind.clone_from(&last);
             }

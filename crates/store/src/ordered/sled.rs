@@ -53,10 +53,12 @@ impl SledTable {
             directory.clear()?;
         }
         let database = open_unlocked(&files, cache_bytes)?;
-        let (commit_marker, log) = (database.open_tree(COMMIT_MARKER)?, File::open(log)?);
+        let commit_marker = database.open_tree(COMMIT_MARKER)?;
+        let log = File::open(log)?;
         // sled does not sync the files that it creates.
         stentor_files::sync_tree(&files)?;
-        let (blobs, commit_lock) = (files.join("blobs"), Arc::default());
+        let blobs = files.join("blobs");
+        let commit_lock = Arc::default();
         Ok(Self {
             database,
             commit_marker,

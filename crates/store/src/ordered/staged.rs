@@ -116,11 +116,13 @@ impl<'a, V: TableView> StagedWrites<'a, V> {
         // An amended entry must stay stored like the other old ones, or the sweeper would miss its row by contact.
         self.changes.clear();
         self.tail = None;
-        let (changes, mut room) = (&mut self.changes, 0..INLINE_ERASE_MAX);
+        let changes = &mut self.changes;
+        let mut room = 0..INLINE_ERASE_MAX;
         let log = (LogId(0), LogId(u64::MAX));
         let below = erasure::delete_entries(self.view, &self.keys, log, changes, |_| room.next().is_some())?;
         erasure::set_floor(&self.keys, below, changes);
-        let (behind_log, end) = (self.keys.row(RowLocation::Log(log.1)), self.keys.end());
+        let behind_log = self.keys.row(RowLocation::Log(log.1));
+        let end = self.keys.end();
         self.view.scan(
             (Bound::Excluded(&behind_log), Bound::Excluded(&end)),
             ScanDirection::Forward,

@@ -151,7 +151,8 @@ impl IndexedState {
 
     /// The marks of an owner with these facts.
     pub fn index_entries(&self, owner: &RowOwner) -> Vec<IndexEntry> {
-        let (domain, slot) = (domain_sort_key(split(&owner.address).1), slot_sort_key(owner.slot()));
+        let domain = domain_sort_key(split(&owner.address).1);
+        let slot = slot_sort_key(owner.slot());
         let mut index_entries = Vec::new();
         let mut add = |kind, place: &[u8]| index_entries.push(IndexEntry::new(kind, place, owner.clone()));
         for (_, preload_reasons) in

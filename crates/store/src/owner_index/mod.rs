@@ -151,7 +151,8 @@ impl OwnerList {
         };
         let range = |(first, last): (Vec<u8>, Vec<u8>)| {
             // The letter of an owner's kind follows the place, and is below this byte.
-            let (start, end) = ([&[kind], &*first].concat(), [&[kind], &*last, &[u8::MAX]].concat());
+            let start = [&[kind], &*first].concat();
+            let end = [&[kind], &*last, &[u8::MAX]].concat();
             let start = after.filter(|after| **after > *start).map_or(start, <[u8]>::to_vec);
             (start < end).then_some((start, end))
         };

@@ -266,7 +266,9 @@ fn hosts(url: &tokio_postgres::Config) -> Vec<Host> {
 
 /// The hosts of a URL, each with its port.
 fn endpoints(url: &tokio_postgres::Config) -> Result<Vec<PostgresEndpoint>, PostgresOpenError> {
-    let (hosts, addresses, ports) = (hosts(url), url.get_hostaddrs(), url.get_ports());
+    let hosts = hosts(url);
+    let addresses = url.get_hostaddrs();
+    let ports = url.get_ports();
     let bad = |reason: &str| Err(PostgresOpenError::Url(reason.to_owned()));
     if hosts.is_empty() {
         return bad("it names no host");
@@ -320,7 +322,9 @@ fn split(url: &str) -> Result<(String, Option<TlsVerification>, Option<PathBuf>)
         return Err(PostgresOpenError::Url("it must begin with postgresql://".to_owned()));
     }
     let Some((location, query)) = url.split_once('?') else { return Ok((url.to_owned(), None, None)) };
-    let (mut rest, mut verification, mut ca_file) = (Vec::new(), None, None);
+    let mut rest = Vec::new();
+    let mut verification = None;
+    let mut ca_file = None;
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         match pair.split_once('=') {
             Some(("sslmode", "disable")) => verification = Some(TlsVerification::Off),

@@ -87,7 +87,8 @@ async fn query_limits(
 /// The comparison for an operator, with advice if there are too few.
 impl fmt::Display for ConnectionBudget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self { per_server, servers, allowed, limit }, needed) = (self, self.needed());
+        let Self { per_server, servers, allowed, limit } = self;
+        let needed = self.needed();
         match servers {
             1 => write!(f, "this server opens up to {per_server} connections to the database")?,
             _ => write!(

@@ -47,7 +47,8 @@ pub(super) fn rows(
             live.client.query_raw(ROWS, [0_i32; 0]).await
         })
     });
-    let (mut stream, mut is_ended) = (Box::pin(begun.map_err(to_store_error)?), false);
+    let mut stream = Box::pin(begun.map_err(to_store_error)?);
+    let mut is_ended = false;
     while !is_ended {
         // Not repeated: the statement ends with the connection.
         let taken = run_blocking(|| {
@@ -66,7 +67,8 @@ pub(super) fn rows(
 
 /// The next rows, and whether they are the last.
 async fn next_batch(mut stream: Pin<&mut RowStream>) -> Result<(Vec<tokio_postgres::Row>, bool), Error> {
-    let (mut rows, mut bytes) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
     while rows.len() < BATCH_ROWS_MAX && bytes < BATCH_BYTES_MAX {
         let Some(row) = stream.try_next().await? else { return Ok((rows, true)) };
         bytes += row.raw_size_bytes();

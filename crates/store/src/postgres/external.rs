@@ -26,8 +26,8 @@ impl ExternalDatabase {
     /// # Errors
     /// The URL is invalid, or the database refuses the connection.
     pub fn open(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
-        let (context, runtime) =
-            (PostgresContext::from_config(config)?, Builder::new_current_thread().enable_all().build()?);
+        let context = PostgresContext::from_config(config)?;
+        let runtime = Builder::new_current_thread().enable_all().build()?;
         let failed = |error: DatabaseError| PostgresOpenError::Database {
             location: context.location.clone(),
             reason: error.to_string(),
@@ -52,7 +52,8 @@ impl ExternalDatabase {
     /// # Errors
     /// The same.
     pub fn fetch(&self) -> Result<TextRows, PostgresOpenError> {
-        let (mut columns, mut rows) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut rows = Vec::new();
         for message in self.run(FETCH)? {
             let SimpleQueryMessage::Row(row) = message else { continue };
             if columns.is_empty() {

@@ -151,7 +151,8 @@ impl PostgresLane {
         batch_columns: &BatchColumns<'_>,
         shape: StatementShape,
     ) -> Result<CommitAttempt, DatabaseError> {
-        let (member, lane) = (number(self.lane.member.0), i32::from(self.lane.lane));
+        let member = number(self.lane.member.0);
+        let lane = i32::from(self.lane.lane);
         let is_alone = self.standalone.is_some();
         if let Some(moves) = self.moves {
             let parameters = batch_columns.parameters(
@@ -184,7 +185,8 @@ impl PostgresLane {
             return Err(DatabaseError::Transient("the database did not wait for its stand-bys".to_owned()));
         }
         let Some(row) = row else { return Ok(CommitAttempt::Fenced) };
-        let (last, moves): (i64, i64) = (get(&row, 0)?, get(&row, 1)?);
+        let last: i64 = get(&row, 0)?;
+        let moves: i64 = get(&row, 1)?;
         // For a server without a cluster, this number only changes when another server opens the store.
         let known = self.moves.replace(moves).filter(|_| is_alone).unwrap_or(moves);
         Ok(match n - last {
@@ -247,7 +249,8 @@ impl StoreBackend for PostgresLane {
         let further = |lane| {
             let mut further =
                 Self::for_member(Arc::clone(&self.target), LaneId { lane, ..self.lane }).ok()?;
-            (further.moves, further.standalone) = (self.moves, self.standalone.map(|_| 0));
+            further.moves = self.moves;
+            further.standalone = self.standalone.map(|_| 0);
             further.lane_progress = Arc::clone(&self.lane_progress);
             Some(Box::new(further) as Box<dyn StoreBackend>)
         };

@@ -51,7 +51,8 @@ async fn set_level(
         return transaction.rollback().await.map(|()| Err(refusal));
     }
     transaction.batch_execute(SET_LOCK_TIMEOUT).await?;
-    let (found, wanted) = (migrate::lock_version(&transaction).await?, migrate::version_of(level));
+    let found = migrate::lock_version(&transaction).await?;
+    let wanted = migrate::version_of(level);
     migrate::apply(&transaction, found, wanted).await?;
     transaction.execute("UPDATE schema_version SET version = $1", &[&wanted]).await?;
     if !rows.is_empty() {

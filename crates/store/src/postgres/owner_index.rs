@@ -5,8 +5,7 @@ use super::names;
 use super::session::{DatabaseError, PostgresConnection, PostgresSession};
 use crate::backend::StoreError;
 use crate::limits::MIGRATED_OWNERS_MAX;
-use crate::owner_index::skeleton;
-use crate::owner_index::{ACCOUNT, IndexEntry, OwnerList};
+use crate::owner_index::{ACCOUNT, IndexEntry, OwnerList, skeleton};
 use crate::progress::MigrationProgress;
 use crate::row::{OwnedRow, RowOwner, StoredRow};
 use std::collections::BTreeSet;
@@ -66,7 +65,8 @@ pub(super) struct RestoredIndexEntries {
 
 impl RestoredIndexEntries {
     pub(super) fn from_rows(rows: &[OwnedRow]) -> Self {
-        let (mut restored, mut logs) = (Self::default(), BTreeSet::new());
+        let mut restored = Self::default();
+        let mut logs = BTreeSet::new();
         for OwnedRow { owner, row } in rows {
             match row {
                 StoredRow::Record { collection, .. } if **collection == *ACCOUNT.0 => {
@@ -102,7 +102,9 @@ async fn index_batch(connection: &mut PostgresConnection) -> Result<Option<(i64,
     let Some(row) = connection.client.query_opt(UNINDEXED, &[&i64::from(MIGRATED_OWNERS_MAX)]).await? else {
         return Ok(None);
     };
-    let (after, done, names): (&[u8], i64, Vec<&[u8]>) = (row.try_get(0)?, row.try_get(1)?, row.try_get(3)?);
+    let after: &[u8] = row.try_get(0)?;
+    let done: i64 = row.try_get(1)?;
+    let names: Vec<&[u8]> = row.try_get(3)?;
     let owners: Vec<Vec<u8>> = names.iter().map(|name| names::owner(name).into_owned()).collect();
     let skeleton = |name: &&[u8]| names::parsed(name).map(|owner| skeleton::digest(&owner.address).into());
     let skeletons: Vec<Option<Vec<u8>>> = names.iter().map(skeleton).collect();

@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn lower_timeline_is_refused_until_only_it_remains() {
-        let (start, primary) = (Instant::now(), PrimaryTracker::default());
+        let start = Instant::now();
+        let primary = PrimaryTracker::default();
         for (second, host, timeline, is_admitted, first_host) in [
             (0, 0, Some(1), true, 0),
             (1, 2, Some(2), true, 2),

@@ -21,7 +21,9 @@ pub(super) fn query_all(
     while let Some((first, group)) = groups.pop_front() {
         let error = match attempt(session, context, group) {
             Ok(answers) => {
-                (first..).zip(answers).for_each(|(at, query_result)| on_result(at, query_result));
+                for (at, query_result) in (first..).zip(answers) {
+                    on_result(at, query_result);
+                }
                 continue;
             }
             Err(error) => error,

@@ -1,10 +1,9 @@
 //! The reading side. It has its own connection, which is opened for the first question.
 
 use super::config::PostgresContext;
-use super::export;
 use super::level::PostgresFormat;
-use super::queries;
 use super::session::{ConnectionPurpose, DatabaseError, PostgresSession, run_blocking};
+use super::{export, queries};
 use crate::backend::{StoreError, StoreReader};
 use crate::format::StoreFormat;
 use crate::owner_index::{IndexEntry, OwnerList};

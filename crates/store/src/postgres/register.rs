@@ -73,10 +73,12 @@ pub(super) fn handle_request(session: &mut PostgresSession, request: &RegistryRe
 async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegistryResponse, Error> {
     let transaction = client.transaction().await?;
     let row = transaction.query_one(VERSION, &[]).await?;
-    let (version, member): (i64, i64) = (row.try_get::<_, i64>(0)? + 1, row.try_get::<_, i64>(1)? + 1);
+    let version: i64 = row.try_get::<_, i64>(0)? + 1;
+    let member: i64 = row.try_get::<_, i64>(1)? + 1;
     let named = "SELECT id, lease FROM members WHERE name = $1";
     if let Some(row) = transaction.query_opt(named, &[&&*info.name]).await? {
-        let (member, counter) = (MemberId(unsigned(&row, 0)?), unsigned(&row, 1)?);
+        let member = MemberId(unsigned(&row, 0)?);
+        let counter = unsigned(&row, 1)?;
         transaction.rollback().await?;
         return Ok(RegistryResponse::NameInUse { member, counter });
     }
@@ -108,7 +110,8 @@ async fn renew(connection: &mut PostgresConnection, member: MemberId) -> Result<
 
 async fn leases(connection: &mut PostgresConnection) -> Result<RegistryResponse, Error> {
     let statement = connection.prepared(LEASES).await?;
-    let (mut version, mut counters) = (0, Vec::new());
+    let mut version = 0;
+    let mut counters = Vec::new();
     for row in connection.client.query(&statement, &[]).await? {
         version = unsigned(&row, 0)?;
         if let (Some(member), Some(lease)) =
@@ -142,8 +145,9 @@ fn table_of(parts: RoutingTableDiff) -> RoutingTable {
 
 /// The result of a statement that reads the table, or the reason why it is damaged.
 fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
-    let (ids, infos, draining): (Vec<i64>, Vec<String>, Vec<bool>) =
-        (row.try_get(1)?, row.try_get(2)?, row.try_get(3)?);
+    let ids: Vec<i64> = row.try_get(1)?;
+    let infos: Vec<String> = row.try_get(2)?;
+    let draining: Vec<bool> = row.try_get(3)?;
     let mut members = BTreeMap::new();
     for ((id, info), is_draining) in ids.into_iter().zip(infos).zip(draining) {
         match serde_json::from_str(&info) {
@@ -151,11 +155,13 @@ fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
             Err(error) => return Ok(Err(format!("what member {id} says of itself cannot be read: {error}"))),
         };
     }
-    let (numbers, owners, epochs): (Vec<i32>, Vec<i64>, Vec<i64>) =
-        (row.try_get(4)?, row.try_get(5)?, row.try_get(6)?);
+    let numbers: Vec<i32> = row.try_get(4)?;
+    let owners: Vec<i64> = row.try_get(5)?;
+    let epochs: Vec<i64> = row.try_get(6)?;
     let slots = numbers.into_iter().zip(owners).zip(epochs).filter_map(|((number, member), epoch)| {
         let slot = u16::try_from(number).ok().and_then(Slot::new)?;
-        let (member, epoch) = (Some(MemberId(member.unsigned_abs())), Epoch(epoch.unsigned_abs()));
+        let member = Some(MemberId(member.unsigned_abs()));
+        let epoch = Epoch(epoch.unsigned_abs());
         Some((slot, SlotOwner { member, epoch }))
     });
     let digest = row.try_get::<_, Option<i64>>("digest")?.unwrap_or(0).cast_unsigned();
@@ -165,7 +171,8 @@ fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
 async fn change(client: &mut Client, change: &RoutingTableChange) -> Result<RegistryResponse, Error> {
     let transaction = client.transaction().await?;
     let row = transaction.query_one(VERSION, &[]).await?;
-    let (version, digest) = (unsigned(&row, 0)?, row.try_get::<_, Option<i64>>("digest")?);
+    let version = unsigned(&row, 0)?;
+    let digest = row.try_get::<_, Option<i64>>("digest")?;
     // The slots that the change names are enough to decide about it. The first digest needs all.
     let named =
         change.moves.iter().map(|(slot, _)| *slot).chain(change.released.iter().map(|(slot, _)| *slot));
@@ -220,7 +227,8 @@ async fn move_slots(
     let mut targets: BTreeMap<i32, (i64, i64)> = BTreeMap::new();
     for (slot, member) in moves {
         let (to, epochs) = targets.entry(slot.number().into()).or_default();
-        (*to, *epochs) = (number(member.0), *epochs + 1);
+        *to = number(member.0);
+        *epochs = *epochs + 1;
     }
     let slots: Vec<i32> = targets.keys().copied().collect();
     let (to, epochs): (Vec<i64>, Vec<i64>) = targets.into_values().unzip();

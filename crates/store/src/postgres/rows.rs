@@ -165,7 +165,8 @@ impl<'a> BatchColumns<'a> {
 
     fn push(&mut self, ix: i32, key: &EntityKey, epoch: i64, folded: FoldedWrites<'a>) {
         let (kind, address) = key.parts();
-        let (name, slot) = (names::name(kind, address), i32::from(key.slot().number()));
+        let name = names::name(kind, address);
+        let slot = i32::from(key.slot().number());
         let owner = &StoredOwnerName(Arc::from(&*names::owner(&name)));
         self.set.owners.push(ix, owner);
         self.set.slot.push(slot);

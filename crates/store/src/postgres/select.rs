@@ -200,7 +200,9 @@ fn reads<'a>(query: &'a StoreQuery, mut read: impl FnMut(ReadKind, ReadRange<'a>
             read(ReadKind::Records, ReadRange::from_key(*collection, key), 1)
         }
         StoreQuery::RecordsByKey { collection, keys } => {
-            keys.iter().for_each(|key| read(ReadKind::Records, ReadRange::from_key(*collection, key), 1));
+            for key in keys.iter() {
+                read(ReadKind::Records, ReadRange::from_key(*collection, key), 1);
+            }
         }
         StoreQuery::Records { collection, after, limit } => {
             read(ReadKind::Records, ReadRange::between_keys(*collection, after.as_deref(), None), *limit);
@@ -278,7 +280,9 @@ impl<'a> SelectStatement<'a> {
         let mut found: Vec<Vec<&Row>> = vec![Vec::new(); self.parts.iter().map(|part| part.ix.len()).sum()];
         for row in query_result {
             let ix = row.try_get::<_, i32>(0)?.unsigned_abs() as usize;
-            found.get_mut(ix).into_iter().for_each(|query_result| query_result.push(row));
+            if let Some(query_result) = found.get_mut(ix) {
+                query_result.push(row);
+            }
         }
         let mut found = found.into_iter();
         let answers = |(_, queries): &(EntityKey, Vec<StoreQuery>)| {
@@ -296,7 +300,8 @@ fn render(kinds: usize) -> String {
         let arrays: Vec<String> =
             columns().zip(&mut numbers).map(|((_, of), n)| format!("${n}::{of}[]")).collect();
         let names: Vec<&str> = columns().map(|(name, _)| name).collect();
-        let (arrays, names) = (arrays.join(", "), names.join(", "));
+        let arrays = arrays.join(", ");
+        let names = names.join(", ");
         format!(
             "SELECT q.ix, r.* FROM unnest({arrays}) AS q({names}) \
              CROSS JOIN LATERAL (SELECT {row} FROM {source}) AS r(key, long_key, number, value)"
@@ -348,7 +353,8 @@ fn build_result<'a>(
 }
 
 fn record(row: &Row) -> Result<StoredRecord, Error> {
-    let (short, long): (&[u8], Option<&[u8]>) = (row.try_get(1)?, row.try_get(2)?);
+    let short: &[u8] = row.try_get(1)?;
+    let long: Option<&[u8]> = row.try_get(2)?;
     // Stored keys are always valid strings.
     let key = String::from_utf8_lossy(long.unwrap_or(short)).into();
     Ok(StoredRecord { key, version: number(row)?, value: value(row)? })

@@ -164,7 +164,9 @@ impl PostgresSession {
     ) -> Result<R, DatabaseError> {
         let gone = || DatabaseError::Permanent("the store was closed".to_owned());
         let runtime = self.runtime.as_ref().ok_or_else(gone)?;
-        let (target, purpose, connection) = (&self.target, self.purpose, &mut self.live);
+        let target = &self.target;
+        let purpose = self.purpose;
+        let connection = &mut self.live;
         runtime.block_on(async {
             // The server may have closed the connection since the last call.
             for _ in 0..2 {

@@ -51,8 +51,8 @@ impl LogSweeper for PostgresSweeper {
             Some(session) => session,
             None => PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Lane)?,
         };
-        let (time, most) =
-            (self.target.statement_timeout, i64::try_from(SWEPT_ENTRIES_MAX).unwrap_or(i64::MAX));
+        let time = self.target.statement_timeout;
+        let most = i64::try_from(SWEPT_ENTRIES_MAX).unwrap_or(i64::MAX);
         let swept = run_blocking(|| {
             session.run(time, async |live| {
                 live.client.batch_execute(SETTINGS).await?;

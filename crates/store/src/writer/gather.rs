@@ -40,7 +40,8 @@ pub(super) struct GroupCommitPolicy {
 impl GroupCommitPolicy {
     /// A fixed interval of zero turns the waiting off.
     pub(super) fn new(fixed: Option<Duration>, batch_limits: BatchLimits, now: Instant) -> Self {
-        let (window, suspensions) = ((now, 0, 0), 0);
+        let window = (now, 0, 0);
+        let suspensions = 0;
         Self {
             fixed,
             batching: batch_limits,
@@ -65,7 +66,8 @@ impl GroupCommitPolicy {
 
     /// Counts new sets.
     pub(super) fn record_sets(&mut self, sets: usize, now: Instant) {
-        let (length, (begin, current, _)) = (self.window_length(), self.window);
+        let length = self.window_length();
+        let (begin, current, _) = self.window;
         if now >= begin + length {
             self.window = (now, 0, if now < begin + length * 2 { current } else { 0 });
         }
@@ -92,13 +94,15 @@ impl GroupCommitPolicy {
     pub(super) fn on_batch_started(&mut self, now: Instant, joined: impl FnOnce() -> Option<Instant>) {
         let Some(since) = self.since.take().filter(|since| *since < now) else { return };
         if joined().is_some_and(|joined| joined >= since + (now - since) / 2) {
-            (self.empty_waits, self.suspensions) = (0, 0);
+            self.empty_waits = 0;
+            self.suspensions = 0;
             return;
         }
         self.empty_waits += 1;
         if self.empty_waits == EMPTY_WAITS_MAX {
             self.suspended_until = now + SUSPENSIONS.delay(self.suspensions);
-            (self.empty_waits, self.suspensions) = (0, self.suspensions + 1);
+            self.empty_waits = 0;
+            self.suspensions = self.suspensions + 1;
         }
     }
 }
@@ -123,7 +127,9 @@ mod tests {
         let start = Instant::now();
         let mut coming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
         let mut policy = GroupCommitPolicy::new(interval, BatchLimits::default(), start);
-        let (mut now, mut last, mut counts) = (start, start, (0, 0, 0));
+        let mut now = start;
+        let mut last = start;
+        let mut counts = (0, 0, 0);
         while let Some(Reverse((first, _))) = coming.peek().filter(|_| now < start + TEST_DURATION) {
             now = now.max(*first);
             policy.record_sets(0, now);
@@ -161,7 +167,8 @@ mod tests {
         for rate in [20, 200, 500] {
             assert_eq!(run(None, messages(rate)).2, 0, "{rate} a second");
         }
-        let (unhindered, gathered) = (run(NEVER, messages(2_000)).0, run(None, messages(2_000)).0);
+        let unhindered = run(NEVER, messages(2_000)).0;
+        let gathered = run(None, messages(2_000)).0;
         assert!(gathered * 10 < unhindered * 6, "{gathered} commits, against {unhindered}");
     }
 
@@ -189,7 +196,8 @@ mod tests {
     fn writers_that_await_their_results_hardly_wait() {
         for writers in [1, 16] {
             let endless = || (0..writers).map(|_| (Duration::ZERO, u32::MAX));
-            let (unhindered, (batches, _, waits)) = (run(NEVER, endless()).0, run(INTERVAL, endless()));
+            let unhindered = run(NEVER, endless()).0;
+            let (batches, _, waits) = run(INTERVAL, endless());
             assert!(
                 waits < 150 && batches * 100 > unhindered * 97,
                 "{writers}: {batches} of {unhindered}, {waits}"

@@ -40,8 +40,10 @@ pub(crate) fn run(
     erasures: &BoundedQueue<()>,
     notifier: &CommitNotifier,
 ) {
-    let (now, further) = (Instant::now(), backend.extra_lanes());
-    let (count, batching) = (further.len() + 1, backend.batch_limits());
+    let now = Instant::now();
+    let further = backend.extra_lanes();
+    let count = further.len() + 1;
+    let batching = backend.batch_limits();
     let writer = Mutex::new(BatchWriter {
         sets: queue,
         arbiters: notifier,
@@ -159,7 +161,8 @@ impl BatchWriter<'_> {
 
     /// Moves sets from the queue to `lanes`. Returns false if the queue is closed and empty.
     fn take_sets(&mut self, now: Instant) -> bool {
-        let (room, mut taken) = (self.waiting_max.saturating_sub(self.lanes.waiting()), Vec::new());
+        let room = self.waiting_max.saturating_sub(self.lanes.waiting());
+        let mut taken = Vec::new();
         let Some(refused) = self.sets.take(room, false, &mut taken) else { return false };
         self.arbiters.notify_capacity(refused);
         self.group_commit.record_sets(taken.len(), now);
@@ -192,7 +195,8 @@ impl BatchWriter<'_> {
             self.pool.put_free(lane, now);
             return None;
         };
-        (self.committing, self.began) = (self.committing + 1, now);
+        self.committing = self.committing + 1;
+        self.began = now;
         self.group_commit.on_batch_started(now, || self.sets.last_push());
         Some(WriterStep::Commit(lane, batch))
     }

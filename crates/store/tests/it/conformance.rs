@@ -2,10 +2,8 @@
 
 use crate::databases::StoreTestDatabase;
 use crate::engines::*;
-use crate::log;
-use crate::mongo;
-use crate::owners;
 use crate::postgres::PostgresTestServer;
+use crate::{log, mongo, owners};
 use bytes::Bytes;
 use stentor_engine::{
     Collection, CommitError, LogAppend, LogId, LogRow, Precondition, QueryResult, StoreQuery, StoreWrite,
@@ -238,7 +236,8 @@ fn amending(engine_fixture: &mut EngineFixture) {
 }
 
 fn erasing(engine_fixture: &mut EngineFixture) {
-    let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
+    let romeo = user("romeo@example.org");
+    let juliet = user("juliet@example.org");
     let everything =
         || vec![put(ROSTER, "a", "1", Precondition::Any), append(7, "x"), append(8, "y"), remove(7)];
     engine_fixture.write(&romeo, everything());
@@ -266,8 +265,9 @@ fn erasing(engine_fixture: &mut EngineFixture) {
 }
 
 fn splitting(engine_fixture: &mut EngineFixture) {
-    let (romeo, juliet, nurse) =
-        (user("romeo@example.org"), user("juliet@example.org"), user("nurse@example.org"));
+    let romeo = user("romeo@example.org");
+    let juliet = user("juliet@example.org");
+    let nurse = user("nurse@example.org");
     engine_fixture.write(&juliet, vec![append(5, "before")]);
     let refused = engine_fixture.commit(vec![
         set(&juliet, vec![put(ROSTER, "a", "lost", Precondition::Any), append(6, "lost")]),
@@ -333,7 +333,8 @@ fn alike(engine_fixture: &mut EngineFixture) {
         engine_fixture.write(&user(address), writes);
     }
     for (n, address) in addresses.iter().enumerate() {
-        let (owner, n) = (user(address), n as u64 + 1);
+        let owner = user(address);
+        let n = n as u64 + 1;
         engine_fixture.check(
             "records",
             &owner,
@@ -371,7 +372,8 @@ fn any_bytes(engine_fixture: &mut EngineFixture) {
 }
 
 fn long_names(engine_fixture: &mut EngineFixture) {
-    let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
+    let romeo = user("romeo@example.org");
+    let juliet = user("juliet@example.org");
     let long = "x".repeat(KEY_BYTES_MAX);
     for write in [
         put(ROSTER, &long, "", Precondition::Any),

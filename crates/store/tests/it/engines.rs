@@ -125,7 +125,8 @@ pub(crate) fn append(id: u64, value: &str) -> StoreWrite {
 }
 
 pub(crate) fn append_of(id: u64, contact: Option<&str>, value: &str) -> StoreWrite {
-    let (contact, value) = (contact.map(Into::into), Bytes::copy_from_slice(value.as_bytes()));
+    let contact = contact.map(Into::into);
+    let value = Bytes::copy_from_slice(value.as_bytes());
     StoreWrite::Append(LogAppend { id: LogId(id), contact, value })
 }
 
@@ -161,7 +162,8 @@ pub(crate) fn between(
     is_backward: bool,
     limit: u32,
 ) -> StoreQuery {
-    let (after, before) = (LogId(after), LogId(before));
+    let after = LogId(after);
+    let before = LogId(before);
     StoreQuery::LogBetween { contact: contact.map(Into::into), after, before, is_backward, limit }
 }
 

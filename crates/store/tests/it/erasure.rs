@@ -88,8 +88,8 @@ fn sweep(backend: &dyn StoreBackend) -> Vec<usize> {
 fn erased_log_is_hidden_and_deleted_in_portions(engines: Engines) {
     for mut bench in benches(engines) {
         for batches in [1, 6] {
-            let (mut model, size) =
-                (MemoryStore::new(), (INLINE_ERASE_MAX + batches * SWEPT_ENTRIES_MAX + 7) as u64);
+            let mut model = MemoryStore::new();
+            let size = (INLINE_ERASE_MAX + batches * SWEPT_ENTRIES_MAX + 7) as u64;
             write(
                 &mut bench,
                 &mut model,
@@ -137,7 +137,8 @@ fn new_entries_may_reuse_erased_ids(engines: Engines) {
         let bench = std::cell::RefCell::new(bench);
         let config = ProptestConfig { cases: 6, failure_persistence: None, ..ProptestConfig::default() };
         let run = TestRunner::new(config).run(&steps, |steps| {
-            let (bench, mut model) = (&mut *bench.borrow_mut(), MemoryStore::new());
+            let bench = &mut *bench.borrow_mut();
+            let mut model = MemoryStore::new();
             write(bench, &mut model, [vec![StoreWrite::Erase], entries(1..400)].concat());
             write(bench, &mut model, vec![StoreWrite::Erase]);
             for step in steps {
@@ -198,7 +199,8 @@ fn another_member_finishes_the_sweep() {
     let server = PostgresTestServer::shared();
     let config = server.config();
     let postgres = PostgresStore::open(&config).unwrap();
-    let (shared, other) = (Box::new(postgres.clone()), Box::new(postgres));
+    let shared = Box::new(postgres.clone());
+    let other = Box::new(postgres);
     let mut bench = members::SharedStoreFixture { name: "postgres", shared, other };
     let (one, mut lane) = bench.only_member();
     assert_eq!(lane.commit(vec![set(&romeo(), entries(1..=1_000))]), []);

@@ -13,7 +13,8 @@ const SECRET: StoreSecret = StoreSecret([7; 32]);
 
 /// Rows of every kind, with a removed entry, a tail beyond the last entry, and bytes that are not UTF-8.
 fn full(backend: &mut dyn StoreBackend) {
-    let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
+    let romeo = user("romeo@example.org");
+    let juliet = user("juliet@example.org");
     let binary = LogAppend {
         id: LogId(4),
         contact: Some("é@b.org".into()),
@@ -142,7 +143,8 @@ fn import_creates_a_folder_of_any_engine() {
 #[test]
 fn a_place_that_cannot_be_replaced_is_refused_first() {
     let parent = tempfile::tempdir().unwrap();
-    let (target, link) = (parent.path().join("target"), parent.path().join("link"));
+    let target = parent.path().join("target");
+    let link = parent.path().join("link");
     std::fs::create_dir(&target).unwrap();
     std::os::unix::fs::symlink(&target, &link).unwrap();
     let error = import(&StoreConfig::new(StorageEngine::Fjall, link), &b"no export"[..]).unwrap_err();

@@ -43,7 +43,8 @@ fn batch_with_lost_answer_is_applied_once(kind: DatabaseKind) {
                 .unwrap(),
             false => handle.standalone().unwrap(),
         };
-        let (mut lane, mut id) = (TestLane { backend, number: 0 }, 0);
+        let mut lane = TestLane { backend, number: 0 };
+        let mut id = 0;
         // The two are on one shard, so the requests come in the same order each time.
         let is_near = |owner: &EntityKey| owner.slot().number() / 2_048 == romeo().slot().number() / 2_048;
         let refused_one = (0..).map(|n| user(&format!("u{n}@example.org"))).find(is_near).unwrap();
@@ -115,7 +116,8 @@ fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
     let members = [bench.join("one"), bench.join("two")];
     bench.assign_slots(members[0], Slot::all());
     let mut lanes = members.map(|member| bench.lane(member));
-    let (mut tail, mut epoch) = (0, 1);
+    let mut tail = 0;
+    let mut epoch = 1;
     for round in 0..20 {
         let next = members[(round + 1) % 2];
         let lane = &mut lanes[round % 2];
@@ -148,7 +150,8 @@ fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
             (writing.join().unwrap(), seen)
         });
         assert_eq!(told, seen, "round {round}");
-        (tail, epoch) = (told, epoch + 1);
+        tail = told;
+        epoch = epoch + 1;
         assert_eq!(bench.table().owner(romeo().slot()).epoch, Epoch(epoch));
     }
 }

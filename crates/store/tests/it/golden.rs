@@ -57,8 +57,10 @@ fn check(release: &str, engine: &str, reader: &dyn StoreReader) {
     );
     let mut found = Vec::new();
     export(reader, None, &mut found).unwrap();
-    let (found, expected) = (String::from_utf8(found).unwrap(), text(release, "backup.jsonl"));
-    let (found, expected) = (rows(&found), rows(&expected));
+    let found = String::from_utf8(found).unwrap();
+    let expected = text(release, "backup.jsonl");
+    let found = rows(&found);
+    let expected = rows(&expected);
     assert_eq!(found.iter().zip(&expected).find(|(found, expected)| found != expected), None, "{engine}");
     assert!(found.len() == expected.len() && found.len() > 100, "{engine}: {} rows", found.len());
 }
@@ -165,7 +167,8 @@ fn old_database_is_migrated() {
 #[ignore = "needs MongoDB"]
 fn old_collections_of_mongodb_are_read() {
     let server = mongo::MongoTestServer::shared();
-    let (database, router) = (server.own_database(), server.router());
+    let database = server.own_database();
+    let router = server.router();
     let commands = unpacked("f7c30a5", "mongodb.bson");
     let mut rest = &commands[..];
     while !rest.is_empty() {

@@ -19,9 +19,12 @@ fn message(epoch: u64, id: u64, value: &str) -> Vec<WriteSet> {
 /// The member hangs before each request of a batch in turn. It is removed, or only loses the slot.
 fn member_hanging_in_a_batch_holds_up_nobody(kind: DatabaseKind) {
     let database = kind.create();
-    let (mut bench, proxy) = (database.members(), DatabaseProxy::in_front_of(database.address()));
-    let (hanging, heir) = (database.open_at(&proxy.address).shared(), bench.join("heir"));
-    let (mut heirs_lane, mut id) = (bench.lane(heir), 0);
+    let mut bench = database.members();
+    let proxy = DatabaseProxy::in_front_of(database.address());
+    let hanging = database.open_at(&proxy.address).shared();
+    let heir = bench.join("heir");
+    let mut heirs_lane = bench.lane(heir);
+    let mut id = 0;
     for is_removed in [true, false] {
         for passing in 0.. {
             let what = format!("{}, removed: {is_removed}, after {passing} requests", bench.name);
@@ -65,7 +68,8 @@ test_each_database!(member_hanging_in_a_batch_holds_up_nobody);
 /// The change takes a slot from a third member. Whoever gets a table that has the change can rely on it.
 fn member_hanging_in_a_change_holds_up_nobody(kind: DatabaseKind) {
     let database = kind.create();
-    let (mut bench, proxy) = (database.members(), DatabaseProxy::in_front_of(database.address()));
+    let mut bench = database.members();
+    let proxy = DatabaseProxy::in_front_of(database.address());
     let (owner, mut lane) = bench.only_member();
     let taker = bench.join("taker");
     for (id, passing) in (1..).step_by(2).zip([1, 2, 4]) {

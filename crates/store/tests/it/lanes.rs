@@ -20,13 +20,16 @@ struct ResultSender(Sender<CommitResult>);
 
 impl CommitListener for ResultSender {
     fn on_committed(&self, results: Vec<CommitResult>) {
-        results.into_iter().for_each(|result| self.0.send(result).unwrap());
+        for result in results {
+            self.0.send(result).unwrap();
+        }
     }
     fn on_capacity(&self) {}
 }
 
 fn open(backend: Box<dyn StoreBackend>) -> (Store, Receiver<CommitResult>) {
-    let (store, (result_sender, received)) = (Store::from_backend(backend).unwrap(), channel());
+    let store = Store::from_backend(backend).unwrap();
+    let (result_sender, received) = channel();
     store.register(0, Arc::new(ResultSender(result_sender)));
     (store, received)
 }
@@ -78,7 +81,8 @@ fn spare_lane_closes_its_connection_and_comes_back() {
     let server = PostgresTestServer::shared();
     let config = server.config();
     let (store, received) = open(PostgresStore::open(&config).unwrap().open_standalone().unwrap());
-    let (sql, juliet) = (SqlClient::new(&server.url), user("juliet@example.org"));
+    let sql = SqlClient::new(&server.url);
+    let juliet = user("juliet@example.org");
     sql.run(&format!("SET search_path TO \"{}\"", config.schema));
     let blocked = "FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
     let use_both = |ticket| {
@@ -105,7 +109,9 @@ fn owners_keep_their_order_across_lanes(kind: DatabaseKind) {
     let (store, received) = open(database.open().standalone().unwrap());
     let owners = users(700);
     for ticket in 1..=6 {
-        owners.iter().for_each(|owner| write(&store, owner, ticket));
+        for owner in owners.iter() {
+            write(&store, owner, ticket);
+        }
     }
     store.close();
     let mut tickets = HashMap::new();
@@ -146,7 +152,8 @@ struct GatedLane {
 }
 
 fn gated(can_connect: bool, gather_time: Duration) -> (GatedLane, Receiver<(usize, usize)>) {
-    let ((begun, begins), memory) = (channel(), MemoryBackend::new());
+    let (begun, begins) = channel();
+    let memory = MemoryBackend::new();
     (GatedLane { lane: 0, memory, gates: Arc::default(), begun, can_connect, gather_time }, begins)
 }
 
@@ -181,11 +188,14 @@ impl StoreBackend for GatedLane {
 #[test]
 fn lane_without_a_connection_gets_no_batch() {
     let (backend, begins) = gated(false, Duration::ZERO);
-    let (gates, (store, received)) = (Arc::clone(&backend.gates), open(Box::new(backend)));
+    let gates = Arc::clone(&backend.gates);
+    let (store, received) = open(Box::new(backend));
     let gate = gates[0].lock();
     write(&store, &romeo(), 1);
     assert_eq!(begins.recv(), Ok((0, 1)));
-    users(BATCH_SETS_MAX).iter().for_each(|owner| write(&store, owner, 1));
+    for owner in users(BATCH_SETS_MAX).iter() {
+        write(&store, owner, 1);
+    }
     assert_eq!(begins.recv(), Ok((1, 0)), "it tries to connect");
     drop(gate);
     store.close();
@@ -217,7 +227,8 @@ fn restore_uses_every_lane_in_large_portions() {
         stentor_store::export(&*backend.reader(), None, &mut text).unwrap();
         text
     };
-    let ((mut backend, begins), text) = (gated(true, Duration::ZERO), exported(&source));
+    let (mut backend, begins) = gated(true, Duration::ZERO);
+    let text = exported(&source);
     assert_eq!(stentor_store::restore(&mut backend, &text[..]).unwrap().rows, 10_000);
     let batches: Vec<_> = begins.try_iter().filter(|(_, rows)| *rows > 0).collect();
     assert!(

@@ -101,7 +101,8 @@ fn records_and_logs_are_kept() {
     assert_eq!(version(server, &config), MIGRATED);
     assert_eq!(postgres.secret([9; 32]).unwrap(), [7; 32]);
     let mut lane = postgres.open_standalone().unwrap();
-    let (juliet, long) = (user("juliet@example.org"), "k".repeat(3_000));
+    let juliet = user("juliet@example.org");
+    let long = "k".repeat(3_000);
     for (owner, query, expected) in [
         (&romeo(), record(ROSTER, "juliet@example.org"), is_record("juliet@example.org", 2, "to")),
         (&romeo(), after(0, 9), is_log(&[(1, "first"), (2, "second")])),
@@ -138,8 +139,10 @@ fn members_keep_their_slots_leases_and_lanes() {
     let refused = postgres.claim("montague").unwrap_err();
     assert!(matches!(&refused, PostgresOpenError::OtherCluster(name) if name == "capulet"), "{refused}");
 
-    let (one, two) = (MemberId(1), MemberId(2));
-    let (shared, other) = (Box::new(postgres.clone()), Box::new(postgres));
+    let one = MemberId(1);
+    let two = MemberId(2);
+    let shared = Box::new(postgres.clone());
+    let other = Box::new(postgres);
     let mut fixture = SharedStoreFixture { name: "version 1", shared, other };
     let table = fixture.table();
     let member = |name, is_draining| ClusterMember { info: info(name), is_draining };

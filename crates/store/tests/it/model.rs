@@ -104,7 +104,8 @@ fn compare(cases: u32, new: impl Fn() -> EngineFixture) {
     let config = ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
     TestRunner::new(config)
         .run(&steps(), |steps| {
-            let (mut engine_fixture, mut model) = (new(), MemoryStore::new());
+            let mut engine_fixture = new();
+            let mut model = MemoryStore::new();
             for step in steps {
                 match step {
                     ModelStep::Reopen => engine_fixture.reopen(),
@@ -205,7 +206,8 @@ fn check_queries(engine_fixture: &mut EngineFixture, model: &MemoryStore) -> Res
             (Some(""), Some("b"), false, 2),
             (Some("b"), Some("a"), false, 9),
         ] {
-            let (after, before) = (after.map(Into::into), before.map(Into::into));
+            let after = after.map(Into::into);
+            let before = before.map(Into::into);
             queries.push(StoreQuery::RecordsBetween { collection, after, before, is_backward, limit });
         }
     }

@@ -109,7 +109,8 @@ impl MongoTestServer {
     /// The server of each shard.
     pub(crate) fn shards(&self) -> [MongoAdminClient; 2] {
         ["a.port", "b.port"].map(|port| {
-            let (key, port) = (self.file("key"), self.file(port));
+            let key = self.file("key");
+            let port = self.file(port);
             MongoAdminClient::new(&format!(
                 "mongodb://__system:{key}@127.0.0.1:{port}/local?directConnection=true"
             ))
@@ -119,7 +120,8 @@ impl MongoTestServer {
 
 /// The router's certificate is valid for 127.0.0.1.
 fn write_certificates(directory: &Path) {
-    let (authority_key, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let authority_key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate().unwrap();
     let mut authority = rcgen::CertificateParams::default();
     authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     authority.distinguished_name.push(rcgen::DnType::CommonName, "authority");

@@ -120,7 +120,8 @@ fn old_entries(engine_fixture: &mut EngineFixture) {
     let checked =
         |day| put(LOG, CHECKED_RECORD, &format!(r#"{{"v":1,"before":{}}}"#, of_day(day)), Precondition::Any);
     let config = |value| put(Collection("room"), "config", value, Precondition::Any);
-    let (hall, juliet) = (room("hall@rooms.old.org"), user("juliet@old.org"));
+    let hall = room("hall@rooms.old.org");
+    let juliet = user("juliet@old.org");
     // The owner, its writes, the day of its oldest entry, and the day on which a room's own limit ends for that entry.
     for (owner, writes, oldest, due) in [
         (&juliet, vec![add(ACCOUNT, "credentials")], None, None),

@@ -54,7 +54,8 @@ impl PowerLossFixture {
     /// Clears a commit's part of a sector, as if it had never reached the disk. The part of the previous commit
     /// stays.
     fn lose(&self, commit: usize, sector: u64) {
-        let (from, to) = (self.ends[commit - 1], self.ends[commit]);
+        let from = self.ends[commit - 1];
+        let to = self.ends[commit];
         let from = from.max(sector * SECTOR);
         let zeros = vec![0; (to.min((sector + 1) * SECTOR) - from) as usize];
         let mut file = File::options().write(true).open(self.journal()).unwrap();
@@ -97,7 +98,9 @@ fn damaged_last_commit_keeps_earlier_ones() {
     let before = (0..sectors.len()).map(|at| sectors[..=at].to_vec());
     for lost in standalone.chain(behind).chain(before) {
         fs::write(fixture.journal(), &whole).unwrap();
-        lost.iter().for_each(|sector| fixture.lose(3, *sector));
+        for sector in lost.iter() {
+            fixture.lose(3, *sector);
+        }
         let mut backend = fixture.open().unwrap_or_else(|error| panic!("without {lost:?}: {error}"));
         assert_eq!(tail(&*backend), is_tail(2), "without {lost:?}");
         commit(&mut *backend, 3);
@@ -133,9 +136,9 @@ fn store_opens_after_a_cut_first_start() {
     for (engine, files) in unfinished {
         let folder = tempfile::tempdir().unwrap();
         fs::create_dir(folder.path().join("rows")).unwrap();
-        files
-            .iter()
-            .for_each(|(name, bytes)| fs::write(folder.path().join("rows").join(name), bytes).unwrap());
+        for (name, bytes) in files.iter() {
+            fs::write(folder.path().join("rows").join(name), bytes).unwrap();
+        }
         commit(&mut *open_backend(&StoreConfig::new(engine, folder.path())).unwrap(), 1);
     }
 }
@@ -153,7 +156,8 @@ fn store_with_commits_is_never_cleared() {
 fn reopened_store_writes_to_a_new_file() {
     let fixture = PowerLossFixture::after(2);
     let file = || fs::metadata(fixture.journal()).unwrap();
-    let (before, kept) = (file().ino(), File::open(fixture.journal()).unwrap());
+    let before = file().ino();
+    let kept = File::open(fixture.journal()).unwrap();
     let mut backend = fixture.open().unwrap();
     assert_ne!(file().ino(), before);
     drop(kept);

@@ -40,12 +40,15 @@ impl DatabaseProxy {
     pub(crate) fn in_front_of(database: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let proxy = Self { address: listener.local_addr().unwrap().to_string(), state: Arc::default() };
-        let (database, state) = (database.to_owned(), Arc::clone(&proxy.state));
+        let database = database.to_owned();
+        let state = Arc::clone(&proxy.state);
         std::thread::spawn(move || {
             for client in listener.incoming() {
-                let (client, server) = (client.unwrap(), TcpStream::connect(&database).unwrap());
+                let client = client.unwrap();
+                let server = TcpStream::connect(&database).unwrap();
                 state.connections.fetch_add(1, Ordering::Relaxed);
-                let (state, is_doomed) = (Arc::clone(&state), Arc::new(AtomicBool::new(false)));
+                let state = Arc::clone(&state);
+                let is_doomed = Arc::new(AtomicBool::new(false));
                 let is_answer_lost = Arc::clone(&is_doomed);
                 pass(&client, &server, move |request| state.request(request, &is_doomed));
                 pass(
@@ -116,7 +119,8 @@ impl DatabaseProxyState {
 
 /// Copies bytes on a thread of its own. Both connections end when `passing` lets fewer pass than were read.
 fn pass(from: &TcpStream, to: &TcpStream, passing: impl Fn(&[u8]) -> usize + Send + 'static) {
-    let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+    let mut from = from.try_clone().unwrap();
+    let mut to = to.try_clone().unwrap();
     to.set_nodelay(true).unwrap();
     std::thread::spawn(move || {
         let mut bytes = vec![0; 65_536];

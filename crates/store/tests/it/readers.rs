@@ -50,7 +50,8 @@ fn together(
 ) -> (Vec<Vec<QueryResult>>, u64) {
     let reader = engine_fixture.backend().reader();
     let count = || reader.statements().load(std::sync::atomic::Ordering::Relaxed);
-    let (before, mut answers) = (count(), vec![None; requests.len()]);
+    let before = count();
+    let mut answers = vec![None; requests.len()];
     reader.query_all(requests, &mut |at, query_result| {
         assert!(answers[at].replace(query_result).is_none(), "answered twice")
     });
@@ -62,8 +63,8 @@ fn together(
 fn many_owners_are_read_by_one_statement() {
     let server = PostgresTestServer::shared();
     for owners in [1, 10, 100] {
-        let (mut postgres, mut memory) =
-            (EngineFixture::postgres(server), EngineFixture::new(StorageEngine::Memory));
+        let mut postgres = EngineFixture::postgres(server);
+        let mut memory = EngineFixture::new(StorageEngine::Memory);
         let requests = filled(&mut postgres, owners);
         filled(&mut memory, owners);
         assert_eq!(
@@ -91,8 +92,9 @@ test_each_database!(owners_read_together_get_their_own_answers);
 /// Each commit changes a record, the log and its tail.
 fn queries_of_a_question_see_one_state(kind: DatabaseKind) {
     let mut engine_fixture = EngineFixture::with_database(kind.create());
-    let (romeo, reader, name) =
-        (user("romeo@example.org"), engine_fixture.backend().reader(), engine_fixture.name);
+    let romeo = user("romeo@example.org");
+    let reader = engine_fixture.backend().reader();
+    let name = engine_fixture.name;
     let mut write =
         |id| engine_fixture.write(&romeo, vec![append(id, "x"), put(ROSTER, "n", "x", Precondition::Any)]);
     write(1);
@@ -131,8 +133,9 @@ fn with_locked_log(server: &PostgresTestServer, readers: usize) -> (Store, SqlCl
     let config = PostgresConfig { readers: Some(readers), ..server.config() };
     let store =
         Store::from_backend(PostgresStore::open(&config).unwrap().open_standalone().unwrap()).unwrap();
-    let (lock, watch, log) =
-        (SqlClient::new(&server.url), SqlClient::new(&server.url), format!("\"{}\".log", config.schema));
+    let lock = SqlClient::new(&server.url);
+    let watch = SqlClient::new(&server.url);
+    let log = format!("\"{}\".log", config.schema);
     lock.run(&format!("BEGIN; LOCK TABLE {log}"));
     let waiting = format!("SELECT count(*) {WAITING} AND relation = '{log}'::regclass");
     (store, lock, move || watch.number(&waiting))
@@ -140,8 +143,8 @@ fn with_locked_log(server: &PostgresTestServer, readers: usize) -> (Store, SqlCl
 
 fn ask(store: &Store, name: &str, query: StoreQuery) -> Receiver<Vec<QueryResult>> {
     let (answer, answered) = channel();
-    let (owner, reply) =
-        (user(&format!("{name}@example.org")), Box::new(move |query_result| drop(answer.send(query_result))));
+    let owner = user(&format!("{name}@example.org"));
+    let reply = Box::new(move |query_result| drop(answer.send(query_result)));
     assert!(store.query(QueryRequest { arbiter: 0, owner, queries: vec![query], reply }).is_ok());
     answered
 }
@@ -158,7 +161,9 @@ fn waiting_questions_share_their_statements() {
         let answers: Vec<_> = names.map(|n| ask(&store, &n.to_string(), StoreQuery::Tail)).collect();
         lock.run("COMMIT");
         assert_eq!(first.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
-        answers.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_tail(0)])));
+        for answer in answers.iter() {
+            assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
+        }
         assert_eq!(store.statements(), 1 + batches as u64);
         store.close();
     }
@@ -177,7 +182,9 @@ fn slow_searches_and_loads_delay_no_login() {
     assert_eq!(login.recv_timeout(DEADLINE), Ok(vec![QueryResult::Record(None)]));
     assert!(slow.iter().all(|answer| answer.try_recv().is_err()));
     lock.run("COMMIT");
-    slow.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])])));
+    for answer in slow.iter() {
+        assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
+    }
     store.close();
 }
 
@@ -195,7 +202,9 @@ fn spare_readers_close_their_connections() {
         "CREATE TEMPORARY TABLE readers AS \
          SELECT pid {WAITING} AND pg_backend_pid() = ANY (pg_blocking_pids(pid)); COMMIT"
     ));
-    answers.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])])));
+    for answer in answers.iter() {
+        assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
+    }
     assert_eq!(lock.number("SELECT count(*) FROM readers"), 3);
     // A trickle of questions needs only one of them.
     until("two readers have closed", || {

@@ -42,7 +42,8 @@ fn suite() {
     for (case, run) in CASES {
         println!("memory: {case}");
         let memory = MemoryBackend::new();
-        let (shared, other) = (Box::new(memory.clone()), Box::new(memory));
+        let shared = Box::new(memory.clone());
+        let other = Box::new(memory);
         run(&mut SharedStoreFixture { name: "memory", shared, other });
     }
 }
@@ -127,7 +128,8 @@ fn names(fixture: &mut SharedStoreFixture) {
 }
 
 fn renewing(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     for _ in 0..3 {
         fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 2 });
     }
@@ -150,7 +152,8 @@ fn stale_changes(fixture: &mut SharedStoreFixture) {
 }
 
 fn renewed_meanwhile(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     fixture.assign_slots(one, [slot(1), slot(2)]);
     fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 3 });
     let fence = |member, counter| RoutingTableChange {
@@ -175,7 +178,8 @@ fn renewed_meanwhile(fixture: &mut SharedStoreFixture) {
 }
 
 fn moving(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     let last = slot(Slot::COUNT - 1);
     fixture.assign_slots(one, [slot(0), last]);
     fixture.assign_slots(two, [last]);
@@ -195,7 +199,8 @@ fn moving(fixture: &mut SharedStoreFixture) {
 }
 
 fn draining(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     fixture.change(RoutingTableChange { draining: Some(one), ..RoutingTableChange::default() });
     // A member that does not exist cannot be marked as draining.
     fixture
@@ -206,7 +211,8 @@ fn draining(fixture: &mut SharedStoreFixture) {
 }
 
 fn moving_all(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     fixture.assign_slots(one, Slot::all());
     let moves = Slot::all().map(|slot| (slot, two)).collect();
     fixture.change(RoutingTableChange { removed: vec![one], moves, ..RoutingTableChange::default() });
@@ -218,7 +224,8 @@ fn moving_all(fixture: &mut SharedStoreFixture) {
 
 /// A member applies its own change instead of reading the new table. Both must give the same result.
 fn applying(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     let all = || Slot::all().map(|slot| (slot, one)).collect();
     for change in [
         RoutingTableChange { moves: all(), ..RoutingTableChange::default() },
@@ -243,7 +250,8 @@ fn applying(fixture: &mut SharedStoreFixture) {
 }
 
 fn differences(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     fixture.assign_slots(one, Slot::all());
     let before = fixture.table();
     fixture.assign_slots(two, [slot(7), slot(9)]);
@@ -273,7 +281,8 @@ fn giving(fixture: &mut SharedStoreFixture) {
     fixture.assign_slots(four, [slot(5)]);
     let table = fixture.table();
     let check = |fixture: &mut SharedStoreFixture, number, to, is_accepted| {
-        let (released, moves) = (vec![(slot(number), table.owner(slot(number)))], vec![(slot(number), to)]);
+        let released = vec![(slot(number), table.owner(slot(number)))];
+        let moves = vec![(slot(number), to)];
         let change = RoutingTableChange {
             base_version: table.version(),
             released,
@@ -425,7 +434,8 @@ fn many_slots(fixture: &mut SharedStoreFixture) {
 }
 
 fn side_by_side(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     fixture.assign_slots(one, Slot::all().filter(|slot| slot.number() % 2 == 0));
     fixture.assign_slots(two, Slot::all().filter(|slot| slot.number() % 2 == 1));
     let owners: Vec<EntityKey> = (0..16).map(|n| user(&format!("u{n}@example.org"))).collect();
@@ -446,7 +456,8 @@ fn side_by_side(fixture: &mut SharedStoreFixture) {
 }
 
 fn races(fixture: &mut SharedStoreFixture) {
-    let (one, two) = (fixture.join("one"), fixture.join("two"));
+    let one = fixture.join("one");
+    let two = fixture.join("two");
     let change = |to| {
         RegistryRequest::Change(RoutingTableChange {
             base_version: 2,

@@ -7,7 +7,8 @@ use mongodb::bson::rawdoc;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use stentor_mongodb::{MongoConfig, MongoStore};
 
 /// A proxy before the real router. While it is cut off, it answers all but heartbeats and logins with an error.
@@ -21,13 +22,20 @@ struct MongosProxy {
 impl MongosProxy {
     /// Returns its address too.
     fn in_front_of(real: &str) -> (Arc<Self>, String) {
-        let (router, listener) = (Arc::<Self>::default(), TcpListener::bind("127.0.0.1:0").unwrap());
-        let (address, real, shared) = (listener.local_addr().unwrap(), real.to_owned(), Arc::clone(&router));
+        let router = Arc::<Self>::default();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let real = real.to_owned();
+        let shared = Arc::clone(&router);
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (router, server) = (Arc::clone(&shared), TcpStream::connect(&real).unwrap());
-                [&client, &server].iter().for_each(|stream| stream.set_nodelay(true).unwrap());
-                let (mut from, mut to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
+                let router = Arc::clone(&shared);
+                let server = TcpStream::connect(&real).unwrap();
+                for stream in [&client, &server].iter() {
+                    stream.set_nodelay(true).unwrap();
+                }
+                let mut from = server.try_clone().unwrap();
+                let mut to = client.try_clone().unwrap();
                 std::thread::spawn(move || io::copy(&mut from, &mut to));
                 std::thread::spawn(move || router.serve(client, server));
             }

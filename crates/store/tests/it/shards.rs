@@ -68,7 +68,8 @@ fn ordinary_batch_needs_four_commands_a_shard() {
 #[ignore = "needs MongoDB"]
 fn reads_examine_only_what_they_return() {
     let server = MongoTestServer::shared();
-    let (database, shards) = (server.own_database(), server.shards());
+    let database = server.own_database();
+    let shards = server.shards();
     let mut lane = lane(&database);
     let contact = |id: u64| Some(if id.is_multiple_of(50) { "rare" } else { "often" });
     let mut writes: Vec<StoreWrite> = (1..=1_000).map(|id| append_of(id, contact(id), "v")).collect();
@@ -77,8 +78,11 @@ fn reads_examine_only_what_they_return() {
     let online = |owner| set(owner, vec![put(Collection("online"), "x", "v", Precondition::Any)]);
     assert_eq!(lane.commit(users(1_000).iter().map(online).chain([set(&romeo(), writes)]).collect()), []);
 
-    shards.iter().for_each(|shard| drop(shard.run(&database.name, doc! { "profile": 2 })));
-    let (reader, all) = (lane.backend.reader(), (0, LOG_ID_MAX));
+    for shard in shards.iter() {
+        drop(shard.run(&database.name, doc! { "profile": 2 }));
+    }
+    let reader = lane.backend.reader();
+    let all = (0, LOG_ID_MAX);
     let mut queries =
         vec![StoreQuery::Tail, StoreQuery::LogOpen { limit: 5 }, after(500, 5), before(None, 5)];
     queries.extend([
@@ -114,9 +118,12 @@ fn reads_examine_only_what_they_return() {
 #[ignore = "needs MongoDB"]
 fn range_moves_to_another_shard_under_writes() {
     let server = MongoTestServer::shared();
-    let (database, router) = (server.own_database(), server.router());
-    let (mut lane, owners) = (lane(&database), users(32));
-    let (acknowledged, is_moved) = (AtomicU64::new(0), AtomicBool::new(false));
+    let database = server.own_database();
+    let router = server.router();
+    let mut lane = lane(&database);
+    let owners = users(32);
+    let acknowledged = AtomicU64::new(0);
+    let is_moved = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut rest = 3;
@@ -141,7 +148,8 @@ fn range_moves_to_another_shard_under_writes() {
         is_moved.store(true, Ordering::Relaxed);
         moved.unwrap();
     });
-    let (last, reader) = (acknowledged.into_inner(), lane.backend.reader());
+    let last = acknowledged.into_inner();
+    let reader = lane.backend.reader();
     let entries: Vec<_> = (1..=last).map(|id| (id, "x")).collect();
     for owner in &owners {
         assert_eq!(reader.query(owner, &[after(0, u32::MAX)]), [is_log(&entries)], "{owner:?}");
@@ -154,7 +162,9 @@ fn range_moves_to_another_shard_under_writes() {
 #[ignore = "needs MongoDB"]
 fn export_outlives_its_snapshot_only_without_writes() {
     let server = MongoTestServer::shared();
-    let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
+    let database = server.own_database();
+    let router = server.router();
+    let _turn = FAIL_POINT.lock();
     let mut lane = lane(&database);
     assert_eq!(lane.commit(users(20).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
     for is_written in [false, true] {
@@ -182,7 +192,9 @@ fn export_outlives_its_snapshot_only_without_writes() {
 #[ignore = "needs MongoDB"]
 fn transaction_beyond_the_cache_is_halved() {
     let server = MongoTestServer::shared();
-    let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
+    let database = server.own_database();
+    let router = server.router();
+    let _turn = FAIL_POINT.lock();
     let mut lane = lane(&database);
     // The router answers the next writes with `TransactionTooLargeForCache`.
     let data = doc! { "failCommands": ["insert", "update"], "namespace": format!("{}.rows", database.name), "errorCode": 388 };
@@ -208,7 +220,8 @@ fn transaction_beyond_the_cache_is_halved() {
 fn value_beyond_a_document_is_refused_alone() {
     let server = MongoTestServer::shared();
     let database = server.database();
-    let (mut lane, juliet) = (lane(&database), user("juliet@example.org"));
+    let mut lane = lane(&database);
+    let juliet = user("juliet@example.org");
     let value = |bytes| Bytes::from(vec![b'x'; bytes]);
     let long =
         |id, bytes| StoreWrite::Append(LogAppend { id: LogId(id), contact: None, value: value(bytes) });

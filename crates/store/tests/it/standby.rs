@@ -27,7 +27,8 @@ impl ReplicatedPair {
         let first = PostgresTestServer::start();
         let second = first.start_standby();
         let sql = [&first, &second].map(|server| SqlClient::new(&server.url));
-        let (place, password) = (first.address(), first.url.split([':', '@']).nth(2).unwrap());
+        let place = first.address();
+        let password = first.url.split([':', '@']).nth(2).unwrap();
         let (host, port) = place.split_once(':').unwrap();
         let stream = format!("host={host} port={port} user=stentor password={password}");
         Self { first, second, sql, stream }

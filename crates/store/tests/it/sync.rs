@@ -2,10 +2,9 @@
 //! outside.
 
 use crate::engines::*;
-use std::env;
-use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::{env, fs};
 use stentor_engine::{QueryResult, StoreQuery, WriteBatch};
 use stentor_store::{StorageEngine, StoreConfig, open_backend};
 

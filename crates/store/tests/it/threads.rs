@@ -75,7 +75,8 @@ fn listen(store: &Store, arbiter: u16) -> Receiver<ListenerCall> {
 }
 
 fn gated() -> (Store, Receiver<usize>, Sender<GateCommand>) {
-    let ((begun, begins), (gate_command, goes)) = (channel(), channel());
+    let (begun, begins) = channel();
+    let (gate_command, goes) = channel();
     let backend = GatedBackend { memory: MemoryBackend::new(), failure: None, begun, go: goes };
     (Store::from_backend(Box::new(backend)).unwrap(), begins, gate_command)
 }
@@ -95,8 +96,10 @@ fn ask(store: &Store, owner: &EntityKey, queries: Vec<StoreQuery>) -> Vec<QueryR
 #[test]
 fn waiting_writes_form_the_next_batch() {
     let (store, begins, gate_command) = gated();
-    let (first, second) = (listen(&store, 0), listen(&store, 3));
-    let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
+    let first = listen(&store, 0);
+    let second = listen(&store, 3);
+    let romeo = user("romeo@example.org");
+    let juliet = user("juliet@example.org");
     store.write(0, numbered(&romeo, 1)).unwrap();
     assert_eq!(begins.recv(), Ok(1));
     for ticket in 2..=4 {
@@ -124,7 +127,8 @@ fn waiting_writes_form_the_next_batch() {
 fn refused_owner_can_write_after_a_reload() {
     let (store, begins, gate_command) = gated();
     let received = listen(&store, 0);
-    let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
+    let romeo = user("romeo@example.org");
+    let juliet = user("juliet@example.org");
     store.write(0, WriteSet { ticket: 1, ..set(&romeo, vec![append(0, "conflict")]) }).unwrap();
     begins.recv().unwrap();
     store.write(0, numbered(&romeo, 2)).unwrap();
@@ -145,7 +149,8 @@ fn refused_owner_can_write_after_a_reload() {
 #[test]
 fn full_queue_reports_when_room_is_free() {
     let (store, begins, gate_command) = gated();
-    let (received, other) = (listen(&store, 0), listen(&store, 1));
+    let received = listen(&store, 0);
+    let other = listen(&store, 1);
     let romeo = user("romeo@example.org");
     store.write(0, numbered(&romeo, 1)).unwrap();
     begins.recv().unwrap();
@@ -223,7 +228,8 @@ struct ListingWriter(Store);
 
 impl std::io::Write for ListingWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        let (store, (answer, answered)) = (self.0.clone(), channel());
+        let store = self.0.clone();
+        let (answer, answered) = channel();
         std::thread::spawn(move || {
             answer.send(store.index_entries(&OwnerList::Accounts, None, 9).map(|all| all.len()))
         });
@@ -251,7 +257,8 @@ fn export_during_writes_is_consistent() {
         let owners = [user("a@example.org"), user("b@example.org"), user("z@example.org")];
         // Every batch writes to all owners, so an export must show them in the same state.
         let writing = std::thread::spawn({
-            let (store, owners) = (store.clone(), owners.clone());
+            let store = store.clone();
+            let owners = owners.clone();
             move || {
                 for ticket in 1..=200 {
                     let value = ticket.to_string();

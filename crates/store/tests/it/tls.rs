@@ -37,8 +37,8 @@ fn database_with_untrusted_certificate_is_refused() {
     let server = PostgresTestServer::start();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // As `openssl req -x509` makes it.
-    let (mut params, signing_key) =
-        (CertificateParams::new(["127.0.0.1".to_owned()]).unwrap(), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    let signing_key = KeyPair::generate().unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let pair = CertifiedKey { cert: params.self_signed(&signing_key).unwrap(), signing_key };
     let other = generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();

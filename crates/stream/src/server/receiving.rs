@@ -1,9 +1,8 @@
 //! The receiving side of a stream between servers. The other server sends stanzas, and this one receives them.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt;
-use std::mem;
 use std::sync::Arc;
+use std::{fmt, mem};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,10 +13,9 @@ use stentor_xmpp::{Stanza, StreamCondition, StreamError, ns};
 use super::dialback::{self, DialbackKind, DialbackVerdict};
 use super::secured::SecuredStage;
 use super::{PeerOutputState, PeerRule, PeerRules, PeerStreamProgress, header};
-use crate::EntropySource;
 use crate::limits::STREAM_ID_BYTES;
 use crate::stage::append;
-use crate::xep_0198;
+use crate::{EntropySource, xep_0198};
 
 /// Checks whether the certificate of a connection proves a domain. The error is the reason in plain English.
 pub type DomainVerifier = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;

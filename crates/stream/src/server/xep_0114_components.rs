@@ -274,7 +274,9 @@ mod tests {
         let known = ComponentCredentials { secret, names: vec!["people.example".into()] };
         let known = Arc::new(BTreeMap::from([("irc.example".into(), known)]));
         let mut stream = ComponentStream::new(known, Box::new(|id| id.fill(0)));
-        let (bytes, mut out, mut said) = (format!("{HEADER}{handshake}{sent}"), Vec::new(), Vec::new());
+        let bytes = format!("{HEADER}{handshake}{sent}");
+        let mut out = Vec::new();
+        let mut said = Vec::new();
         let mut input = bytes.as_bytes();
         while let PeerStreamProgress::Action(action) = stream.receive(&mut input, &mut out) {
             said.push(match action {

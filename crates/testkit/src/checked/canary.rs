@@ -28,7 +28,8 @@ impl CanaryClient {
         let mut client = TestClient::online(server, address("healthy"), CANARY_JID);
         let latencies = Arc::new(Mutex::new(Vec::new()));
         let should_stop = Arc::new(AtomicBool::new(false));
-        let (taken, ends) = (Arc::clone(&latencies), Arc::clone(&should_stop));
+        let taken = Arc::clone(&latencies);
+        let ends = Arc::clone(&should_stop);
         let thread = std::thread::spawn(move || {
             while !ends.load(Ordering::Relaxed) {
                 let begun = Instant::now();

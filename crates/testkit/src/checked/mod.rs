@@ -83,7 +83,8 @@ impl CheckedServer {
             let text = |name: &str| event[name].as_str().expect("a text").to_owned();
             addresses.insert(text("setting"), text("address").parse::<SocketAddr>().expect("an address"));
         }
-        let (starttls_address, direct_tls_address) = (addresses["listen.c2s"], addresses["listen.c2s_tls"]);
+        let starttls_address = addresses["listen.c2s"];
+        let direct_tls_address = addresses["listen.c2s_tls"];
         let http = addresses.get("http.listen").copied();
         let web = addresses.get("web.listen").copied();
         let peers = addresses.get("federation.listen_tls").copied();

@@ -209,7 +209,9 @@ impl TestCluster {
     pub fn fail_over(&mut self) -> Result<(), String> {
         self.database = self.standby.take().ok_or("the database has no stand-by")?;
         self.database.promote()?;
-        self.members.iter().for_each(|member| member.database.redirect(self.database.address));
+        for member in self.members.iter() {
+            member.database.redirect(self.database.address);
+        }
         Ok(())
     }
 
@@ -349,9 +351,9 @@ impl Drop for TestCluster {
             let log = self.full_log(member.name);
             let warnings: Vec<_> =
                 log.lines().filter(|it| it.contains("WARN") || it.contains("ERROR")).collect();
-            process::last_lines(&warnings.join("\n"), 10)
-                .lines()
-                .for_each(|it| println!("{}: {it}", member.name));
+            for it in process::last_lines(&warnings.join("\n"), 10).lines() {
+                println!("{}: {it}", member.name);
+            }
         }
     }
 }

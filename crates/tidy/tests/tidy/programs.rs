@@ -5,7 +5,8 @@ use crate::repository::{members, root, rust_files};
 
 /// True if the documentation in this source has a block that rustdoc would compile.
 fn has_example(source: &str) -> bool {
-    let (mut is_fenced, mut follows_text) = (false, false);
+    let mut is_fenced = false;
+    let mut follows_text = false;
     source.lines().map(str::trim_start).any(|line| {
         let text = line.strip_prefix("///").or(line.strip_prefix("//!")).unwrap_or("");
         let is_example = match text.trim_start().strip_prefix("```") {

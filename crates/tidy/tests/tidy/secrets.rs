@@ -47,7 +47,8 @@ fn compares_a_secret(line: &str) -> bool {
         !is_about_it && operand.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).any(is_secret)
     };
     ["==", "!="].iter().flat_map(|operator| line.match_indices(operator)).any(|(at, operator)| {
-        let (left, right) = (line[..at].trim_end(), line[at + operator.len()..].trim_start());
+        let left = line[..at].trim_end();
+        let right = line[at + operator.len()..].trim_start();
         let left = left.rsplit(|c: char| !belongs(c)).next().unwrap_or_default();
         let right = right.split(|c: char| !belongs(c)).next().unwrap_or_default();
         // A constant in capitals is public.

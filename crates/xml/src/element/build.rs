@@ -173,7 +173,8 @@ impl TreeBuilder {
     }
 
     fn add_attribute_in(&mut self, namespace: TextRange, name: &str, value: &str) {
-        let (name, value) = (self.store_text(name), self.store_text(value));
+        let name = self.store_text(name);
+        let value = self.store_text(value);
         self.element.attributes.push(AttributeData { namespace, name, value });
         if let Some(node) = self.open.last().and_then(|&opened| self.element.nodes.get_mut(opened)) {
             node.attributes.end = index(self.element.attributes.len());

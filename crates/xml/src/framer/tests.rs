@@ -33,7 +33,8 @@ fn describe(raw: &RawElement<'_>) -> String {
     let children: Vec<_> = raw.children().collect();
     let attributes: Vec<_> =
         raw.attributes().map(|a| (a.prefix(), a.namespace(), a.name(), a.raw(), a.value())).collect();
-    let (namespace, name) = (raw.namespace(), raw.name());
+    let namespace = raw.namespace();
+    let name = raw.name();
     format!("{{{namespace}}}{name} {attributes:?} {used:?} {children:?} {:?} {}", raw.content(), raw.bytes)
 }
 

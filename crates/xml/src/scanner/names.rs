@@ -53,7 +53,8 @@ impl XmlScanner {
         let whole = bytes.get(self.token_start..self.name_end);
         let length = self.name_end - self.token_start;
         let is_same = |other: &AttributeSpans| {
-            let (start, end) = (other.name_start(), other.name.local.end());
+            let start = other.name_start();
+            let end = other.name.local.end();
             end - start == length && bytes.get(start..end) == whole
         };
         if mine.iter().any(is_same) {
@@ -71,7 +72,8 @@ impl XmlScanner {
     fn declare(&mut self, bytes: &[u8], prefix: OutlineSpan, value: OutlineSpan) -> Result<(), XmlError> {
         let namespace = self.namespace_name(bytes, value)?;
         let text = &self.outline.text;
-        let (name, uri) = (prefix.slice(bytes, text), namespace.slice(bytes, text));
+        let name = prefix.slice(bytes, text);
+        let uri = namespace.slice(bytes, text);
         // Namespaces in XML 1.0, 3: the prefixes `xml` and `xmlns` belong to their fixed namespaces, and no prefix
         // can be removed.
         let is_xml = uri == XML_NS.as_bytes();
@@ -107,7 +109,8 @@ impl XmlScanner {
 
     /// Resolves the name of the element around the target, which was stored last.
     pub(super) fn resolve_parent(&mut self) {
-        let (text, whole) = (&self.outline.text, self.parent);
+        let text = &self.outline.text;
+        let whole = self.parent;
         let name = whole.slice(&[], text);
         let colon = name.iter().position(|&byte| byte == b':');
         let prefix = colon.and_then(|colon| name.get(..colon)).unwrap_or_default();

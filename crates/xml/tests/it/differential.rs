@@ -50,7 +50,8 @@ fn framed(fragment: &[u8]) -> Option<(Element, String)> {
 
 #[test]
 fn other_parsers_read_accepted_elements_alike() {
-    let (mut accepted, mut refused) = (0, 0);
+    let mut accepted = 0;
+    let mut refused = 0;
     for seed in 0..20_000 {
         let mut seeded_rng = SeededRng::new(seed);
         let mut fragment = stanza(&mut seeded_rng, seed % 2 == 0).into_bytes();

@@ -329,7 +329,8 @@ fn s014_to_s019_limits_hold_while_reading() {
 }
 
 const _: () = {
-    let (before, after) = (XmlLimits::BEFORE_AUTHENTICATION, XmlLimits::CLIENT);
+    let before = XmlLimits::BEFORE_AUTHENTICATION;
+    let after = XmlLimits::CLIENT;
     assert!(before.stanza_bytes_max * 8 <= after.stanza_bytes_max);
     assert!(before.elements_max * 8 <= after.elements_max);
     assert!(before.depth_max * 2 <= after.depth_max);

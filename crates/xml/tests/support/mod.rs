@@ -165,7 +165,11 @@ pub(crate) fn damage(seeded_rng: &mut SeededRng, bytes: &mut Vec<u8>) {
     for _ in 0..1 + seeded_rng.below(3) {
         let place = seeded_rng.below(bytes.len().max(1));
         match seeded_rng.below(4) {
-            0 => bytes.iter_mut().skip(place).take(1).for_each(|byte| *byte = seeded_rng.next() as u8),
+            0 => {
+                for byte in bytes.iter_mut().skip(place).take(1) {
+                    *byte = seeded_rng.next() as u8;
+                }
+            }
             1 if place < bytes.len() => drop(bytes.remove(place)),
             2 => bytes.insert(place, seeded_rng.pick(b"<>&;'\"/=: ]!?\0\xC3\xFF\xED\xA0a")),
             _ => bytes.truncate(place),

@@ -77,7 +77,8 @@ impl JidRepr {
         {
             bare.make_ascii_lowercase();
         }
-        let (local_len, bare_len) = (offset(split.local_len), offset(split.bare_len));
+        let local_len = offset(split.local_len);
+        let bare_len = offset(split.bare_len);
         Self { text, local_len, bare_len, is_plain: split.is_plain }
     }
 

@@ -60,7 +60,8 @@ fn class_of(byte: u8) -> u8 {
 /// The number of bytes at the beginning that belong to a class, and all classes that any of them has.
 #[inline]
 fn run(bytes: &[u8], of: u8) -> (usize, u8) {
-    let (mut length, mut any) = (0, 0);
+    let mut length = 0;
+    let mut any = 0;
     for &byte in bytes {
         let class = class_of(byte);
         if class & of == 0 {
@@ -76,7 +77,9 @@ fn run(bytes: &[u8], of: u8) -> (usize, u8) {
 /// letter, so it cannot belong to an IP address. A-labels have two hyphens, and are not recognized.
 #[inline]
 fn domain(bytes: &[u8]) -> Option<(usize, u8)> {
-    let (mut length, mut any, mut first_of_label) = (0, 0, class_of(*bytes.first()?));
+    let mut length = 0;
+    let mut any = 0;
+    let mut first_of_label = class_of(*bytes.first()?);
     loop {
         let (part, of_part) = run(bytes.get(length..)?, DOMAIN);
         if part == 0 {
@@ -119,7 +122,8 @@ pub(super) fn scan(text: &str) -> Option<JidOffsets> {
         }
         _ => return None,
     };
-    let (has_upper_case, is_plain) = (any & UPPER_CASE != 0, in_resource & ESCAPED == 0);
+    let has_upper_case = any & UPPER_CASE != 0;
+    let is_plain = in_resource & ESCAPED == 0;
     Some(JidOffsets { local_len, bare_len, has_upper_case, is_plain })
 }
 

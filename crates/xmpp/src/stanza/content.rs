@@ -111,7 +111,8 @@ impl StanzaContent {
         for child in raw.child_ranges() {
             let namespace = child.namespace.filter(|&namespace| namespace != ns::CLIENT);
             let namespace = namespace.map(|namespace| self.part(raw, namespace));
-            let (bytes, name) = (ContentSpan::new(child.bytes), ContentSpan::new(child.name));
+            let bytes = ContentSpan::new(child.bytes);
+            let name = ContentSpan::new(child.name);
             self.children.push(ChildIndexEntry { bytes, name, namespace });
         }
         let content = raw.content_range();
@@ -208,7 +209,9 @@ impl StanzaContent {
         lang: Option<ContentSpan>,
         attributes: Option<ContentSpan>,
     ) {
-        (self.id, self.lang, self.attributes) = (id, lang, attributes);
+        self.id = id;
+        self.lang = lang;
+        self.attributes = attributes;
     }
 
     pub(super) fn children(&self) -> impl ExactSizeIterator<Item = RawChild<'_>> {

@@ -104,7 +104,8 @@ impl Stanza {
             return None;
         }
         let header = StanzaHeader::read(raw, kind);
-        let (to, from) = (header.to.transpose().ok()?, header.from.transpose().ok()?);
+        let to = header.to.transpose().ok()?;
+        let from = header.from.transpose().ok()?;
         Some(Self { content: header.content, to, from, stanza_type: header.stanza_type? })
     }
 }
@@ -162,7 +163,11 @@ impl StanzaHeader {
         let mut shared = Arc::<StanzaContent>::default();
         let content = Arc::make_mut(&mut shared);
         content.copy_from_raw(raw);
-        let (mut to, mut from, mut id, mut lang, mut others) = (None, None, None, None, None);
+        let mut to = None;
+        let mut from = None;
+        let mut id = None;
+        let mut lang = None;
+        let mut others = None;
         let mut stanza_type = kind.with_type(None);
         for attribute in raw.attributes() {
             // Names are compared as bytes. Their lengths are constant, so the compiler can compare them as numbers.

@@ -44,7 +44,8 @@ impl Stanza {
 
     fn reply(&self, stanza_type: StanzaType) -> Self {
         let mut reply = Self::new(stanza_type);
-        (reply.to, reply.from) = (self.from.clone(), self.to.clone());
+        reply.to = self.from.clone();
+        reply.from = self.to.clone();
         reply.set_id(self.id());
         reply
     }

@@ -90,7 +90,8 @@ fn addresses_of_other_servers_are_accepted() {
 
 #[test]
 fn golden_file() {
-    let (mut rows, mut wrong) = (0, Vec::new());
+    let mut rows = 0;
+    let mut wrong = Vec::new();
     for line in golden_rows() {
         let (given, expected) = line.split_once("=> ").unwrap();
         let given = unescape(given.strip_suffix(' ').unwrap());

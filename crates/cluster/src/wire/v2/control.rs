@@ -54,8 +54,10 @@ pub(in super::super) fn encode(control: &ControlFrame) -> Result<EncodedFrame, W
             kind::REFUSED
         }
         ControlFrame::LinkStatus(wire::LinkStatus { table, received, events_max, bytes_max }) => {
-            let (ReceivedCounts { events, responses }, table) = (*received, *table);
-            let (events_max, bytes_max) = (*events_max, *bytes_max);
+            let ReceivedCounts { events, responses } = *received;
+            let table = *table;
+            let events_max = *events_max;
+            let bytes_max = *bytes_max;
             writer.put(&WireStatus { table, events, responses, events_max, bytes_max });
             kind::STATUS
         }
@@ -82,13 +84,17 @@ pub(in super::super) fn decode(kind: u8, body: &[u8]) -> Result<ControlFrame, Wi
 fn put_hello(hello: &wire::LinkHello, writer: &mut FrameWriter) {
     let wire::LinkHello { wire: (lowest, highest), cluster, from, to, name, received } = hello;
     let ReceivedCounts { events, responses } = *received;
-    let (lowest, highest, cluster) = (*lowest, *highest, *cluster);
+    let lowest = *lowest;
+    let highest = *highest;
+    let cluster = *cluster;
     writer.put(&WireHello { lowest, highest, cluster, from: from.0, to: to.0, name, events, responses });
 }
 
 fn get_hello(reader: &mut FrameReader<'_>) -> Result<wire::LinkHello, WireError> {
     let WireHello { lowest, highest, cluster, from, to, name, events, responses } = reader.get()?;
-    let (from, to, received) = (MemberId(from), MemberId(to), ReceivedCounts { events, responses });
+    let from = MemberId(from);
+    let to = MemberId(to);
+    let received = ReceivedCounts { events, responses };
     Ok(wire::LinkHello { wire: (lowest, highest), cluster, from, to, name: name.into(), received })
 }
 

@@ -110,7 +110,10 @@ pub(super) fn put(session: SessionKey, message: &FromSession, writer: &mut Frame
             }
         }
         FromSession::EnableManagement { attachment, stream, resume, max } => {
-            let (attachment, stream, resume, max) = (*attachment, stream.0, *resume, *max);
+            let attachment = *attachment;
+            let stream = stream.0;
+            let resume = *resume;
+            let max = *max;
             writer.put(&WireEnableManagement { attachment, stream, resume, max });
         }
         FromSession::AckRequest { attachment } => writer.put(&WireAckRequest { attachment: *attachment }),

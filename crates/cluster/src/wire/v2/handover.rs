@@ -86,8 +86,9 @@ pub(super) fn put_snapshot(snapshot: &ResourceSnapshot, writer: &mut FrameWriter
         max: managed.max,
         unmanaged: managed.unmanaged,
     });
-    let (since, is_interested, log_position) =
-        (snapshot.since, snapshot.is_interested, snapshot.log_position.0);
+    let since = snapshot.since;
+    let is_interested = snapshot.is_interested;
+    let log_position = snapshot.log_position.0;
     let has_presence = snapshot.presence.is_some();
     writer.put(&WireSnapshot {
         since,
@@ -117,7 +118,8 @@ pub(super) fn get_snapshot(reader: &mut FrameReader<'_>) -> Result<ResourceSnaps
         StreamManagementSnapshot { stream: StreamId(stream), is_resumable, max, unmanaged }
     });
     let properties: Vec<(&str, &str)> = reader.list(|reader| reader.get())?;
-    let (properties, log_position) = (properties.into_iter().collect(), LogId(log_position));
+    let properties = properties.into_iter().collect();
+    let log_position = LogId(log_position);
     Ok(ResourceSnapshot {
         since,
         presence,
@@ -168,7 +170,9 @@ pub(super) fn put_attach(handover: &SessionHandover, writer: &mut FrameWriter) {
 
 pub(super) fn get_attach(reader: &mut FrameReader<'_>) -> Result<SessionHandover, WireError> {
     let WireAttach { attachment, jid, peer, confirmed, acknowledged } = reader.get()?;
-    let (jid, peer, acknowledged) = (full(jid)?, peer.into_address()?, StanzaCounter(acknowledged));
+    let jid = full(jid)?;
+    let peer = peer.into_address()?;
+    let acknowledged = StanzaCounter(acknowledged);
     let snapshot = get_snapshot(reader)?;
     let unconfirmed = reader.list(|reader| {
         Ok(match reader.get::<u8>()? {

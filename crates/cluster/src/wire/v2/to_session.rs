@@ -88,8 +88,10 @@ pub(super) fn put(message: &ToSession, writer: &mut FrameWriter) {
         ToSession::Resumed(result) => {
             let engine::ResumedStream { attachment, jid, handled, acknowledged, .. } = result;
             writer.put(&RESUMED);
-            let (attachment, jid) = (*attachment, jid.as_str());
-            let (handled, acknowledged) = (*handled, acknowledged.0);
+            let attachment = *attachment;
+            let jid = jid.as_str();
+            let handled = *handled;
+            let acknowledged = acknowledged.0;
             writer.put(&WireResumeResult { attachment, jid, handled, acknowledged });
             handover::put_snapshot(&result.snapshot, writer);
             handover::put_copies(&result.resend, writer);
@@ -113,7 +115,9 @@ pub(super) fn put(message: &ToSession, writer: &mut FrameWriter) {
         }
         ToSession::Outbound { attachment, stanza, entry, waiting } => {
             writer.put(&OUTBOUND);
-            let (attachment, entry, waiting) = (*attachment, entry.map(|id| id.0), waiting.0);
+            let attachment = *attachment;
+            let entry = entry.map(|id| id.0);
+            let waiting = waiting.0;
             writer.put(&WireOutbound { attachment, entry, waiting, stanza: RawBytes(stanza) });
         }
         ToSession::Attached { attachment, inbound } => {
@@ -142,13 +146,14 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<ToSession, WireError> 
         BIND_REJECTED => ToSession::BindRejected(get_stanza_error(reader)?),
         RESUMED => {
             let WireResumeResult { attachment, jid, handled, acknowledged } = reader.get()?;
-            let (jid, acknowledged) = (full(jid)?, StanzaCounter(acknowledged));
+            let jid = full(jid)?;
+            let acknowledged = StanzaCounter(acknowledged);
             let snapshot = Box::new(handover::get_snapshot(reader)?);
             if snapshot.management.is_none() {
                 return Err(WireError::Malformed("a stream is resumed that is not managed"));
             }
-            let (resend, delivered) =
-                (handover::get_copies(reader)?, reader.list(|reader| reader.get().map(LogId))?);
+            let resend = handover::get_copies(reader)?;
+            let delivered = reader.list(|reader| reader.get().map(LogId))?;
             let result =
                 engine::ResumedStream { attachment, jid, snapshot, handled, acknowledged, resend, delivered };
             ToSession::Resumed(result)
@@ -173,7 +178,8 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<ToSession, WireError> 
             // Copied, because the session keeps the stanza for long. Otherwise all bytes that were read with it would
             // stay in memory.
             let WireOutbound { attachment, entry, waiting, stanza: RawBytes(stanza) } = reader.get()?;
-            let (entry, waiting) = (entry.map(LogId), LogId(waiting));
+            let entry = entry.map(LogId);
+            let waiting = LogId(waiting);
             ToSession::Outbound { attachment, stanza: Bytes::copy_from_slice(stanza), entry, waiting }
         }
         ATTACHED => {

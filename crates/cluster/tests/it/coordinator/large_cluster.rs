@@ -19,8 +19,10 @@ fn run_until_stable(harness: &mut CoordinatorHarness, members: usize) {
 
 /// Checks the shares, and the costs since the last call.
 fn check(harness: &mut CoordinatorHarness, event: &str) {
-    let (table, costs) = (&harness.register.table, std::mem::take(&mut harness.register.costs));
-    let (members, slots) = (table.members().len(), usize::from(Slot::COUNT));
+    let table = &harness.register.table;
+    let costs = std::mem::take(&mut harness.register.costs);
+    let members = table.members().len();
+    let slots = usize::from(Slot::COUNT);
     let shares: Vec<usize> = table.members().keys().map(|id| table.slots_of(*id).count()).collect();
     let fullest = *shares.iter().max().unwrap();
     println!("{event}: {members} members, the fullest has {fullest} slots, {costs:?}");

@@ -32,7 +32,8 @@ fn run_random_faults(seed: u64) {
     }
     let mut store_until = 0;
     for _ in 0..40 {
-        let (pause, kind) = (harness.random.between(50, 4_000), harness.random.between(0, 9));
+        let pause = harness.random.between(50, 4_000);
+        let kind = harness.random.between(0, 9);
         harness.run(pause);
         harness.revive();
         if harness.now >= store_until {
@@ -258,10 +259,12 @@ fn lost_link_does_not_delay_takeover() {
 fn difference_to_another_history_is_not_applied() {
     let mut harness = settled(18, &NAMES[..2]);
     harness.run(5_000);
-    let (mut other, id) = (harness.register.clone(), harness.processes[0].id.unwrap());
+    let mut other = harness.register.clone();
+    let id = harness.processes[0].id.unwrap();
     let mut own = other.table.slots_of(id).collect::<Vec<_>>().into_iter();
     let mut next_epoch = |register: &mut register::MemoryRegister| {
-        let (base_version, moves) = (register.table.version(), vec![(own.next().unwrap(), id)]);
+        let base_version = register.table.version();
+        let moves = vec![(own.next().unwrap(), id)];
         register.handle(&RegistryRequest::Change(RoutingTableChange {
             base_version,
             moves,

@@ -72,7 +72,8 @@ impl CoordinatorHarness {
 
     /// Starts a process with this name. Returns its index.
     pub(crate) fn start(&mut self, name: &str) -> usize {
-        let (offset, rate) = (self.random.between(0, 1_000_000), self.random.between(985, 1_015));
+        let offset = self.random.between(0, 1_000_000);
+        let rate = self.random.between(985, 1_015);
         self.processes.push(CoordinatorProcess::new(info(name), offset, rate));
         self.processes.len() - 1
     }

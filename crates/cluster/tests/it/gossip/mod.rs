@@ -59,8 +59,12 @@ fn members_agree_despite_network_faults() {
             let mut network = GossipNetwork::new(seed);
             network.faults =
                 NetworkFaults { lost: 10, duplicated: 10, delayed: 20, corrupted: 5, replayed: 5 };
-            (1..=size).for_each(|member| network.add_member(member));
-            (1..=size).for_each(|member| network.start(member, "c1"));
+            for member in 1..=size {
+                network.add_member(member);
+            }
+            for member in 1..=size {
+                network.start(member, "c1");
+            }
             network.run_until(seconds(30), GossipNetwork::has_converged);
             network.kill(1);
             network.run(seconds(20));
@@ -146,7 +150,9 @@ fn foreign_and_replayed_datagrams_change_nothing() {
 
     // A member of another cluster that has the same key and the same addresses.
     let mut other = GossipNetwork::new(7);
-    (1..=3).for_each(|member| other.add_member(member));
+    for member in 1..=3 {
+        other.add_member(member);
+    }
     other.start(9, "c2");
     other.captured = Some(Vec::new());
     other.run(seconds(10));
@@ -166,7 +172,9 @@ fn foreign_and_replayed_datagrams_change_nothing() {
     network.run(seconds(1));
     assert_eq!(refused(&network, GossipError::Replayed), captured.len() as u64);
     for (_, datagram) in &captured {
-        (1..=3).for_each(|member| network.inject(address(member), datagram.clone()));
+        for member in 1..=3 {
+            network.inject(address(member), datagram.clone());
+        }
     }
     network.run(seconds(10));
     assert_eq!(network.events().collect::<Vec<_>>(), []);

@@ -109,7 +109,8 @@ impl GossipNetwork {
     /// Starts a member at the address of an earlier one.
     pub(crate) fn restart(&mut self, earlier: u64, member: u64) {
         let mut info = info(member);
-        (info.link, info.gossip) = (address(earlier), address(earlier));
+        info.link = address(earlier);
+        info.gossip = address(earlier);
         self.table.join(MemberId(member), info);
         self.start_at(member, address(earlier), "c1");
     }
@@ -192,7 +193,9 @@ impl GossipNetwork {
     }
 
     pub(crate) fn clear_events(&mut self) {
-        self.nodes.values_mut().for_each(|node| node.events.clear());
+        for node in self.nodes.values_mut() {
+            node.events.clear();
+        }
     }
 
     /// Delivers a datagram that no member has sent.

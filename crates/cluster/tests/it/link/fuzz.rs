@@ -59,7 +59,8 @@ fn settings(me: u64, peer: u64) -> LinkSettings {
 }
 
 fn hello(from: u64, to: u64, received: ReceivedCounts) -> LinkHello {
-    let (from, to) = (MemberId(from), MemberId(to));
+    let from = MemberId(from);
+    let to = MemberId(to);
     LinkHello { wire: WireVersion::RANGE, cluster: CLUSTER, from, to, name: "p".into(), received }
 }
 

@@ -116,7 +116,8 @@ impl LinkPair {
         if piece.is_empty() {
             return;
         }
-        let (now, end) = (self.now, &mut self.ends[index]);
+        let now = self.now;
+        let end = &mut self.ends[index];
         let Some(mut input) = end.greeting.take() else { return end.link.on_received(now, piece) };
         input.extend_from_slice(&piece);
         match LinkHello::read(&mut input).unwrap() {
@@ -127,7 +128,8 @@ impl LinkPair {
 
     /// Takes the frames that have arrived. Their weight counts until [`LinkPair::release_credit`] is called.
     pub(crate) fn take(&mut self, index: usize) {
-        let (now, end) = (self.now, &mut self.ends[index]);
+        let now = self.now;
+        let end = &mut self.ends[index];
         while let Some(arrived) = end.link.next_frame(now) {
             end.tables.push(arrived.table);
             end.held.push(arrived.weight);

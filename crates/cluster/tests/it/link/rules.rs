@@ -81,7 +81,8 @@ fn slow_receiver_delays_events_but_not_answers() {
 #[test]
 fn peer_that_exceeds_its_credit_is_disconnected() {
     let mut link = Link::new(0, settings(2, 1), 0);
-    let (from, to) = (MemberId(1), MemberId(2));
+    let from = MemberId(1);
+    let to = MemberId(2);
     let hello = LinkHello {
         wire: WireVersion::RANGE,
         cluster: 7,
@@ -141,7 +142,9 @@ fn links_of_a_member_share_one_budget() {
     let mut pair = LinkPair::new();
     pair.ends[0].link = Link::new(0, settings(1, 2), 1).with_budget(&budget);
     for _ in 0..2 {
-        (0..4).for_each(|_| pair.send(0, FrameClass::Event, EVENT_BYTES).unwrap());
+        for _ in 0..4 {
+            pair.send(0, FrameClass::Event, EVENT_BYTES).unwrap();
+        }
         assert_eq!(pair.send(0, FrameClass::Event, 1), Err(LinkFullError));
         pair.run(1_000);
         assert!(pair.all_arrived());

@@ -21,7 +21,8 @@ fn frame(test_rng: &mut TestRng, bytes: &mut Vec<u8>) {
     }
     if kind == 3 && test_rng.chance(60) {
         // A frame that grants credit. It may also acknowledge what was sent.
-        let (events, answers) = (test_rng.between(0, 1) as u8, test_rng.between(0, 1) as u8);
+        let events = test_rng.between(0, 1) as u8;
+        let answers = test_rng.between(0, 1) as u8;
         body = [&[1, events, answers][..], &[251, 0, 16], &[251, 0, 16]].concat();
     }
     let length = body.len() as u32 + 2;
@@ -35,7 +36,8 @@ fn frame(test_rng: &mut TestRng, bytes: &mut Vec<u8>) {
 #[test]
 fn seeded_inputs() {
     let mut kinds = BTreeSet::new();
-    let (mut up, mut acknowledged) = (0, 0);
+    let mut up = 0;
+    let mut acknowledged = 0;
     for seed in 0..INPUTS {
         let mut test_rng = TestRng::new(seed);
         let mut bytes = vec![test_rng.between(0, 3) as u8, test_rng.between(0, 255) as u8];

@@ -10,8 +10,10 @@ use super::{DedupKey, ReliableDelivery};
 use crate::{Hosts, RouteTarget, webhooks};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardedStanza};
-use stentor_engine::{ForwardOutcome, InjectedBugs, LogId, Now, StreamId};
+use stentor_engine::{
+    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome, ForwardedStanza,
+    InjectedBugs, LogId, Now, StreamId,
+};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
 
 /// The token of the timer by which forwards are repeated. The entity hands it to [`ReliableDelivery::on_retry_timer`].
@@ -263,7 +265,9 @@ impl ReliableDelivery {
         let mut before = std::mem::replace(self, self.reset()).outbox;
         for (id, unsettled) in &mut before.unsettled {
             let OutgoingMessage { stream_position, dedup_key, is_archived, .. } = &mut unsettled.message;
-            (*stream_position, *dedup_key, *is_archived) = (None, None, false);
+            *stream_position = None;
+            *dedup_key = None;
+            *is_archived = false;
             let now = Now { unix: unsettled.accepted_at, ..Now::default() };
             effects.append(
                 LogEntry::new(now, EntryDirection::Out(None), unsettled.message.stanza.clone())
@@ -286,7 +290,9 @@ impl ReliableDelivery {
 
     /// The same for many messages.
     pub(crate) fn post_all(&mut self, now: Now, stanzas: Vec<(EntityKey, Stanza)>, effects: &mut Effects) {
-        stanzas.into_iter().for_each(|(target, stanza)| self.post(now, target, stanza, effects));
+        for (target, stanza) in stanzas {
+            self.post(now, target, stanza, effects);
+        }
     }
 
     /// Appends a stanza to the log, which is also the outbox, and forwards it after that write. Returns its log id.
@@ -305,8 +311,8 @@ impl ReliableDelivery {
         let id = self.next_id(now.unix);
         let stanza = message.stanza.clone();
         let mut entry = LogEntry::new(now, EntryDirection::Out(message.stream_position), stanza.clone());
-        (entry.is_archived, entry.original_key) =
-            (message.is_archived, message.dedup_key.filter(|_| message.is_changed));
+        entry.is_archived = message.is_archived;
+        entry.original_key = message.dedup_key.filter(|_| message.is_changed);
         effects.append(entry.to_append(id));
         let entry = OutboxEntry::new(target.clone(), now.unix, message);
         self.outbox.insert(id, OutboxEntry { sent_at: now.monotonic, ..entry });
@@ -406,7 +412,9 @@ impl ReliableDelivery {
         }
         // This may be the only report that the recipient can be reached again. So the timer repeats the messages soon.
         let own = self.outbox.unsettled.values_mut().filter(|entry| entry.target == *target);
-        own.for_each(|entry| entry.is_deferred = false);
+        for entry in own {
+            entry.is_deferred = false;
+        }
     }
 
     /// The timer [`RETRY_TIMER`] has run out.
@@ -424,7 +432,8 @@ impl ReliableDelivery {
             None => entry.sent_at == 0 || entry.sent_at + RETRY_TIMEOUT <= now.monotonic,
         };
         let is_named = self.links_previous();
-        let (mut last, mut due) = (HashMap::new(), Vec::new());
+        let mut last = HashMap::new();
+        let mut due = Vec::new();
         for (id, entry) in &self.outbox.unsettled {
             let previous = last.insert(&entry.target, *id);
             if is_due(entry) {
@@ -434,8 +443,10 @@ impl ReliableDelivery {
         for (id, previous) in due {
             let Some(entry) = self.outbox.unsettled.get_mut(&id) else { continue };
             entry.sent_at = now.monotonic;
-            (entry.is_retry, entry.is_deferred) = (true, false);
-            let (target, mut stanza) = (entry.target.clone(), entry.message.stanza.clone());
+            entry.is_retry = true;
+            entry.is_deferred = false;
+            let target = entry.target.clone();
+            let mut stanza = entry.message.stanza.clone();
             if matches!(target, EntityKey::Domain(_)) && entry.accepted_at + DELAY_STAMP_THRESHOLD <= now.unix
             {
                 // This shows the remote domain, and the recipient, how long the message has waited.
@@ -464,7 +475,8 @@ mod tests {
     #[test]
     fn call_right_after_a_repeat_is_not_lost() {
         let jid = |text| BareJid::parse(text).unwrap();
-        let (target, at) = (EntityKey::Domain(jid("b.example")), |monotonic| Now { monotonic, unix: 1 });
+        let target = EntityKey::Domain(jid("b.example"));
+        let at = |monotonic| Now { monotonic, unix: 1 };
         let mut delivery =
             ReliableDelivery::new(EntityKey::User(jid("a@a.example")), InjectedBugs::default());
         let message = OutgoingMessage::internal(Stanza::message(MessageType::Chat));

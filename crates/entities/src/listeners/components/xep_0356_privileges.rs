@@ -105,7 +105,9 @@ impl PrivilegeView<'_> {
     }
 
     fn forward_presence(&mut self, presence: &Stanza, has_right: impl Fn(ComponentPrivileges) -> bool) {
-        self.components_with(has_right).into_iter().for_each(|to| self.send_copy(presence, to));
+        for to in self.components_with(has_right) {
+            self.send_copy(presence, to);
+        }
     }
 
     /// The components that have such rights over this account.
@@ -174,7 +176,8 @@ impl PrivilegeView<'_> {
             return Err(limit::full("open requests in a user's name", PENDING_MAX));
         }
         self.last += 1;
-        let (number, component) = (self.last, request.from.domain());
+        let number = self.last;
+        let component = request.from.domain();
         let id = format!("{ON_BEHALF_ID_PREFIX}{}-{number}-{component}", request.now.unix);
         let original_id = inner.id().unwrap_or_default().to_owned();
         self.pending.push(PendingPrivilegedIq { id: id.clone(), original_id, outer: request.stanza.clone() });
@@ -212,6 +215,8 @@ impl PrivilegeView<'_> {
         // The outer answer has the type of the inner one.
         let mut reply = Stanza::iq(answer.iq_type(), outer.id().unwrap_or_default()).with_from(self.jid());
         reply.push(&forwarded.child(inner.root()).close().build());
-        outer.from().into_iter().for_each(|to| self.send_copy(&reply, to.clone()));
+        if let Some(to) = outer.from() {
+            self.send_copy(&reply, to.clone());
+        }
     }
 }

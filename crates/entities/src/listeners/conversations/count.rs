@@ -57,7 +57,8 @@ impl UnreadCounter {
         own: &BareJid,
     ) -> Self {
         let marked = markers.iter().filter_map(|id| cipher.decode(id)).collect();
-        let (previous, chat) = (chat.last, ChatRecord { last: 0, behind: 0, ..chat });
+        let previous = chat.last;
+        let chat = ChatRecord { last: 0, behind: 0, ..chat };
         Self {
             chat,
             previous,
@@ -112,7 +113,9 @@ impl UnreadCounter {
             let change = names().find_map(|name| self.changed.get(&(author.clone(), name.clone())));
             let Some(shown) = change.copied().unwrap_or(Some(id)) else { return };
             if self.chat.last == 0 {
-                (self.chat.last, self.chat.at, self.chat.shown) = (id.0, entry.at, shown.0);
+                self.chat.last = id.0;
+                self.chat.at = entry.at;
+                self.chat.shown = shown.0;
             }
             self.chat.behind += u64::from(!self.is_read);
         }
@@ -121,7 +124,8 @@ impl UnreadCounter {
     fn mark_read_up_to(&mut self, id: LogId) {
         self.is_read = true;
         if id.0 > self.chat.read {
-            (self.chat.read, self.chat.is_flagged) = (id.0, false);
+            self.chat.read = id.0;
+            self.chat.is_flagged = false;
         }
     }
 

@@ -16,9 +16,8 @@ use crate::protocol::conversations::{ChatListRequest, RefreshChats};
 use crate::stored;
 use crate::user::{
     AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,
-    ListenerRecoverFn, ProtocolFeature, RequestOrigin,
+    ListenerRecoverFn, ProtocolFeature, RequestOrigin, and_then, exclusive,
 };
-use crate::user::{and_then, exclusive};
 use records::{ChatListSummary, ReadMarker, SUMMARY};
 use stentor_engine::FormatLevel;
 use stentor_xml::Element;

@@ -160,7 +160,8 @@ fn read(chat: ChatRecord, is_read: bool) -> ChatRecord {
 /// Shows or changes the properties of a chat. All clients hear of a change.
 pub(super) fn handle_conversation(view: &mut ConversationView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     with_chat(view, request, |view, request, old| {
-        let (now, mut chat) = (request.now.unix, old.clone());
+        let now = request.now.unix;
+        let mut chat = old.clone();
         let element = |name, chat: &ChatRecord| {
             properties(
                 ElementBuilder::new(name, CONVERSATION).attr("jid", chat.address()),
@@ -182,7 +183,9 @@ pub(super) fn handle_conversation(view: &mut ConversationView<'_>, request: &IqR
                 chat = read(chat, is_read);
             }
             view.put_chat(Some(&old), Some(&chat))?;
-            (0..view.clients().len()).for_each(|client| view.notify(client, [element("x", &chat)]));
+            for client in 0..view.clients().len() {
+                view.notify(client, [element("x", &chat)]);
+            }
         }
         Ok(HandlerResponse::Payload(element("query", &chat)))
     })

@@ -113,7 +113,10 @@ fn load_messages(
 ) -> HandlerResult {
     let queries = selected.iter().take(chat_query.max).map(|chat| view.displayed_entry_query(chat)).collect();
     query_then(queries, move |view: &mut ConversationView<'_>, request, rows| {
-        let (count, mut page, mut gone, mut bytes) = (selected.len(), Vec::new(), ChangedChats::new(), 0);
+        let count = selected.len();
+        let mut page = Vec::new();
+        let mut gone = ChangedChats::new();
+        let mut bytes = 0;
         for (chat, rows) in selected.into_iter().zip(rows) {
             match log_rows(Some(rows)).pop().and_then(|row| view.parse_entry(&chat, &row)) {
                 None => _ = gone.insert(chat.with),
@@ -163,7 +166,9 @@ impl ConversationView<'_> {
         let mut message = Stanza::message(MessageType::Normal);
         message.set_from(Some(self.jid().to_jid()));
         message.set_to(self.clients().get(client).map(|client| client.jid.clone().into()));
-        elements.into_iter().for_each(|element| message.push(&element));
+        for element in elements {
+            message.push(&element);
+        }
         self.deliver(client, &message);
     }
 }

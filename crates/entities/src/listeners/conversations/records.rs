@@ -86,7 +86,8 @@ impl ChatRecord {
 
     /// Asks for chats whose last message lies between two entries.
     pub(super) fn query_between((after, before): (u64, u64), is_backward: bool, limit: u32) -> StoreQuery {
-        let (after, before) = (Some(format!("{after:016x}~").into()), Some(format!("{before:016x}").into()));
+        let after = Some(format!("{after:016x}~").into());
+        let before = Some(format!("{before:016x}").into());
         StoreQuery::RecordsBetween { collection: BY_LAST, after, before, is_backward, limit }
     }
 

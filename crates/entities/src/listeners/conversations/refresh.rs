@@ -73,8 +73,8 @@ fn scan_log(after: LogId, mut changed: ChangedChats) -> HandlerResult {
                     _ => entry.stanza.to().map(contact),
                 },
             ));
-            let (cursor, has_more) =
-                (rows.last().map_or(after, |row| row.id), rows.len() == BATCH_SIZE as usize);
+            let cursor = rows.last().map_or(after, |row| row.id);
+            let has_more = rows.len() == BATCH_SIZE as usize;
             if has_more && changed.len() < CHANGED_MAX {
                 return scan_log(cursor, changed);
             }

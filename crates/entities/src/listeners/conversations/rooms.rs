@@ -58,7 +58,8 @@ impl ConversationView<'_> {
                 limit,
             };
         };
-        let (after, before) = (LogId(log.start), before.min(LogId(log.last).next()));
+        let after = LogId(log.start);
+        let before = before.min(LogId(log.last).next());
         StoreQuery::ForOwner(
             EntityKey::Room(room),
             Box::new(StoreQuery::LogBetween { contact: None, after, before, is_backward: true, limit }),

@@ -40,7 +40,8 @@ pub(super) fn handle_inbox(view: &mut ConversationView<'_>, request: &IqRequest<
                     [entry].into_iter().chain(has_messages.then(|| add_forwarded(result, last).build())),
                 );
             }
-            let (set, totals) = (found.result_set(view), view.summary()?);
+            let set = found.result_set(view);
+            let totals = view.summary()?;
             let fin = ElementBuilder::new("fin", NS)
                 .attr("total", totals.chats.to_string())
                 .attr("unread", totals.unread_chats.to_string())

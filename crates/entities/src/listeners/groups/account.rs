@@ -9,11 +9,9 @@ use crate::protocol::{InternalElement, json};
 use crate::stored;
 use crate::user::collection::STATE;
 use crate::user::{
-    AccountFact, AccountListener, AccountView, FilterStage, HandlerResult, IqTarget, ListenerRecoverFn,
-    RequestOrigin,
-};
-use crate::user::{
-    FilterStep, HandlerResponse, IqRequest, SharedContacts, and_then, exclusive, query_then, respond_with,
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, ListenerRecoverFn, RequestOrigin, SharedContacts, and_then, exclusive, query_then,
+    respond_with,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -109,7 +107,8 @@ fn check_update(
     if update.version < account.version {
         return Ok(HandlerResponse::Deferred);
     }
-    let (before, next) = (account.groups.get(&update.id).cloned(), update.membership.as_ref());
+    let before = account.groups.get(&update.id).cloned();
+    let next = update.membership.as_ref();
     let is_full = next.is_some() && before.is_none() && account.groups.len() >= GROUPS_MAX;
     if is_full {
         let text =
@@ -155,7 +154,8 @@ impl AccountGroupsView<'_> {
     }
 
     fn confirm(&mut self, GroupUpdate { id, version, .. }: GroupUpdate, missing: Option<usize>) {
-        let (local, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(self.jid()));
+        let local = self.jid().local().unwrap_or_default().to_owned();
+        let key = groups::key(self.jid());
         let answer = GroupUpdateAck { id, version, local, missing }.to_command(key.jid());
         self.out.relay(key, answer);
     }
@@ -166,7 +166,8 @@ impl AccountGroupsView<'_> {
             && self.hosts().injected_bugs.is_enabled(InjectedBugs::KEEP_CONTACTS_OF_A_GROUP);
         let contacts = SharedContacts { id: &update.id, label, contacts: &update.contacts };
         let missing = if keeps { 0 } else { self.share_contacts(contacts) };
-        (self.v, self.version) = (1, update.version);
+        self.v = 1;
+        self.version = update.version;
         match &update.membership {
             Some(membership) => self.groups.insert(update.id.clone(), membership.clone()),
             None => self.groups.remove(&update.id),
@@ -174,7 +175,8 @@ impl AccountGroupsView<'_> {
         let record = json(&**self);
         self.out.put(STATE, GROUPS_RECORD, record);
         if missing > 0 {
-            let (jid, most) = (self.jid(), self.hosts().limits.roster_items_max);
+            let jid = self.jid();
+            let most = self.hosts().limits.roster_items_max;
             let text = format!(
                 "The roster of {jid} can have {most} contacts, so it lacks {missing} of the group {label}."
             );

@@ -50,7 +50,8 @@ impl RoomView<'_, GroupRoomListener> {
         if is_stranger || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {
             return;
         }
-        let (id, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(&host));
+        let id = self.jid().local().unwrap_or_default().to_owned();
+        let key = groups::key(&host);
         let report = GroupRoomLoss { id, local }.to_message(self.jid(), key.jid());
         self.post([(key, report)]);
     }
@@ -68,7 +69,8 @@ impl RoomView<'_, GroupRoomListener> {
             }
             // The room of an earlier group takes nobody in. The members of that group may still have to leave.
             let is_own = claim.belongs_to(update.created);
-            (claim.version, since) = (update.version, is_own.then_some(claim.since));
+            claim.version = update.version;
+            since = is_own.then_some(claim.since);
             let is_renamed = is_own && std::mem::replace(&mut claim.name, update.name.clone()) != update.name;
             let record = json(claim);
             self.out.put(ROOM, ROOM_RECORD, record);
@@ -80,7 +82,8 @@ impl RoomView<'_, GroupRoomListener> {
                 self.sync_member(&user, *is_member && is_own);
             }
         }
-        let (id, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(&host));
+        let id = self.jid().local().unwrap_or_default().to_owned();
+        let key = groups::key(&host);
         let users = update.people.into_iter().map(|(local, _)| local).collect();
         let answer =
             GroupRoomUpdateAck { id, version: update.version, people: users, since }.to_command(key.jid());
@@ -93,13 +96,18 @@ impl RoomView<'_, GroupRoomListener> {
             self.configure(|config| {
                 config.name.clone_from(&update.name);
                 // Clients encrypt in a room that has only members, and shows their addresses.
-                (config.is_members_only, config.is_non_anonymous, config.is_persistent) = (true, true, true);
-                (config.is_public, config.members_invite) = (false, false);
+                config.is_members_only = true;
+                config.is_non_anonymous = true;
+                config.is_persistent = true;
+                config.is_public = false;
+                config.members_invite = false;
             });
         } else if !(update.is_imported && self.is_imported()) {
             return;
         }
-        let (host, name, version) = (update.host.clone(), update.name.clone(), update.version);
+        let host = update.host.clone();
+        let name = update.name.clone();
+        let version = update.version;
         self.0 = Some(RoomClaim { v: 1, host, name, since: version, version });
     }
 

@@ -6,7 +6,8 @@
 use super::PepView;
 use super::relation::RosterDependentNodes;
 use crate::lazy_box::ConstEmpty;
-use crate::protocol::{InternalElement, json, nodes::PresenceInterest};
+use crate::protocol::nodes::PresenceInterest;
+use crate::protocol::{InternalElement, json};
 use crate::user::FilterStep;
 use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,8 @@
 
 use super::{PepView, parse_node, parse_nodes, query, query_all};
 use crate::RouteTarget;
-use crate::protocol::{InternalElement, nodes::LastItemsRequest};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::LastItemsRequest;
 use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::{NAME_MAX, NodeRecord, event};
 use crate::stanza::xep_0203_delay;

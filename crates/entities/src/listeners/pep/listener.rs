@@ -6,10 +6,9 @@ use super::rights::{NodeGrants, RIGHTS_RECORD};
 use super::xep_0398_avatars::{self as avatars, AVATAR_RECORD, METADATA_NODE};
 use super::{
     PepListener, PepView, ROUND_TIMER, SUSPECT_CLIENTS_TIMER, USAGE_RECORD, last_items, maintenance,
-    relation, transfer,
+    relation, transfer, xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep,
+    xep_0292_vcard4 as vcard4, xep_0402_bookmarks as bookmarks, xep_0490_displayed as displayed,
 };
-use super::{xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep};
-use super::{xep_0292_vcard4 as vcard4, xep_0402_bookmarks as bookmarks, xep_0490_displayed as displayed};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{GetRosterRelation, LastItemsRequest, PepMaintenance, SetBookmark};
 use crate::pubsub::model::item::{ItemRecord, NODES};
@@ -49,7 +48,9 @@ impl AccountListener for PepListener {
             AccountFact::Removing { knows_services } => account.leave_nodes(knows_services),
             AccountFact::ClientDetached { client, is_closed } => {
                 account.with_publish_tracker(|answers, clients, out| {
-                    clients.get(client).into_iter().for_each(|it| answers.on_disconnect(it, is_closed, out));
+                    if let Some(it) = clients.get(client) {
+                        answers.on_disconnect(it, is_closed, out);
+                    }
                 })
             }
             AccountFact::PresenceBroadcast(presence)

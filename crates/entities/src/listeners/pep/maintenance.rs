@@ -6,7 +6,8 @@
 
 use super::rights::grant_holders;
 use super::{PepUsage, PepView, parse_nodes, query_all};
-use crate::protocol::{InternalElement, nodes::PepMaintenance};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::PepMaintenance;
 use crate::pubsub::model::NodeRecord;
 use crate::pubsub::model::item::{self, ITEMS};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOrigin, query_then};
@@ -66,7 +67,8 @@ impl PepView<'_> {
     fn delete_expired(&mut self, nodes: Vec<(Box<str>, NodeRecord)>, query_result: Vec<QueryResult>) {
         let mut next = Vec::new();
         for ((name, mut node), query_result) in nodes.into_iter().zip(query_result) {
-            let (before, items) = (node.bytes, item::parse_items(&name, Some(query_result)));
+            let before = node.bytes;
+            let items = item::parse_items(&name, Some(query_result));
             let (expired, kept): (Vec<_>, Vec<_>) =
                 items.iter().partition(|(_, item)| node.config.has_expired(item, self.now.unix));
             next.extend(

@@ -12,7 +12,8 @@
 
 use super::PepView;
 use super::xep_0115_interests::{ClientCapabilities, capabilities, wants};
-use crate::protocol::{InternalElement, nodes::SubscribedAddresses};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::SubscribedAddresses;
 use crate::pubsub::model::{NodeRecord, event};
 use crate::user::FilterStep;
 use std::collections::HashMap;
@@ -35,7 +36,9 @@ impl PepView<'_> {
     pub(super) fn notify(&mut self, name: &str, node: &NodeRecord, event: &Element) {
         let subscribed: Vec<Jid> = node.subscribers().filter_map(|jid| Jid::parse(jid).ok()).collect();
         let mut by_person = HashMap::<&str, Vec<Jid>>::new();
-        subscribed.iter().for_each(|jid| by_person.entry(jid.bare()).or_default().push(jid.clone()));
+        for jid in subscribed.iter() {
+            by_person.entry(jid.bare()).or_default().push(jid.clone());
+        }
         let of = |who: &BareJid| by_person.get(who.as_str()).map_or(&[][..], Vec::as_slice);
         let stanza = self.notification(event);
         let own = of(self.jid());
@@ -49,7 +52,9 @@ impl PepView<'_> {
                     let is_missed =
                         |jid: &&Jid| !clients.contains(jid) && (!jid.is_bare() || clients.is_empty());
                     let all = clients.iter().chain(own.iter().filter(is_missed));
-                    all.for_each(|jid| self.send_copy(&stanza, jid.clone()));
+                    for jid in all {
+                        self.send_copy(&stanza, jid.clone());
+                    }
                 }
                 None => self.send_to_contact(&stanza, contact, own, false),
             }
@@ -78,7 +83,8 @@ impl PepView<'_> {
     /// Sends the last item of a node to a new subscriber, unless the client has it already because it asked for
     /// notifications (4.3.4).
     pub(super) fn send_last_to_subscriber(&mut self, who: &Jid, name: &str, stanza: &Stanza) {
-        let (contact, subscribed) = (who.to_bare(), std::slice::from_ref(who));
+        let contact = who.to_bare();
+        let subscribed = std::slice::from_ref(who);
         if contact == *self.jid() {
             return self.dispatch_to_clients(name, stanza, EventRecipients { subscribed, is_last: true });
         }

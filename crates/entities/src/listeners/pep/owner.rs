@@ -96,7 +96,8 @@ pub(crate) fn delete_or_purge(verb: Xml<'_>) -> HandlerResult {
                 if is_deleted {
                     account.out.delete(NODES, name.clone());
                     let PepUsage { nodes: pep_view, bytes, .. } = account.usage;
-                    let (pep_view, bytes) = (pep_view.saturating_sub(1), bytes.saturating_sub(before));
+                    let pep_view = pep_view.saturating_sub(1);
+                    let bytes = bytes.saturating_sub(before);
                     let usage = PepUsage { nodes: pep_view, bytes, ..account.usage };
                     account.set_usage(usage);
                 } else {

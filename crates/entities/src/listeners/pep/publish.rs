@@ -127,7 +127,9 @@ impl PepView<'_> {
         if let Some(max) = node.config.payload_max(NodeHost::Account).filter(|max| xml.len() > *max) {
             return Err(PubSubError::TooBig("An item of this node", max).into());
         }
-        let (count, bytes, last) = (node.count, node.bytes, node.last.clone());
+        let count = node.count;
+        let bytes = node.bytes;
+        let last = node.last.clone();
         let id = id.unwrap_or_else(|| node.next_id(request.now.unix));
         let place = node.publish(&id, xml.len(), replaced)?;
         let item = ItemRecord::new(place.position, request.now.unix, xml);
@@ -260,7 +262,9 @@ pub(crate) fn remove_items(name: Box<str>, ids: Vec<Box<str>>, must_notify: bool
                     let item = item::parse_item(Some(query_result)).ok_or(PubSubError::NodeNotFound)?;
                     node.on_item_removed(id, item.xml.len() as u64);
                 }
-                ids.iter().for_each(|id| account.out.delete(ITEMS, item::key(&name, id)));
+                for id in ids.iter() {
+                    account.out.delete(ITEMS, item::key(&name, id));
+                }
                 account.put_node(&name, Some(before), &node);
                 if must_notify || node.config.notifies_retract() {
                     let event = event::retracted(&name, ids.iter().map(AsRef::as_ref));

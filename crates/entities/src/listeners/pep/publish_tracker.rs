@@ -216,7 +216,9 @@ impl PublishTracker {
         }
         self.round += 1;
         self.since = self.since.max((self.round + 1).saturating_sub(RESPONSE_TTL_TICKS.into()));
-        self.pending.iter_mut().for_each(|it| it.ticks = it.ticks.map(|ticks| ticks.saturating_sub(1)));
+        for it in self.pending.iter_mut() {
+            it.ticks = it.ticks.map(|ticks| ticks.saturating_sub(1));
+        }
         self.pending.retain(|it| it.ticks != Some(0));
         self.is_changed = true;
         if self.ticks > 1 {
@@ -247,7 +249,8 @@ impl PepView<'_> {
                 let id = stanza.id().unwrap_or_default();
                 let dedup_key = DedupKey::from_parts([to.as_str(), id, payload.bytes]);
                 // The log's ids are above those of an earlier account with this name, and grow faster than its rounds.
-                let (now, first) = (self.now, self.delivery().tail().0);
+                let now = self.now;
+                let first = self.delivery().tail().0;
                 let new = || {
                     Box::new(PublishTracker {
                         round: first,
@@ -290,7 +293,8 @@ impl PepView<'_> {
         let is_answer =
             stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
         if is_answer && stanza.from().is_some_and(|from| self.hosts().is_pubsub_service(from.domain())) {
-            let (now, name) = (self.now, stanza.to().and_then(Jid::resource).unwrap_or_default());
+            let now = self.now;
+            let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
             self.with_publish_tracker(|tracker, _, out| {
                 if tracker.record_response(
                     DedupKey::from_parts([stanza.id().unwrap_or_default()]),

@@ -1,9 +1,8 @@
 //! The import and export of an account's nodes, private storage and vCard. Nobody is notified.
 
-use super::PepView;
-use super::xep_0049_private_storage as private;
 use super::{
-    NODES_MAX, PepUsage, default_config, rights, xep_0054_vcard as vcard, xep_0398_avatars as avatars,
+    NODES_MAX, PepUsage, PepView, default_config, rights, xep_0049_private_storage as private,
+    xep_0054_vcard as vcard, xep_0398_avatars as avatars,
 };
 use crate::pubsub::model::item::{self, ITEMS, NODES};
 use crate::pubsub::model::transfer::{describe_error, exported_item, parse_affiliation};
@@ -27,7 +26,9 @@ impl PepView<'_> {
     pub(super) fn clear_nodes(&mut self, records: &[(String, String)]) {
         for collection in IMPORTED_COLLECTIONS {
             let own = records.iter().filter(|(name, _)| name == collection.0);
-            own.for_each(|(_, key)| self.out.delete(collection, &**key));
+            for (_, key) in own {
+                self.out.delete(collection, &**key);
+            }
         }
         self.set_usage(PepUsage::default());
         avatars::record_avatar(self, None);
@@ -70,8 +71,10 @@ impl PepView<'_> {
                 self.imported_node(node)?.subscribe(jid.as_str()).map_err(describe_error)?;
             }
             TransferRecord::Item(given) => {
-                let (at, node) = (self.now, self.imported_node(&given.node)?);
-                let (item, expiry) = (node.import_item(at, given)?, node.config.expiry());
+                let at = self.now;
+                let node = self.imported_node(&given.node)?;
+                let item = node.import_item(at, given)?;
+                let expiry = node.config.expiry();
                 self.out.put(ITEMS, item::key(&given.node, &given.id), item.to_json());
                 if let Some(expiry) = expiry {
                     self.schedule_expiry(item.at + expiry);

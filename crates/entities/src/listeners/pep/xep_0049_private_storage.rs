@@ -135,7 +135,9 @@ fn handle_set(request: &IqRequest<'_>) -> HandlerResult {
                 return Err(PubSubError::QuotaExceeded("Private storage", max as u64, unit).into());
             }
         }
-        given.into_iter().for_each(|(key, json)| account.out.put(PRIVATE, key, json));
+        for (key, json) in given {
+            account.out.put(PRIVATE, key, json);
+        }
         Ok(HandlerResponse::Empty)
     };
     query_then(vec![all], next)

@@ -17,7 +17,8 @@ use sha1::{Digest, Sha1};
 use stentor_engine::{Collection, QueryResult, StoreQuery};
 use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
-use stentor_xmpp::{IqType, StanzaCondition, StanzaError, ns::VCARD};
+use stentor_xmpp::ns::VCARD;
+use stentor_xmpp::{IqType, StanzaCondition, StanzaError};
 
 /// The specification.
 pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {

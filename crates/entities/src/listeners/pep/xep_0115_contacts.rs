@@ -83,7 +83,9 @@ impl PepListener {
     pub(crate) fn mark_contacts_suspect(&mut self, domain: &str) {
         let contacts = self.contact_clients.contacts.iter_mut().flatten();
         let of_domain = contacts.filter(|(contact, _)| contact.domain() == domain);
-        of_domain.flat_map(|(_, clients)| clients).for_each(|client| client.is_suspect = true);
+        for client in of_domain.flat_map(|(_, clients)| clients) {
+            client.is_suspect = true;
+        }
     }
 }
 
@@ -144,7 +146,8 @@ impl ContactClients {
         }
         let clients = contacts.entry(contact).or_default();
         if clients.len() < CLIENTS_MAX {
-            let (jid, name) = (from.clone(), name.into());
+            let jid = from.clone();
+            let name = name.into();
             clients.push(ContactClient {
                 jid,
                 name,
@@ -198,7 +201,9 @@ impl PepView<'_> {
             if from.is_bare() {
                 // Many clients do not know that this stands for all clients of the contact.
                 let gone = self.contact_clients.matching(&from.to_bare(), |_| true);
-                gone.into_iter().for_each(|client| self.on_contact_client_lost(client));
+                for client in gone {
+                    self.on_contact_client_lost(client);
+                }
             }
             return self.contact_clients.forget(from);
         }
@@ -257,7 +262,8 @@ impl PepView<'_> {
             self.contact_clients.last += 1;
             let id = format!("capabilities-{}", self.contact_clients.last);
             let request = Stanza::iq(IqType::Get, &id).with(&query).with_from(self.jid());
-            let (id, client) = (id.into(), jid.clone());
+            let id = id.into();
+            let client = jid.clone();
             self.contact_clients.requests.push(ContactCapsRequest { id, client, at: now.monotonic });
             self.send_copy(&request, jid.clone());
         }
@@ -294,9 +300,10 @@ impl PepView<'_> {
     pub(crate) fn send_last_to_contact(&mut self, contact: &BareJid) {
         let contacts = self.contact_clients.contacts.as_mut();
         let Some(clients) = contacts.and_then(|contacts| contacts.get_mut(contact)) else { return };
-        clients
-            .iter_mut()
-            .for_each(|client| (client.is_new, client.served) = (true, NotifyInterests::default()));
+        for client in clients.iter_mut() {
+            client.is_new = true;
+            client.served = NotifyInterests::default();
+        }
         for jid in clients.iter().map(|client| client.jid.clone()).collect::<Vec<_>>() {
             self.discover_contact_interests(&jid);
         }

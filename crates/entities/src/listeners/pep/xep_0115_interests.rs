@@ -97,10 +97,11 @@ impl PepView<'_> {
                 .filter(|_| !same.is_request_pending() && !resource.listener_data.is_greeted)?;
             return self.set_interests(index, interests);
         }
-        let (client, is_verifiable) =
-            (resource.jid.to_jid(), caps.as_ref().and_then(|c| c.attribute("hash")) == Some("sha-1"));
+        let client = resource.jid.to_jid();
+        let is_verifiable = caps.as_ref().and_then(|c| c.attribute("hash")) == Some("sha-1");
         let capabilities: &mut ClientCapabilities = self.client_data(index)?.states.entry();
-        (capabilities.hash, capabilities.is_verifiable) = (hash.into(), is_verifiable);
+        capabilities.hash = hash.into();
+        capabilities.is_verifiable = is_verifiable;
         if let Some(known) = self.hosts().caps_cache.get(hash).filter(|_| is_verifiable) {
             return self.set_interests(index, known);
         }
@@ -194,7 +195,9 @@ pub(super) fn caps_hash(info: &Element) -> Option<String> {
         match child.name() {
             "identity" => {
                 let lang = child.attribute_in(ns::XML, "lang").unwrap_or_default();
-                let (category, kind, name) = (attribute("category"), attribute("type"), attribute("name"));
+                let category = attribute("category");
+                let kind = attribute("type");
+                let name = attribute("name");
                 let identity = DiscoIdentity { category, kind, lang, name };
                 if read.identities.contains(&identity) {
                     return None;

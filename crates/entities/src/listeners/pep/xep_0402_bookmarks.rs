@@ -76,8 +76,8 @@ pub(crate) fn notify_legacy_clients(
 pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmark) -> HandlerResult {
     let id: Box<str> = room.into();
     let Some(name) = name else { return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true) };
-    let (query, new) =
-        (item::query(BOOKMARKS, &id), ElementBuilder::new("conference", BOOKMARKS).attr("name", name));
+    let query = item::query(BOOKMARKS, &id);
+    let new = ElementBuilder::new("conference", BOOKMARKS).attr("name", name);
     let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
         let new = match (item::parse_item(query_result.first()).and_then(|item| item.payload()), old_name) {
             (None, None) => new.attr("autojoin", "true"),

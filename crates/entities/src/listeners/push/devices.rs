@@ -56,8 +56,8 @@ impl PushView<'_> {
             .min()
             .and_then(|it| BareJid::parse(it).ok());
         let Some(host) = host.filter(|_| !devices.keys().eq(&self.claims)) else { return };
-        let (own, before) =
-            (self.jid().clone(), std::mem::replace(&mut self.claims, devices.keys().cloned().collect()));
+        let own = self.jid().clone();
+        let before = std::mem::replace(&mut self.claims, devices.keys().cloned().collect());
         let ended = before.iter().filter(|device| !devices.contains_key(*device));
         let ended = ended.map(|device| ReleasePushDevice { device: device.clone() }.to_message(&own, &host));
         let new = devices.iter().filter(|(device, _)| !before.contains(*device));
@@ -120,8 +120,8 @@ impl PushView<'_> {
             && self.query(vec![query], move |host, query_result| {
                 match (&query_result[..], host.lookups.get_mut(&device)) {
                     ([QueryResult::Record(record)], Some(lookup)) => {
-                        (lookup.is_read, lookup.owner) =
-                            (true, record.as_ref().and_then(|it| stored::decode(&it.value)));
+                        lookup.is_read = true;
+                        lookup.owner = record.as_ref().and_then(|it| stored::decode(&it.value));
                     }
                     _ => drop(host.lookups.remove(&device)),
                 }

@@ -121,8 +121,8 @@ impl PushView<'_> {
 
     /// Adds the notification for a stanza, and sends it unless a call is under way.
     pub(super) fn notify_app(&mut self, at: u64, number: u8, reason: NotificationKind, stanza: &Stanza) {
-        let (id, has_content) =
-            (archive_id(self.jid(), stanza), self.app_for(number).is_some_and(|it| it.has_content));
+        let id = archive_id(self.jid(), stanza);
+        let has_content = self.app_for(number).is_some_and(|it| it.has_content);
         let is_of_room =
             stanza.message_type() == MessageType::Groupchat || stanza.has_child("x", ns::MUC_USER);
         let sender =
@@ -146,7 +146,9 @@ impl PushView<'_> {
 
     /// Begins the call for the first notification that waits.
     pub(super) fn call_app(&mut self, at: u64, number: u8) {
-        self.client(number).into_iter().for_each(|client| client.busy_until = at + CALL_TIMEOUT);
+        if let Some(client) = self.client(number) {
+            client.busy_until = at + CALL_TIMEOUT;
+        }
         match self.app_for(number).is_some_and(|app| app.has_content) {
             true => self.emit(AccountFact::UnreadRequested(&number.to_string())),
             false => self.call_with_count(number, None),
@@ -170,7 +172,8 @@ impl PushView<'_> {
         };
         let (id, last_message_sender, last_message_body) =
             first.map_or((None, None, None), |it| (it.id, it.sender, it.text));
-        let (kind, account) = (kind.to_owned(), self.jid().to_string());
+        let kind = kind.to_owned();
+        let account = self.jid().to_string();
         let notification =
             PushNotification { kind, account, id, last_message_sender, last_message_body, message_count };
         let call = PushRequest { to: client.registered(app), notification }.to_iq().with_from(self.jid());
@@ -186,7 +189,8 @@ impl PushView<'_> {
         let is_called =
             |it: &PushRegistration| it.since == request.to.since && *it.resource == *request.to.resource;
         let Some(client) = self.clients.iter_mut().find(|it| is_called(it)) else { return };
-        let (number, pending) = (client.number, client.pending);
+        let number = client.number;
+        let pending = client.pending;
         client.busy_until = 0;
         match verdict {
             PushVerdict::Gone => self.clients.retain(|it| it.number != number),
@@ -201,11 +205,12 @@ impl PushView<'_> {
             }
             PushVerdict::Later(_) | PushVerdict::Misconfigured => {
                 let asked = if let PushVerdict::Later(pause) = verdict { pause } else { 0 };
-                (client.answer, client.woken, client.busy_until) =
-                    (Some((at, Some(answer.into()))), None, at + asked);
-                pending
-                    .into_iter()
-                    .for_each(|pending| self.schedule_retry(number, pending.retry_delay().max(asked)));
+                client.answer = Some((at, Some(answer.into())));
+                client.woken = None;
+                client.busy_until = at + asked;
+                if let Some(pending) = pending {
+                    self.schedule_retry(number, pending.retry_delay().max(asked));
+                }
             }
         }
         self.store_registrations();

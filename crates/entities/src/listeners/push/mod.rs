@@ -12,10 +12,9 @@ use crate::protocol::push::{PushDeviceMessage, PushResponse};
 use crate::protocol::{InternalElement, IqPayload};
 use crate::transfer::ImportResult;
 use crate::user::{
-    AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,
-    ListenerRecoverFn, ProtocolFeature, WakeableClient,
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, ListenerRecoverFn, ProtocolFeature, WakeableClient, add_stanza_id, respond_with,
 };
-use crate::user::{FilterStage, FilterStep, add_stanza_id, respond_with};
 use std::collections::BTreeMap;
 use stentor_engine::StoredRecord;
 use stentor_transfer::TransferRecord;

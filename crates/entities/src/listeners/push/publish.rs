@@ -54,7 +54,8 @@ impl PushView<'_> {
         pending.tries += 1;
         client.pending = Some(pending);
         if pending.reason.is_some() {
-            (client.woken, client.awaited) = (Some(at), None);
+            client.woken = Some(at);
+            client.awaited = None;
         }
         let mut publication = Stanza::iq(IqType::Set, &format!("{ID_PREFIX}{number}"));
         publication.push(&client.publication(pending.reason));
@@ -161,7 +162,10 @@ impl PushRegistration {
 
     pub(super) fn record_success(&mut self, at: u64) {
         self.answer = Some((at, None));
-        (self.pending, self.refusals, self.refused_since, self.is_off) = (None, 0, None, false);
+        self.pending = None;
+        self.refusals = 0;
+        self.refused_since = None;
+        self.is_off = false;
     }
 
     fn record_rejection(&mut self, at: u64, error: &StanzaError) {

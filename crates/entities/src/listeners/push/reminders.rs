@@ -51,7 +51,9 @@ impl PushView<'_> {
     pub(crate) fn cancel_reminder(&mut self, name: &str) {
         let predicate = |client: &PushRegistration| &*client.resource == name && client.is_in_rooms;
         if self.clients.iter().any(predicate) {
-            self.clients.iter_mut().filter(|it| predicate(it)).for_each(|it| it.is_in_rooms = false);
+            for it in self.clients.iter_mut().filter(|it| predicate(it)) {
+                it.is_in_rooms = false;
+            }
             self.store_registrations();
         }
     }
@@ -62,7 +64,8 @@ impl PushView<'_> {
         if self.clients.is_empty() || !self.status().exists {
             return;
         }
-        let (mut is_changed, mut untimed) = (false, Vec::new());
+        let mut is_changed = false;
+        let mut untimed = Vec::new();
         let (push, resources, _) = self.split();
         for client in &mut push.clients {
             let resource = resources.iter().find(|resource| resource.name() == &*client.resource);

@@ -77,7 +77,9 @@ impl PushView<'_> {
             StanzaKind::Presence => false,
         };
         let named = stanza.to().and_then(Jid::resource).filter(|_| is_for_one);
-        let (mut sleeping, hosts, own) = (Vec::new(), Arc::clone(self.hosts()), self.jid().clone());
+        let mut sleeping = Vec::new();
+        let hosts = Arc::clone(self.hosts());
+        let own = self.jid().clone();
         let (push, resources, out) = self.split();
         for client in &mut push.clients {
             let predicate = named.is_none_or(|name| name == &*client.resource);
@@ -130,7 +132,8 @@ impl PushView<'_> {
         }
         let chat = |stanza: &Stanza| stanza.from().map(|from| from.to_bare());
         let queries = stanzas.iter().filter_map(chat).map(|chat| item::query(ns::BOOKMARKS, chat.as_str()));
-        let (asked, mut unmuted) = (clients.clone(), stanzas.clone());
+        let asked = clients.clone();
+        let mut unmuted = stanzas.clone();
         let then = move |account: &mut PushView<'_>, query_result: Vec<QueryResult>| {
             let mut bookmarks =
                 query_result.iter().map(|row| item::parse_item(Some(row)).and_then(|item| item.payload()));

@@ -146,7 +146,8 @@ pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>
             if service == account.jid().to_jid() {
                 return Err(StanzaCondition::NotAcceptable.into());
             }
-            let (service, node) = (service.as_str().into(), node.into());
+            let service = service.as_str().into();
+            let node = node.into();
             let new = PushRegistration::new(request.now, service, node, resource, options);
             new.check_app(account.hosts(), account.jid())?;
             let is_direct = new.own_device(account.hosts(), account.jid()).is_some();
@@ -179,7 +180,9 @@ impl PushListener {
         let Some(PushRecord { mut clients, claims, .. }) = stored::decode(value) else {
             return Self::default();
         };
-        clients.iter_mut().for_each(|it| it.device = it.options.as_deref().and_then(parse_device));
+        for it in clients.iter_mut() {
+            it.device = it.options.as_deref().and_then(parse_device);
+        }
         Self { clients, claims, ..Self::default() }
     }
 

@@ -8,12 +8,10 @@ pub(crate) use nicknames::ReportAuthorResolver;
 use crate::admin_tasks::reports::{self, UserReport};
 use crate::admin_tasks::{self, AdminCommand};
 use crate::protocol::InternalElement;
-use crate::user::FilterStep;
 use crate::user::{
-    AccountFact, AccountListener, AccountView, FilterStage, IqRequest, IqTarget, ProtocolFeature, exclusive,
-    query_then,
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, ProtocolFeature, exclusive, query_then,
 };
-use crate::user::{HandlerResponse, HandlerResult};
 use stentor_engine::{EntityKey, FormatLevel, QueryResult};
 use stentor_xmpp::Stanza;
 
@@ -52,7 +50,9 @@ impl AccountListener for AbuseReportListener {
         let report = (filter_stage == FilterStage::Guarded && host.jid().local().is_none())
             .then(|| UserReport::from_stanza(stanza));
         let Some(report) = report.flatten() else { return FilterStep::Continue };
-        report.records().for_each(|(collection, name, value)| host.out.put(collection, name, value));
+        for (collection, name, value) in report.records() {
+            host.out.put(collection, name, value);
+        }
         if let Some(room) = nicknames::room_to_query(host.hosts(), host.jid(), &report) {
             let query = report.to_command(&room);
             host.out.relay(EntityKey::Room(room), query);
@@ -90,10 +90,9 @@ impl AbuseReportView<'_> {
     /// Removes the reports that the store has read, and counts them.
     fn remove_reports(&mut self, query_result: &[QueryResult]) -> usize {
         let (found, _) = reports::parse_reports(query_result);
-        found
-            .iter()
-            .flat_map(UserReport::records)
-            .for_each(|(collection, name, _)| self.out.delete(collection, name));
+        for (collection, name, _) in found.iter().flat_map(UserReport::records) {
+            self.out.delete(collection, name);
+        }
         found.len()
     }
 
@@ -102,13 +101,15 @@ impl AbuseReportView<'_> {
         if self.hosts().level < FormatLevel::V2 {
             return;
         }
-        let (host, hour) = (self.jid().to_domain(), self.now.unix / 3_600_000);
+        let host = self.jid().to_domain();
+        let hour = self.now.unix / 3_600_000;
         let target = EntityKey::User(host.clone());
         let filed = if self.hour == hour { self.filed } else { 0 };
         if filed >= REPORTS_PER_HOUR_MAX || self.delivery().is_full(&self.hosts().limits, &target) {
             return self.out.limit_reached("The account reports too fast, so a report is only in the log.");
         }
-        (self.hour, self.filed) = (hour, filed + 1);
+        self.hour = hour;
+        self.filed = filed + 1;
         let message = report.to_message(&host, &host);
         match self.stores_messages() {
             true => self.post([(target, message)]),

@@ -50,7 +50,8 @@ impl AbuseReportView<'_> {
                 Some(ns::REPORTING_ABUSE) => AbuseReason::Abuse,
                 _ => AbuseReason::Other,
             };
-            let (reporter, messages) = (self.jid().clone(), reported_ids(report).count());
+            let reporter = self.jid().clone();
+            let messages = reported_ids(report).count();
             self.out.report(AbuseReport { reporter, reported, reason, messages });
         }
         if reports.next().is_some() {

@@ -18,8 +18,9 @@ use crate::user::{
 use serde_json::{Value, json};
 use std::sync::Arc;
 use stentor_engine::ForwardOutcome;
-use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, StanzaKind, is_guest, ns};
-use stentor_xmpp::{StanzaCondition, StanzaError};
+use stentor_xmpp::{
+    BareJid, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, is_guest, ns,
+};
 
 /// The record with the claims of the token with which the account has last logged in.
 const CLAIMS_RECORD: &str = "claims";
@@ -132,7 +133,8 @@ impl AccountListener for AccountScripts {
 
     /// Only a room of the account's own host learns the claims.
     fn rewrite_outgoing(account: &mut AccountScriptsView<'_>, _: usize, stanza: &mut Stanza) {
-        let (hosts, domain) = (account.hosts(), account.jid().domain());
+        let hosts = account.hosts();
+        let domain = account.jid().domain();
         if (account.has_hook(ScriptHook::RoomEnter) || account.has_hook(ScriptHook::RoomCreate))
             && stanza.kind() == StanzaKind::Presence
             && stanza.has_child("x", ns::MUC)
@@ -195,7 +197,8 @@ impl<'a> AccountScriptsView<'a> {
     }
 
     fn run(&mut self, invocation: HookInvocation<'_>) -> HookDecision {
-        let (hosts, jid) = (Arc::clone(self.hosts()), self.jid().clone());
+        let hosts = Arc::clone(self.hosts());
+        let jid = self.jid().clone();
         // The next person with this name must inherit nothing.
         let exists = self.status().exists || jid.local().is_none();
         let (runner, to) = self.runner_and_writer();
@@ -204,7 +207,9 @@ impl<'a> AccountScriptsView<'a> {
             let (runner, to) = self.runner_and_writer();
             runner.store(std::mem::take(&mut decision.changes), to);
         }
-        std::mem::take(&mut decision.actions).into_iter().for_each(|action| self.emit_event(action));
+        for action in std::mem::take(&mut decision.actions) {
+            self.emit_event(action);
+        }
         decision
     }
 

@@ -82,7 +82,9 @@ impl RoomListener for RoomScripts {
             "role": speaker.role.name(),
         });
         let decision = room.run(HookInvocation::new(&[ScriptHook::RoomMessage], Some(message), about));
-        decision.changed.into_iter().for_each(|changed| *message = changed);
+        if let Some(changed) = decision.changed {
+            *message = changed;
+        }
         decision.verdict
     }
 
@@ -123,8 +125,9 @@ impl<'a> RoomScriptsView<'a> {
     }
 
     fn run(&mut self, invocation: HookInvocation<'_>) -> HookDecision {
-        let (hosts, jid, is_request) =
-            (Arc::clone(self.hosts()), self.jid().clone(), invocation.stanza.is_some());
+        let hosts = Arc::clone(self.hosts());
+        let jid = self.jid().clone();
+        let is_request = invocation.stanza.is_some();
         let (runs, to) = self.runner_and_writer();
         let mut decision = runs.run(&hosts, &jid, invocation, to);
         // A room that is not about to be created keeps nothing.
@@ -132,7 +135,9 @@ impl<'a> RoomScriptsView<'a> {
             let (runs, to) = self.runner_and_writer();
             runs.store(std::mem::take(&mut decision.changes), to);
         }
-        std::mem::take(&mut decision.actions).into_iter().for_each(|action| self.emit_event(action));
+        for action in std::mem::take(&mut decision.actions) {
+            self.emit_event(action);
+        }
         decision
     }
 }

@@ -4,8 +4,6 @@ use super::delivery::SubscriptionPage;
 use super::mucsub::{self, MucSubNode};
 use crate::protocol::subscriptions::{
     DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
-};
-use crate::protocol::subscriptions::{
     RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, TransientEventMarker,
 };
 use crate::protocol::{InternalElement, IqPayload};
@@ -111,7 +109,8 @@ impl AccountListener for AccountMucSub {
     }
 
     fn on_timer(account: &mut AccountMucSubView<'_>, _: u64) {
-        (account.is_timer_set, account.is_due) = (false, true);
+        account.is_timer_set = false;
+        account.is_due = true;
         account.save_all();
     }
 
@@ -132,7 +131,8 @@ pub(super) fn entries_query(
     is_backward: bool,
     limit: u32,
 ) -> Vec<StoreQuery> {
-    let (after, before) = (LogId(after), LogId(log.last).next());
+    let after = LogId(after);
+    let before = LogId(log.last).next();
     let between = StoreQuery::LogBetween { contact: None, after, before, is_backward, limit };
     vec![StoreQuery::ForOwner(EntityKey::Room(room.clone()), Box::new(between))]
 }
@@ -144,7 +144,8 @@ impl AccountMucSubView<'_> {
     }
 
     fn handle_notice(&mut self, notice: SubscriberMessage, room: BareJid, stanza: &Stanza) {
-        let (name, known) = (room.as_str(), self.all.get(room.as_str()).map(|it| it.log));
+        let name = room.as_str();
+        let known = self.all.get(room.as_str()).map(|it| it.log);
         match (notice, known) {
             (SubscriberMessage::RoomSubscription(new), _) => self.store_subscription(room, new),
             (SubscriberMessage::RoomLogTailNotice(_), None) => {
@@ -208,7 +209,8 @@ impl AccountMucSubView<'_> {
             return self.out.relay(room, message);
         }
         if let Some(RoomLogRange { start, position, .. }) = old {
-            (new.log.start, new.log.position) = (start, position);
+            new.log.start = start;
+            new.log.position = position;
         }
         self.all.insert(room.as_str().into(), new);
         self.record_change(room.as_str());
@@ -243,14 +245,17 @@ impl AccountMucSubView<'_> {
     }
 
     fn save_all(&mut self) {
-        self.unsaved.clone().iter().for_each(|room| self.save(room));
+        for room in self.unsaved.clone().iter() {
+            self.save(room);
+        }
     }
 
     /// Stores a subscription that has changed. Deletes one that is over and has nothing more to deliver.
     fn save(&mut self, room: &str) {
         let is_unsaved = self.unsaved.remove(room);
         let Some(it) = self.all.get(room).filter(|_| is_unsaved) else { return };
-        let (name, record) = (format!("{SUBSCRIPTION_PREFIX}{room}"), stored::encode(it));
+        let name = format!("{SUBSCRIPTION_PREFIX}{room}");
+        let record = stored::encode(it);
         let cursor = RoomCursors::cursor_name(room);
         if !it.is_over || it.log.position < it.log.last {
             return self.out.put(STATE, name, record);

@@ -63,7 +63,8 @@ impl AccountMucSubView<'_> {
     /// Hands the clients what they can take of a page, moves the position, and reads on for those that are behind.
     pub(super) fn deliver_room(&mut self, room: &BareJid, page: Option<&SubscriptionPage>) {
         let Some(log) = self.all.get(room.as_str()).map(|it| it.log) else { return };
-        let (mut position, mut wanted) = (log.position, None::<u64>);
+        let mut position = log.position;
+        let mut wanted = None::<u64>;
         for index in 0..self.clients().len() {
             let Some(mut cursor) = self.cursor(index, room.as_str(), false) else { continue };
             if let Some(page) = page.filter(|page| page.after <= cursor.at) {
@@ -87,17 +88,21 @@ impl AccountMucSubView<'_> {
             self.mark_unsaved(room.as_str());
             self.set_timer();
         }
-        wanted.into_iter().for_each(|after| self.read_page(room.clone(), log, after, after));
+        if let Some(after) = wanted {
+            self.read_page(room.clone(), log, after, after);
+        }
     }
 
     /// The cursor of a client that takes the room's messages. With `is_entering`, its stay begins where it is now.
     pub(super) fn cursor(&mut self, index: usize, room: &str, is_entering: bool) -> Option<SubscriberCursor> {
-        let (client, log) = (self.clients().get(index)?, self.all.get(room)?.log);
+        let client = self.clients().get(index)?;
+        let log = self.all.get(room)?.log;
         let line = |name: &str| {
             let line = client.room_cursors.as_ref()?.get(name)?;
             Some(SubscriberCursor { at: log.ids.decode(line.last?)?.0, until: line.id.checked_sub(1) })
         };
-        let (known, session) = (line(&RoomCursors::cursor_name(room)), line(room).map(|session| session.at));
+        let known = line(&RoomCursors::cursor_name(room));
+        let session = line(room).map(|session| session.at);
         let is_served = client.accepts_messages() || session.is_some();
         let before = known.or(is_served.then_some(SubscriberCursor { at: log.position, until: None }))?;
         let until = session.map(|session| before.until.filter(|_| !is_entering).unwrap_or(session));
@@ -139,7 +144,9 @@ impl AccountMucSubView<'_> {
         cursor: SubscriberCursor,
         page: &SubscriptionPage,
     ) -> u64 {
-        let (mut at, limit, mut has_lost) = (cursor.at, cursor.limit(log), false);
+        let mut at = cursor.at;
+        let limit = cursor.limit(log);
+        let mut has_lost = false;
         let mut due = page
             .messages
             .iter()
@@ -157,7 +164,8 @@ impl AccountMucSubView<'_> {
                 .for_each(|event| self.deliver(index, event));
         }
         if due.peek().is_none() && at < page.end.min(limit) {
-            (has_lost, at) = (true, page.end.min(limit));
+            has_lost = true;
+            at = page.end.min(limit);
         }
         if has_lost {
             self.notify_limit(&format!("Messages of {room} have left its history before you got them."));
@@ -173,8 +181,8 @@ impl AccountMucSubView<'_> {
         room_message: &RoomMessage,
         is_live: bool,
     ) -> Option<Stanza> {
-        let (message, node) =
-            (room_message.stanza.clone().with_to(self.jid()), MucSubNode::for_message(&room_message.stanza));
+        let message = room_message.stanza.clone().with_to(self.jid());
+        let node = MucSubNode::for_message(&room_message.stanza);
         if !node.is_in(log.nodes) || room_message.is_retracted() || self.is_from_blocked(&message) {
             return None;
         }

@@ -24,7 +24,9 @@ impl RoomMucSubView<'_> {
             ("subscriptions", IqType::Get) => self.list_subscribers(from),
             _ => Err(StanzaCondition::BadRequest.into()),
         };
-        reply_to(request, iq_response).into_iter().for_each(|reply| self.route(reply));
+        if let Some(reply) = reply_to(request, iq_response) {
+            self.route(reply);
+        }
         true
     }
 
@@ -73,7 +75,8 @@ impl RoomMucSubView<'_> {
             return Err(StanzaError::new(StanzaCondition::NotAllowed)
                 .with_text("A temporary room needs an occupant."));
         }
-        let (nodes, nick) = (mucsub::parse_nodes(payload), address.resource());
+        let nodes = mucsub::parse_nodes(payload);
+        let nick = address.resource();
         let is_new = !self.subscribers().all().contains_key(&user);
         let character = self.subscribe(&user, nick.to_owned(), nodes);
         self.post([character]);
@@ -86,7 +89,8 @@ impl RoomMucSubView<'_> {
 
     /// Moderators see addresses, and subscribers do where the room shows them.
     fn list_subscribers(&self, from: &Jid) -> IqResult {
-        let (all, is_moderator) = (self.subscribers().all(), self.is_moderator(from));
+        let all = self.subscribers().all();
+        let is_moderator = self.is_moderator(from);
         if !is_moderator && !all.contains_key(&from.to_bare()) {
             return Err(StanzaCondition::Forbidden.into());
         }

@@ -4,10 +4,8 @@
 use super::mucsub::{self, MucSubNode};
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::{
-    DeclineSubscription, NS, RoomLogPosition, RoomLogTailAck, RoomLogTailNotice,
-};
-use crate::protocol::subscriptions::{
-    RoomLogRange, RoomSubscription, RoomSubscriptionEnd, TransientEventMarker,
+    DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
+    RoomSubscription, RoomSubscriptionEnd, TransientEventMarker,
 };
 use crate::room::collection::ROOM;
 use crate::room::{
@@ -91,7 +89,11 @@ impl RoomListener for RoomMucSub {
                 let x = with_codes(ElementBuilder::new("x", ns::MUC_USER), codes);
                 room.publish_notice(MucSubNode::Config, x, |_| true);
             }
-            RoomFact::PresenceChanged(nicks) => nicks.iter().for_each(|nick| room.publish_presence(nick)),
+            RoomFact::PresenceChanged(nicks) => {
+                for nick in nicks.iter() {
+                    room.publish_presence(nick);
+                }
+            }
             _ => {}
         }
     }
@@ -113,7 +115,8 @@ impl RoomListener for RoomMucSub {
 
     fn on_timer(room: &mut RoomMucSubView<'_>, _: u64) {
         room.is_polling = false;
-        let (last, told) = (room.last_message(), LogId(room.progress.told));
+        let last = room.last_message();
+        let told = LogId(room.progress.told);
         if room.all.all().is_empty() || room.hosts().is_closed(room.jid().domain()) {
             return;
         }
@@ -234,8 +237,8 @@ impl RoomMucSubView<'_> {
 
     /// Ends the subscriptions of these people. They still get the messages up to now.
     pub(super) fn unsubscribe(&mut self, users: impl IntoIterator<Item = BareJid>) {
-        let (last, mut messages) =
-            (self.lifecycle().exists().then(|| self.last_message()), SubscriberMessages::new());
+        let last = self.lifecycle().exists().then(|| self.last_message());
+        let mut messages = SubscriberMessages::new();
         let users: Vec<_> = users.into_iter().filter(|it| self.all.all().contains_key(it)).collect();
         let ended: Vec<_> = users.into_iter().filter_map(|it| Some((self.all.remove(&it)?, it))).collect();
         for (subscriber, user) in ended {
@@ -321,7 +324,8 @@ impl RoomMucSubView<'_> {
 
     fn on_affiliation_change(&mut self, user: &BareJid, before: RoomAffiliation) {
         let affiliation = self.affiliations().accepted(user);
-        let (was_member, is_member) = (before > RoomAffiliation::None, affiliation > RoomAffiliation::None);
+        let was_member = before > RoomAffiliation::None;
+        let is_member = affiliation > RoomAffiliation::None;
         if user.local().is_none() {
             self.unsubscribe_excluded();
         } else if self.is_excluded(user) || self.subscribes_members() && was_member && !is_member {

@@ -53,26 +53,26 @@ fn handle_trace(account: &mut AccountTraceView<'_>, command: TraceCommand) -> Ha
     let peer = BareJid::parse(&command.peer).map_err(|_| StanzaCondition::JidMalformed)?;
     account.watch(&peer);
     let queries = vec![command.query(&peer), StoreQuery::LogOpen { limit: ROWS_MAX }];
-    let next = move |account: &mut AccountTraceView<'_>,
-                     _: &IqRequest<'_>,
-                     query_result: Vec<QueryResult>| {
-        let [QueryResult::Log(archived), QueryResult::Log(open)] = &query_result[..] else {
-            return Err(StanzaCondition::InternalServerError.into());
+    let next =
+        move |account: &mut AccountTraceView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+            let [QueryResult::Log(archived), QueryResult::Log(open)] = &query_result[..] else {
+                return Err(StanzaCondition::InternalServerError.into());
+            };
+            let is_cut = archived.len() >= command.events_max() as usize;
+            let logged = archived.iter().chain(open).filter_map(|row| {
+                let LogEntry { at, direction, stanza, .. } = LogEntry::parse(&row.value).ok()?;
+                account.trace_event(&peer, row.id, (at, &direction, &stanza))
+            });
+            // The watch has more details than the log. It comes first, because only the first sighting of an entry counts.
+            let events = account.watched_events(&peer).iter().cloned().chain(logged).collect();
+            let obstacle = account.rejection_reason(&peer.to_jid());
+            let notes = account.diagnostic_notes(&peer);
+            Ok(HandlerResponse::Payload(admin_tasks::response_payload(&TraceView {
+                obstacle,
+                notes,
+                ..TraceView::from_events(&command, events, is_cut)
+            })))
         };
-        let is_cut = archived.len() >= command.events_max() as usize;
-        let logged = archived.iter().chain(open).filter_map(|row| {
-            let LogEntry { at, direction, stanza, .. } = LogEntry::parse(&row.value).ok()?;
-            account.trace_event(&peer, row.id, (at, &direction, &stanza))
-        });
-        // The watch has more details than the log. It comes first, because only the first sighting of an entry counts.
-        let events = account.watched_events(&peer).iter().cloned().chain(logged).collect();
-        let (obstacle, notes) = (account.rejection_reason(&peer.to_jid()), account.diagnostic_notes(&peer));
-        Ok(HandlerResponse::Payload(admin_tasks::response_payload(&TraceView {
-            obstacle,
-            notes,
-            ..TraceView::from_events(&command, events, is_cut)
-        })))
-    };
     query_then(queries, next)
 }
 

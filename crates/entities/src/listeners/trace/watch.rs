@@ -49,7 +49,8 @@ fn is_watched(stanza: &Stanza) -> bool {
 impl AccountTraceView<'_> {
     /// Begins a watch, or makes it last longer.
     pub(super) fn watch(&mut self, peer: &BareJid) {
-        let (until, watches) = (self.now.monotonic + WATCH_TTL, &mut self.watches);
+        let until = self.now.monotonic + WATCH_TTL;
+        let watches = &mut self.watches;
         let earlier = watches.iter().position(|watch| watch.peer == *peer).map(|at| watches.remove(at));
         if watches.len() >= WATCHES_MAX {
             watches.remove(0);
@@ -67,7 +68,8 @@ impl AccountTraceView<'_> {
 
     /// Notes the messages of a fact. At the end of an event, it notes what has become of earlier ones.
     pub(super) fn record_fact(&mut self, fact: AccountFact<'_>) {
-        let (at, mut watches) = (self.now.unix, std::mem::take(&mut self.watches));
+        let at = self.now.unix;
+        let mut watches = std::mem::take(&mut self.watches);
         watches.retain(|watch| watch.until > self.now.monotonic && self.status().exists);
         for watch in &mut watches {
             let event = match fact {
@@ -97,12 +99,16 @@ impl AccountTraceView<'_> {
                     Some(TraceEvent::from_stanza(TraceDirection::Received, stanza, at, None, state))
                 }
                 AccountFact::EventEnd { .. } => {
-                    watch.events.iter_mut().for_each(|event| self.update_event(event));
+                    for event in watch.events.iter_mut() {
+                        self.update_event(event);
+                    }
                     None
                 }
                 _ => None,
             };
-            event.into_iter().for_each(|event| watch.push(event));
+            if let Some(event) = event {
+                watch.push(event);
+            }
         }
         self.watches = watches;
     }

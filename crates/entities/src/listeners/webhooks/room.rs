@@ -68,7 +68,8 @@ impl RoomView<'_, RoomWebhooks> {
         let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin, RoomAffiliation::Member];
         let members = ranks.into_iter().flat_map(|rank| self.affiliations().list(rank));
         let members = members.filter(|(_, it)| !it.is_invited).map(|(user, _)| user);
-        let (mut batches, mut bytes) = (Vec::<Vec<String>>::new(), 0);
+        let mut batches = Vec::<Vec<String>>::new();
+        let mut bytes = 0;
         for user in members.chain(self.subscribers().all().keys()) {
             let is_there = self.occupants().clients().of_user(user).next().is_some();
             if user.local().is_none() || user == author || is_there || !seen.insert(user) {

@@ -3,7 +3,8 @@
 
 use super::NodeConfig;
 use super::options::{NodeHost, OPTIONS, OptionType, row};
-use crate::protocol::{InternalElement, nodes::RosterGroupNames};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::RosterGroupNames;
 use crate::stanza::xep_0004_forms::{self as forms, FormField};
 use std::collections::BTreeSet;
 use stentor_xml::Element;

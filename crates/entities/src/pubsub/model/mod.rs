@@ -175,7 +175,8 @@ impl NodeRecord {
 
     /// Restores the counters from the items themselves: their number, their bytes, and the greatest position.
     pub(crate) fn recount(&mut self, count: u32, bytes: u64, published: u64) {
-        (self.count, self.bytes) = (count, bytes);
+        self.count = count;
+        self.bytes = bytes;
         self.published = self.published.max(published);
     }
 
@@ -193,7 +194,8 @@ impl NodeRecord {
         size: usize,
         replaced: Option<u64>,
     ) -> Result<ItemPlacement, PubSubError> {
-        let (before, size) = (replaced.unwrap_or(0), size as u64);
+        let before = replaced.unwrap_or(0);
+        let size = size as u64;
         let count = self.count + u32::from(replaced.is_none());
         let evictions = count.saturating_sub(self.config.items_max());
         if evictions > 0 && self.config.rejects_when_full() {
@@ -204,7 +206,8 @@ impl NodeRecord {
         if bytes > BYTES_MAX && evictions == 0 {
             return Err(PubSubError::Full(BYTES_MAX, "bytes"));
         }
-        (self.count, self.bytes) = (count, bytes);
+        self.count = count;
+        self.bytes = bytes;
         self.published += 1;
         self.last = Some(id.into());
         Ok(ItemPlacement { position: self.published, evictions })
@@ -221,7 +224,9 @@ impl NodeRecord {
 
     /// All items were removed (8.5).
     pub(crate) fn purge(&mut self) {
-        (self.count, self.bytes, self.last) = (0, 0, None);
+        self.count = 0;
+        self.bytes = 0;
+        self.last = None;
     }
 
     /// The addresses of subscribers.
@@ -316,7 +321,8 @@ mod tests {
             ("roster", Ok(()), Err(NotInGroup), Err(NotInGroup)),
             ("whitelist", Err(Closed), Err(Closed), Err(Closed)),
         ];
-        let (friends, servants) = (["Friends".into()], ["Servants".into()]);
+        let friends = ["Friends".into()];
+        let servants = ["Servants".into()];
         for (model, friend, servant, stranger) in cases {
             let mut node = NodeRecord::new(NodeConfig::with_options(&[
                 ("access_model", model),

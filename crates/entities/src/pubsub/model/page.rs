@@ -43,7 +43,8 @@ pub(crate) fn select<'a>(
     let rsm_request = RsmRequest::parse(item_selection.set, item_selection.max, |id| {
         position_of(id).ok_or(StanzaCondition::ItemNotFound)
     })?;
-    let (count, newest) = (all.len(), item_selection.newest.filter(|max| *max > 0));
+    let count = all.len();
+    let newest = item_selection.newest.filter(|max| *max > 0);
     let most = newest.unwrap_or(item_selection.max).min(rsm_request.max);
     let mut bytes = 0;
     let fits = |(.., size): &(u64, &str, usize)| {

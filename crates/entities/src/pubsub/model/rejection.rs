@@ -103,10 +103,8 @@ impl From<PubSubError> for StanzaError {
     fn from(refusal: PubSubError) -> Self {
         use PubSubError as R;
         use StanzaCondition::{
-            BadRequest, Conflict, FeatureNotImplemented, Forbidden, ItemNotFound, NotAcceptable,
-        };
-        use StanzaCondition::{
-            NotAllowed, NotAuthorized, PolicyViolation, ResourceConstraint, UnexpectedRequest,
+            BadRequest, Conflict, FeatureNotImplemented, Forbidden, ItemNotFound, NotAcceptable, NotAllowed,
+            NotAuthorized, PolicyViolation, ResourceConstraint, UnexpectedRequest,
         };
         use StanzaErrorType::{Auth, Cancel, Modify, Wait};
         let (condition, kind, name) = match refusal {

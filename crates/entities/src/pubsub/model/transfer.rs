@@ -107,7 +107,9 @@ pub(crate) fn exported_item(
     let (node, id) = item::split_key(&record.key)?;
     let ItemRecord { position, at, xml, by, .. } = ItemRecord::parse(&record.value)?;
     let node = if node_host == NodeHost::Account { node } else { "" }.to_owned();
-    let (id, publisher, xml) = (id.to_owned(), by.map(Into::into), xml.into());
+    let id = id.to_owned();
+    let publisher = by.map(Into::into);
+    let xml = xml.into();
     let item = stentor_transfer::TransferNodeItem { node, id, at, publisher, xml };
     Some(vec![(position, TransferRecord::Item(item))])
 }

@@ -24,7 +24,8 @@ impl ServiceNode {
     pub(super) fn subscriptions(&self, request: &NodeRequest<'_>) -> IqResult {
         let approved = self.subscribers.iter().filter(|(_, subscription)| subscription.is_approved);
         let mut all: Vec<&str> = approved.map(|(jid, _)| jid.as_str()).collect();
-        let (count, mut set) = (all.len(), None);
+        let count = all.len();
+        let mut set = None;
         if count > LISTED_MAX {
             let wanted = request.payload.child("set", ns::RESULT_SETS);
             let rsm_request = RsmRequest::parse(wanted, LISTED_MAX, |jid| Ok(jid.to_owned()))?;
@@ -45,7 +46,9 @@ impl ServiceNode {
 
     /// Gives people affiliations, or takes them away (8.9.2).
     pub(super) fn set_affiliations(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
-        let (mut rejected, mut limit, deciding) = (Vec::new(), None, self.roster_owner());
+        let mut rejected = Vec::new();
+        let mut limit = None;
+        let deciding = self.roster_owner();
         for (who, affiliation) in changes::parse_affiliations(request.action()?)? {
             let before = self.node.affiliation(who.as_str());
             // 8.9.2.4: a node needs an owner.
@@ -99,7 +102,8 @@ impl ServiceNode {
         }
         let has_owner =
             |node: &NodeRecord| node.affiliations().any(|(_, what)| what == NodeAffiliation::Owner);
-        let (had_owner, deciding) = (has_owner(&self.node), self.roster_owner());
+        let had_owner = has_owner(&self.node);
+        let deciding = self.roster_owner();
         if self.node.affiliation(who.as_str()).is_some()
             && self.node.set_affiliation(who.as_str(), None).is_ok()
         {
@@ -130,7 +134,8 @@ impl ServiceNode {
             let Some(state) = entity.attribute("subscription") else { continue };
             changes.push((jid, state));
         }
-        let (mut rejected, mut limit) = (Vec::new(), None);
+        let mut rejected = Vec::new();
+        let mut limit = None;
         for (jid, state) in changes {
             let before = self.subscribers.get(&jid).map(|subscription| subscription.state());
             let is_outcast = self.node.affiliation(jid.bare()) == Some(NodeAffiliation::Outcast);

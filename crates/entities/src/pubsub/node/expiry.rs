@@ -5,7 +5,8 @@
 //! because a timer loads the node. In any case, it asks its service to wake it, which also holds after a restart.
 
 use super::{NODE, ServiceNode, timer};
-use crate::protocol::{InternalElement, nodes::WakeTimeChange};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::WakeTimeChange;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};

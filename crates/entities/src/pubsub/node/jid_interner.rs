@@ -38,9 +38,9 @@ mod tests {
         let first = place("sensor@a.example");
         assert_eq!(place("sensor@a.example"), first);
         assert_ne!(place("sensor@a.example/1"), first);
-        (0..2 * ADDRESSES_MAX).for_each(|number| {
+        for number in 0..2 * ADDRESSES_MAX {
             place(&format!("{number}@a.example"));
-        });
+        }
         assert!(users.0.lock().unwrap().len() <= ADDRESSES_MAX);
     }
 }

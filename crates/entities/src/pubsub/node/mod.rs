@@ -35,7 +35,8 @@ use super::model::{NodeAffiliation, NodeRecord, address};
 use super::service::shards;
 use crate::delivery::{RETRY_TIMER, ReliableDelivery};
 use crate::protocol::nodes::{self, NodeUserRemoval, WakeNode};
-use crate::protocol::{InternalElement, IqPayload, operators::DirectRequest};
+use crate::protocol::operators::DirectRequest;
+use crate::protocol::{InternalElement, IqPayload};
 use crate::state::PendingQueries;
 use crate::transfer::handle_request;
 use crate::{Hosts, erasure};
@@ -48,10 +49,8 @@ use read::NodeQuery;
 use relation::PendingRelationRequests;
 use std::sync::Arc;
 use stentor_engine::{
-    Collection, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza,
-};
-use stentor_engine::{
-    CommandReply, ForwardOutcome, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
+    Collection, CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
+    ForwardedStanza, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
 };
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
 use subscribers::SubscriptionTable;

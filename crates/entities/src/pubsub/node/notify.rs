@@ -88,11 +88,13 @@ impl ServiceNode {
         if self.subscribers.len() == 0 {
             return;
         }
-        let (is_durable, outbox) = (self.node.config.is_durable(), outbox_limits());
+        let is_durable = self.node.config.is_durable();
+        let outbox = outbox_limits();
         let stanza = self.notification(now, event);
         // The publisher also gets an answer.
         effects.reserve(self.subscribers.direct().len() + 1);
-        let (mut kept, mut gaps) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut gaps = Vec::new();
         for (jid, subscription) in self.subscribers.direct().filter(|(_, it)| is_for_all || it.is_notified())
         {
             let Some(target) = subscription.key.clone() else { continue };
@@ -111,14 +113,18 @@ impl ServiceNode {
                 kept.push((target, with_gap_notice(stanza, subscription)));
             }
         }
-        gaps.iter().for_each(|(jid, has_gap)| self.subscribers.set_gap(jid, *has_gap, effects));
+        for (jid, has_gap) in gaps.iter() {
+            self.subscribers.set_gap(jid, *has_gap, effects);
+        }
         self.delivery.post_all(now, kept, effects);
         if self.subscribers.has_relays() {
             self.sync_relays(now, effects);
             let relays: Vec<u16> = self.subscribers.relays().collect();
             let window = RELAYED_MAX.div_ceil(relays.len()) as u16;
             let stanza = stanza.with(&RelayFanout { is_for_all, window }.to_element());
-            relays.into_iter().for_each(|relay| self.post_to_relay(now, relay, stanza.clone(), effects));
+            for relay in relays {
+                self.post_to_relay(now, relay, stanza.clone(), effects);
+            }
         }
     }
 
@@ -156,7 +162,8 @@ impl ServiceNode {
     /// Removes refused messages from the log.
     pub(super) fn remove_rejected(&mut self, now: Now, effects: &mut Effects) {
         while let Some((id, stanza, error)) = self.delivery.first_rejected() {
-            let (to, error) = (stanza.to().cloned(), error.clone());
+            let to = stanza.to().cloned();
+            let error = error.clone();
             self.delivery.remove_rejected(id);
             effects.remove(id);
             if let Some(to) = to {

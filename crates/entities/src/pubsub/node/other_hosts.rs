@@ -2,7 +2,8 @@
 //! the services that it knows of. So a node tells such an account when it has an affiliation or a subscription there.
 
 use super::ServiceNode;
-use crate::protocol::{InternalElement, nodes::GrantNotice};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::GrantNotice;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, is_guest};
 

@@ -3,7 +3,8 @@
 //! ([`followed`](crate::user::User::send_presence_to_nodes)).
 
 use super::ServiceNode;
-use crate::protocol::{InternalElement, nodes::PresenceInterest};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::PresenceInterest;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza};
 

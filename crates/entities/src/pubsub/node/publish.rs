@@ -4,7 +4,8 @@ use super::ServiceNode;
 use super::items::ItemHeader;
 use super::requests::NodeRequest;
 use crate::delivery::DedupKey;
-use crate::protocol::{InternalElement, nodes::PublishRound};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::PublishRound;
 use crate::pubsub::model::item::{self, ITEMS, ItemRecord, check_id, serialize_payload};
 use crate::pubsub::model::{BYTES_MAX, NodeAffiliation, NodeHost, PubSubError, event};
 use crate::stanza::response::{IqResponse, IqResult, StanzaResult};
@@ -22,7 +23,9 @@ type SubmittedItem = (Option<Box<str>>, Box<str>);
 impl ServiceNode {
     /// `<publish/>` (7.1).
     pub(super) fn publish(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
-        let (now, requester, verb) = (request.now, request.requester, request.action()?);
+        let now = request.now;
+        let requester = request.requester;
+        let verb = request.action()?;
         self.node.check_publisher(requester.as_str(), || self.is_subscribed(requester))?;
         let given = self.parse_item(verb)?;
         let mark = publication_dedup_key(request, given.as_ref());
@@ -36,9 +39,9 @@ impl ServiceNode {
         self.check_options(request)?;
         self.check_outbox()?;
         let Some((id, xml)) = given else {
-            publish_round
-                .into_iter()
-                .for_each(|publish_round| self.itemless_publications.push(mark, publish_round.round));
+            if let Some(publish_round) = publish_round {
+                self.itemless_publications.push(mark, publish_round.round);
+            }
             self.emit_webhook_event(now, None, Some(requester.as_str()), effects);
             if self.node.config.notifies() {
                 self.notify(now, &event::itemless(&self.name), effects);
@@ -116,8 +119,8 @@ impl ServiceNode {
         mut item: ItemRecord,
         effects: &mut Effects,
     ) -> StanzaResult {
-        let (size, replaced) =
-            (item.xml.len(), self.items.get(id).map(|item_header| item_header.size as u64));
+        let size = item.xml.len();
+        let replaced = self.items.get(id).map(|item_header| item_header.size as u64);
         let mut dropped = Vec::new();
         if !self.node.config.rejects_when_full() {
             let needed = (size as u64).saturating_sub(replaced.unwrap_or(0));
@@ -157,7 +160,8 @@ impl ServiceNode {
         effects: &mut Effects,
     ) {
         if self.hosts.has_webhook(WebhookEventKind::ItemPublished, self.service.domain()) {
-            let (service, (id, xml)) = (self.service.as_str(), item.unzip());
+            let service = self.service.as_str();
+            let (id, xml) = item.unzip();
             let data = json!({ "service": service, "node": self.name, "item_id": id, "publisher": by });
             let text = xml.map(|xml| EventText::Field("xml", xml));
             let event_draft = EventDraft { text, ..EventDraft::new(WebhookEventKind::ItemPublished, data) };

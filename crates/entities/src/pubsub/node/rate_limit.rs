@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn publisher_waits_for_the_next_minute() {
-        let (mut limiter, who) = (PublishRateLimiter::default(), BareJid::parse("sensor@a.example").unwrap());
+        let mut limiter = PublishRateLimiter::default();
+        let who = BareJid::parse("sensor@a.example").unwrap();
         let mut take = |monotonic| limiter.try_acquire(Now { monotonic, unix: 0 }, &who, 2);
         assert_eq!((take(60_000), take(70_000)), (Ok(()), Ok(())));
         assert_eq!(take(75_500), Err(PubSubError::RateLimited(2, "items of each publisher", 45)));

@@ -146,7 +146,8 @@ impl ServiceNode {
         let list =
             ElementBuilder::new("pubsub", ns::PUBSUB).open("items", ns::PUBSUB).attr("node", &*self.name);
         let found = ids.iter().filter_map(|id| Some((id, items.get(id)?)));
-        let (config, owner) = (&self.node.config, self.first_owner());
+        let config = &self.node.config;
+        let owner = self.first_owner();
         let list = found.fold(list, |list, (id, item)| {
             item.write(id, config.publisher_of(item, owner), ns::PUBSUB, list)
         });

@@ -16,10 +16,10 @@ use crate::pubsub::model::address;
 use crate::stored::ROWS_MAX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stentor_engine::{CommandReply, ForwardOutcome, InjectedBugs, Now, QueryResult, StoreQuery, StoreWrite};
 use stentor_engine::{
-    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation, ForwardId,
-    ForwardedStanza, LogId,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
+    ForwardId, ForwardOutcome, ForwardedStanza, InjectedBugs, LogId, Now, QueryResult, StoreQuery,
+    StoreWrite,
 };
 use stentor_xmpp::{Jid, MessageType, StanzaCondition, StanzaErrorType};
 
@@ -143,7 +143,9 @@ impl NodeRelay {
         }
         let changes =
             RelaySubscriberUpdates::from_stanza(&stanza.stanza).into_iter().flat_map(|changes| changes.all);
-        changes.filter(|it| it.has_ended).for_each(|it| drop(self.subscribers.remove(&it.jid, effects)));
+        for it in changes.filter(|it| it.has_ended) {
+            drop(self.subscribers.remove(&it.jid, effects));
+        }
         self.queued.insert(id, stanza);
         if self.queued.len() > QUEUED_MAX {
             self.queued.pop_last();
@@ -181,7 +183,8 @@ impl NodeRelay {
             let meant = self.subscribers.iter().filter(|(_, it)| is_for_all || it.is_notified());
             let remaining: Vec<Jid> = meant.map(|(jid, _)| jid.clone()).collect();
             if stanza.stanza.message_type() != MessageType::Headline {
-                let (window, in_flight) = (usize::from(window.max(1)), BTreeMap::new());
+                let window = usize::from(window.max(1));
+                let in_flight = BTreeMap::new();
                 return self.round = Some(RelayRound { forward: stanza, window, remaining, in_flight });
             }
             self.hosts.broadcast(&stanza.stanza, &Arc::new(remaining), &[], effects);
@@ -190,7 +193,8 @@ impl NodeRelay {
         {
             if is_cleared && self.hosts.is_being_removed(self.key.jid().domain()) {
                 effects.write(StoreWrite::Erase);
-                (self.subscribers, self.delivery) = (SubscriptionTable::default(), self.delivery.reset());
+                self.subscribers = SubscriptionTable::default();
+                self.delivery = self.delivery.reset();
                 return self.delivery.confirm(stanza.name, ForwardOutcome::Accepted, effects);
             } else if is_cleared {
                 self.subscribers.clear(effects);
@@ -227,7 +231,9 @@ impl NodeRelay {
     fn retransmit(&mut self, effects: &mut Effects) {
         self.is_timer_set = false;
         let in_flight = self.round.as_mut().map(|round| std::mem::take(&mut round.in_flight));
-        in_flight.into_iter().flatten().for_each(|(_, (to, _))| self.send(to, effects));
+        for (_, (to, _)) in in_flight.into_iter().flatten() {
+            self.send(to, effects);
+        }
     }
 
     fn on_confirm(
@@ -245,9 +251,9 @@ impl NodeRelay {
             // The node decides whether the subscription ends. If this is lost, the next refusal tells it.
             ForwardOutcome::Rejected(error) => {
                 let reply = round.forward.stanza.clone().with_to(to).error_reply(error);
-                reply
-                    .into_iter()
-                    .for_each(|reply| effects.send(self.node.clone(), EntityEvent::Relay(reply)));
+                if let Some(reply) = reply {
+                    effects.send(self.node.clone(), EntityEvent::Relay(reply));
+                }
             }
             ForwardOutcome::Gap if has_waited => self.send(to, effects),
             ForwardOutcome::Gap => drop(round.in_flight.insert(target, (to, false))),

@@ -136,7 +136,8 @@ impl ServiceNode {
         };
         let creation = self.creation.as_ref();
         let (creator, created) = creation.map_or(("", 0), |creation| (&*creation.by, creation.at));
-        let (created, subscribers) = (timestamp(created), self.subscribers.len().to_string());
+        let created = timestamp(created);
+        let subscribers = self.subscribers.len().to_string();
         let more = [
             ("creator", "jid-single", vec![creator]),
             ("creation_date", "text-single", vec![&created]),

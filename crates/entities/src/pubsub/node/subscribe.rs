@@ -144,7 +144,9 @@ impl ServiceNode {
     fn request_approval(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
         let owners: Vec<Jid> = self.owners().filter_map(|owner| Jid::parse(owner).ok()).collect();
         let form = self.approval_form(jid);
-        owners.iter().for_each(|owner| self.send_reliably(now, owner, &form, effects));
+        for owner in owners.iter() {
+            self.send_reliably(now, owner, &form, effects);
+        }
     }
 
     /// 8.7: an owner asks for open requests. Sends him all of them again.
@@ -161,7 +163,9 @@ impl ServiceNode {
             let text = format!("Only {PENDING_MAX} requests are sent at once. Answer them, and ask again.");
             ElementBuilder::new("note", ns::COMMANDS).attr("type", "warn").text(&text).build()
         });
-        forms.iter().for_each(|form| self.send_reliably(request.now, owner, form, effects));
+        for form in forms.iter() {
+            self.send_reliably(request.now, owner, form, effects);
+        }
         let session = self.hosts.command_session_id(request.stanza.payload().as_ref());
         Ok(IqResponse::Payload(command_stage(&session, "completed", note.as_ref())))
     }

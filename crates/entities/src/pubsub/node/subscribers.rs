@@ -152,7 +152,9 @@ impl SubscriptionTable {
 
     /// Finds the entities that receive the notifications.
     pub(super) fn resolve_keys(&mut self, hosts: &Hosts) {
-        self.direct.iter_mut().for_each(|(jid, subscription)| subscription.key = hosts.entity_or_host(jid));
+        for (jid, subscription) in self.direct.iter_mut() {
+            subscription.key = hosts.entity_or_host(jid);
+        }
     }
 
     /// All of them.

@@ -23,8 +23,10 @@ pub(crate) const EXPORTED: &[ExportStage] = &[
     }),
     ExportStage::Records(SUBSCRIBERS, |record| {
         let subscription: NodeSubscription = stored::decode(&record.value)?;
-        let (is_pending, is_paused) = (!subscription.is_approved, !subscription.delivers);
-        let (node, jid) = (String::new(), record.key.to_string());
+        let is_pending = !subscription.is_approved;
+        let is_paused = !subscription.delivers;
+        let node = String::new();
+        let jid = record.key.to_string();
         Some(vec![(0, TransferRecord::Subscription { node, jid, is_pending, is_paused })])
     }),
     ExportStage::Records(ITEMS, |record| exported_item(NodeHost::Service, record)),

@@ -9,7 +9,8 @@ use super::requests::NodeServiceRequest;
 use super::user_relations::{self, split};
 use super::{NodeService, ServiceQuery, timer};
 use crate::directory::{QUEUED_MAX, query_after};
-use crate::protocol::{InternalElement, nodes::NodeUserRemoval};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::NodeUserRemoval;
 use crate::pubsub::model::event;
 use stentor_engine::{
     Collection, Effects, EntityEvent, ForwardOutcome, ForwardedStanza, Now, QueryResult, StoreQuery,
@@ -193,7 +194,9 @@ impl NodeService {
     /// Asks these nodes again.
     pub(super) fn on_removals_result(&mut self, query_result: Vec<QueryResult>, effects: &mut Effects) {
         if let [QueryResult::Records(records)] = &query_result[..] {
-            records.iter().for_each(|record| self.request_removal(&record.key, effects));
+            for record in records.iter() {
+                self.request_removal(&record.key, effects);
+            }
             let removals = &mut self.removals;
             removals.is_open = !records.is_empty() || removals.after.is_some() || removals.has_new;
             removals.after = records.get(NODES_MAX - 1).map(|last| last.key.clone());

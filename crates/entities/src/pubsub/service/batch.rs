@@ -124,8 +124,8 @@ impl NodeService {
         }
         let ServiceBatch { creations, counts, listings, .. } = std::mem::take(&mut self.batch);
         for creation in creations {
-            let (exists, created) =
-                (listings.contains_key(&creation.name), counts.count_for(creation.creator.as_str()));
+            let exists = listings.contains_key(&creation.name);
+            let created = counts.count_for(creation.creator.as_str());
             self.decide_creation(now, creation, exists, created, effects);
         }
         counts.store(effects);

@@ -152,7 +152,9 @@ impl NodeService {
     pub(super) fn next_creations(&mut self, effects: &mut Effects) -> Vec<CreateNodeRequest> {
         if !self.index.is_built() {
             if !self.index.is_building() {
-                self.creations.take_all().iter().for_each(|it| self.reply_failed(&it.stanza, effects));
+                for it in self.creations.take_all().iter() {
+                    self.reply_failed(&it.stanza, effects);
+                }
             }
             return Vec::new();
         }
@@ -185,7 +187,8 @@ impl NodeService {
         if let Some(form) = configure.and_then(SubmittedForm::find_in) {
             default_config().submit(NodeHost::Service, &form)?;
         }
-        let (in_flight, max) = (&mut self.creations.in_flight, self.hosts.nodes.nodes_per_account_max);
+        let in_flight = &mut self.creations.in_flight;
+        let max = self.hosts.nodes.nodes_per_account_max;
         in_flight.retain(|_, (_, since)| *since + CREATION_TIMEOUT > now.monotonic);
         let own = in_flight.iter().filter(|(other, (by, _))| by == creator && *other != name).count();
         if created as usize + own >= max as usize {

@@ -6,8 +6,8 @@
 
 use super::{NodeService, ServiceQuery, timer};
 use crate::directory::{self, query_after, query_between};
-use crate::protocol::nodes::WakeTimeChange;
-use crate::protocol::{InternalElement, nodes::WakeNode};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::{WakeNode, WakeTimeChange};
 use std::collections::BTreeSet;
 use stentor_engine::{Collection, Effects, Now, QueryResult};
 

@@ -16,8 +16,9 @@ mod user_relations;
 
 use crate::delivery::ReliableDelivery;
 use crate::directory::{self, BUILD_TIMER, DirectoryIndex, DirectoryQuery, ReportQueue, RequestQueue};
+use crate::protocol::InternalElement;
 use crate::protocol::nodes::NodeUserRemoval;
-use crate::protocol::{InternalElement, operators::EraseEntity};
+use crate::protocol::operators::EraseEntity;
 use crate::{Hosts, erasure};
 use account_removal::RemovalSweep;
 use batch::ServiceBatch;
@@ -29,10 +30,8 @@ use requests::NodeServiceRequest;
 pub(crate) use requests::names_node;
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, ForwardOutcome, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
-};
-use stentor_engine::{
-    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, LogAppend, LogId,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
+    ForwardedStanza, InjectedBugs, LogAppend, LogId, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
 };
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
 pub(crate) use user_relations::USER_RELATIONS;

@@ -30,7 +30,8 @@ impl NodeListing {
     pub(super) fn from_stanza(stanza: &Stanza) -> Option<Option<Self>> {
         let nodes::NodeListingUpdate { by, title, is_public } =
             nodes::NodeListingUpdate::from_stanza(stanza)?;
-        let (title, is_public) = (title.unwrap_or_default(), is_public == Some(true));
+        let title = title.unwrap_or_default();
+        let is_public = is_public == Some(true);
         Some(by.map(|by| Self { by, title, is_public, expires: false }))
     }
 }

@@ -4,7 +4,8 @@
 //! People send their requests to the service, which passes them on. Nodes that an earlier version created go on
 //! reporting to the service itself. It adds what it knows of them to a request. So no record had to move.
 
-use crate::protocol::{InternalElement, nodes::ServiceShardTag};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::ServiceShardTag;
 use stentor_engine::{EntityKey, Slot};
 use stentor_xmpp::{BareJid, Stanza};
 

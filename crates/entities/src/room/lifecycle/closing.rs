@@ -49,7 +49,8 @@ impl Room {
             return CommandReply::Exists;
         }
         effects.write(StoreWrite::Erase);
-        (self.lifecycle, self.mail) = (RoomLifecycle::Vacant, self.mail.reset());
+        self.lifecycle = RoomLifecycle::Vacant;
+        self.mail = self.mail.reset();
         self.mail.preserve_tail(effects);
         CommandReply::Done
     }

@@ -362,7 +362,8 @@ impl RoomConfig {
     pub(crate) fn fields(&self) -> Vec<RoomConfigField> {
         let mut config = self.clone();
         let field = |(name, label, field_accessor): &'static (&str, &str, FieldAccessor)| {
-            let (values, options) = (field_accessor.get(&mut config), field_accessor.options());
+            let values = field_accessor.get(&mut config);
+            let options = field_accessor.options();
             // XEP-0004 3.3: the value of a list must be one of its options. But the command line can set any number
             // of occupants.
             let is_listed = values.iter().all(|field_accessor| options.contains(&&**field_accessor));
@@ -418,7 +419,8 @@ impl RoomConfig {
             }
         }
         if config.is_password_protected && config.password.is_empty() {
-            (config.is_password_protected, config.is_members_only) = (false, true);
+            config.is_password_protected = false;
+            config.is_members_only = true;
             notes.push("its password cannot be used, so only members may enter".to_owned());
         }
         config

@@ -7,9 +7,12 @@ use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::delivery::{OutgoingMessage, SEEN};
 use crate::lazy_box::LazyBox;
-use crate::protocol::{IqPayload, operators::DirectRequest, rooms::CreateRoom};
-use crate::room::collection::{AFFILIATIONS, ENTERING, LEFT, OCCUPANTS, RELAYED_MESSAGES};
-use crate::room::collection::{READERS, ROOM, UNCONFIRMED, VOICES};
+use crate::protocol::IqPayload;
+use crate::protocol::operators::DirectRequest;
+use crate::protocol::rooms::CreateRoom;
+use crate::room::collection::{
+    AFFILIATIONS, ENTERING, LEFT, OCCUPANTS, READERS, RELAYED_MESSAGES, ROOM, UNCONFIRMED, VOICES,
+};
 use crate::room::messages::{LOAD_BATCH_SIZE, RoomHistory, RoomLogState};
 use crate::room::occupants::{HATS_RECORD, OccupantIdKey};
 use crate::room::readers::{CatchUpReads, RemoteReaders, UnreportedEntries};
@@ -81,7 +84,9 @@ impl Room {
         self.affiliations = AffiliationTable::recover(&table);
         self.voices = VoiceTable::recover(&voice_table);
         self.mail.recover_history(&seen, &self.hosts);
-        open.iter().for_each(|row| self.load_unsettled(row));
+        for row in open.iter() {
+            self.load_unsettled(row);
+        }
         self.load_log(&log, effects);
         self.recover_domains(&readers, effects);
         self.expire(now, effects);
@@ -121,7 +126,9 @@ impl Room {
         let cipher = records.iter().find(|record| &*record.key == ID_KEY_RECORD);
         self.ids = cipher.map(|record| ArchiveIdCipher::recover(&record.value)).unwrap_or_default();
         self.imported = read(records, IMPORT_RECORD);
-        records.iter().for_each(|record| self.recover_listeners(record));
+        for record in records.iter() {
+            self.recover_listeners(record);
+        }
         self.subject = read(records, "subject");
         self.non_anonymous_since =
             LogId(read::<NonAnonymousSince>(records, "revealed").map_or(0, |it| it.after));
@@ -241,8 +248,9 @@ impl Room {
         self.history = RoomHistory::default();
         self.config = RoomConfig::default();
         self.subject = None;
-        (self.log, self.page_reads, self.remote_readers) =
-            (RoomLogState::default(), CatchUpReads::default(), RemoteReaders::default());
+        self.log = RoomLogState::default();
+        self.page_reads = CatchUpReads::default();
+        self.remote_readers = RemoteReaders::default();
         (self.last_message, self.non_anonymous_since) = Default::default();
         self.mail.rewrite_after_erase(effects);
         self.mail.begin_at(now.unix);

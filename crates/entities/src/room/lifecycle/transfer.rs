@@ -96,7 +96,8 @@ impl Importer for Room {
         };
         self.make_ids(now, effects);
         self.mail.begin_at(now.unix);
-        (self.lifecycle, self.created_at) = (super::RoomLifecycle::Locked, now.unix);
+        self.lifecycle = super::RoomLifecycle::Locked;
+        self.created_at = now.unix;
         effects.delete(ROOM, "destroyed");
         self.unlock(now, effects);
     }

@@ -166,7 +166,8 @@ impl Room {
         }
         for (number, (id, said)) in (0..).zip(spam) {
             if number < command.retractions {
-                let (message_id, user) = (self.ids.encode(id), self.jid.clone());
+                let message_id = self.ids.encode(id);
+                let user = self.jid.clone();
                 self.apply_moderation(
                     now,
                     id,

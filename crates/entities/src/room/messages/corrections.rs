@@ -46,7 +46,8 @@ pub(super) fn versions(said: &LogEntry, results: &[QueryResult]) -> Vec<(LogId, 
     for side in [1, 0] {
         for (id, entry) in of_author(side) {
             let ids = ids(&entry);
-            let (is_original, is_earlier) = (ids[1].is_none(), side == 1);
+            let is_original = ids[1].is_none();
+            let is_earlier = side == 1;
             if ids.iter().flatten().any(|id| names.contains(id)) {
                 found.extend((is_earlier || !is_original).then_some((id, entry)));
                 if is_original {

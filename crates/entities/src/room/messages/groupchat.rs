@@ -1,6 +1,7 @@
 //! Messages: to all occupants (XEP-0045 7.4), the subject (8.1), and private ones (7.5).
 
-use crate::protocol::{InternalElement, rooms::RoomUserRemoval};
+use crate::protocol::InternalElement;
+use crate::protocol::rooms::RoomUserRemoval;
 use crate::room::lifecycle::{PrivateMessagePolicy, RoomLifecycle, RoomSubject};
 use crate::room::occupants::{Occupant, stamp};
 use crate::room::rights::OccupantRole;

@@ -3,7 +3,9 @@
 
 use crate::archive::ArchiveIdCipher;
 use crate::delivery::entry::{EntryDirection, LogEntry};
-use crate::protocol::{InternalElement, occupant_session::without_signals, rooms::PreviousMessageId};
+use crate::protocol::InternalElement;
+use crate::protocol::occupant_session::without_signals;
+use crate::protocol::rooms::PreviousMessageId;
 use crate::room::lifecycle::HISTORY_MAX;
 use crate::stanza::xep_0203_delay;
 use crate::user;
@@ -257,9 +259,14 @@ mod tests {
                 let stanza = Stanza::parse(&text).expect("a stanza");
                 RoomMessage { id: LogId(number as u64), after: LogId(0), at: 0, stanza }
             };
-            let (mut live, mut loaded) = (RoomHistory::default(), RoomHistory::default());
-            kibibytes.iter().enumerate().for_each(|it| drop(live.push(room_message(it))));
-            kibibytes.iter().enumerate().rev().for_each(|it| loaded.push_older(room_message(it)));
+            let mut live = RoomHistory::default();
+            let mut loaded = RoomHistory::default();
+            for it in kibibytes.iter().enumerate() {
+                drop(live.push(room_message(it)));
+            }
+            for it in kibibytes.iter().enumerate().rev() {
+                loaded.push_older(room_message(it));
+            }
             assert_eq!((live.messages.len(), loaded.messages.len()), (kept, kept), "{kibibytes:?}");
         }
     }

@@ -62,7 +62,8 @@ impl Room {
         let occupant = self.occupants.by_client(from).ok_or(StanzaCondition::NotAcceptable)?;
         let invited = invite.attribute("to").ok_or(StanzaCondition::BadRequest)?;
         let invited = Jid::parse(invited).map_err(|_| StanzaCondition::JidMalformed)?;
-        let (user, affiliation) = (invited.to_bare(), self.affiliations.effective(&occupant.bare_jid()));
+        let user = invited.to_bare();
+        let affiliation = self.affiliations.effective(&occupant.bare_jid());
         let theirs = self.affiliations.effective(&user);
         let makes_member = self.config.is_members_only && theirs == RoomAffiliation::None;
         // 9.5: admins may invite people to a members-only room. Members may if the configuration allows it.
@@ -136,7 +137,9 @@ impl Room {
     pub(super) fn on_remote_rejection(&mut self, now: Now, error: &Stanza, effects: &mut Effects) {
         let Some(((user, request), why)) = self.remote_invitations.take_rejected(error) else { return };
         let why = self.on_invitation_failed(now, &user, why, effects);
-        request.error_reply(why).into_iter().for_each(|reply| self.hosts.send(reply, effects));
+        if let Some(reply) = request.error_reply(why) {
+            self.hosts.send(reply, effects);
+        }
     }
 
     /// An invited person has entered, and stays a member.

@@ -4,8 +4,9 @@
 use super::history::{RoomMessage, with_stanza_id};
 use crate::ArchiveRetention;
 use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::protocol::InternalElement;
 use crate::protocol::occupant_session::OccupantSignal;
-use crate::protocol::{InternalElement, rooms::PreviousMessageId};
+use crate::protocol::rooms::PreviousMessageId;
 use crate::room::{Room, RoomFact, RoomQuery};
 use crate::transfer::append_entry;
 use std::collections::VecDeque;
@@ -117,7 +118,9 @@ impl Room {
             let mut gone: Vec<LogId> = shown.into_iter().chain(passed).collect();
             gone.dedup();
             gone.retain(|id| !is_kept(id) && !self.history.contains(*id));
-            gone.into_iter().for_each(|id| effects.remove(id));
+            for id in gone {
+                effects.remove(id);
+            }
         }
     }
 

@@ -57,7 +57,8 @@ impl Room {
     pub(crate) fn check_outbox(&self, to: &Jid) -> Result<(), StanzaError> {
         let limits = &self.hosts.limits;
         if self.hosts.entity_of(to).is_some_and(|target| self.mail.is_full(limits, &target)) {
-            let (messages, bytes) = (limits.outbox_max, limits.outbox_bytes_max);
+            let messages = limits.outbox_max;
+            let bytes = limits.outbox_bytes_max;
             let text = format!(
                 "The limit of private messages and invitations that wait in a room is {messages}, or {bytes} bytes. \
                  Half of them may be for one other server."

@@ -217,9 +217,9 @@ impl Room {
                 let done = done.and_then(|said| Ok((said, self.parse_moderation(request, ask.is_some())?)));
                 let done = done.map(|(said, moderation)| {
                     let retracted = self.apply_moderation(now, id, said, &moderation, effects);
-                    versions
-                        .into_iter()
-                        .for_each(|(id, said)| self.replace_with_tombstone(id, said, &retracted, effects));
+                    for (id, said) in versions {
+                        self.replace_with_tombstone(id, said, &retracted, effects);
+                    }
                 });
                 self.respond_to_moderator(&actor, done, effects);
             }
@@ -305,7 +305,9 @@ impl Room {
         }
         stanza.push(retracted);
         let own = said.stanza.children().filter(|child| is_internal(child.namespace));
-        own.for_each(|child| stanza.push(&said.stanza.element(child)));
+        for child in own {
+            stanza.push(&said.stanza.element(child));
+        }
         self.history.remove(id);
         if is_subject(&said.stanza) && self.subject.take_if(|subject| subject.at == said.at).is_some() {
             self.put_subject(effects);

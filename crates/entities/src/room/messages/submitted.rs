@@ -24,7 +24,8 @@ impl Room {
         }
         let refused = |condition, text| Err(StanzaError::new(condition).with_text(text));
         let accept = |this: &mut Self, mut message: Stanza, effects: &mut Effects| {
-            let (room, nick) = (this.jid.clone(), message.from().and_then(Jid::resource).unwrap_or_default());
+            let room = this.jid.clone();
+            let nick = message.from().and_then(Jid::resource).unwrap_or_default();
             if this.is_nick_taken(nick, &room) {
                 return refused(StanzaCondition::Conflict, "somebody in the room has this nickname");
             }

@@ -43,7 +43,8 @@ impl ArchiveSource for RoomArchiveView<'_> {
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
         let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         let EntryDirection::Groupchat(user) = &entry.direction else { return None };
-        let (mut stanza, room) = (without_signals(&entry.stanza), &self.room.jid);
+        let mut stanza = without_signals(&entry.stanza);
+        let room = &self.room.jid;
         let with_address = self.with_addresses.is_some_and(|after| after < row.id);
         // 4.1.1: the author, by the address in the room or by the author's own.
         let is_with = |with: &Jid| match with.to_bare() {
@@ -147,7 +148,8 @@ impl Room {
                 return self.queries.query(RoomQuery::Archive(Box::new((stanza, query))), queries, effects);
             }
             Ok(ArchiveStep::Respond(found, payload)) => {
-                let (room, requester) = (self.jid.to_jid(), stanza.from().and_then(Jid::to_full));
+                let room = self.jid.to_jid();
+                let requester = stanza.from().and_then(Jid::to_full);
                 for result in requester
                     .iter()
                     .flat_map(|requester| found.iter().map(|f| f.to_message(&room, requester)))
@@ -226,6 +228,8 @@ impl Room {
             RoomTimer::Expire as u64,
             effects,
         );
-        removed.into_iter().for_each(|id| self.history.remove(id));
+        for id in removed {
+            self.history.remove(id);
+        }
     }
 }

@@ -63,6 +63,8 @@ impl Room {
 
     /// Shows a client the nicknames that have changed.
     pub(crate) fn send_changes(&self, client: &FullJid, effects: &mut Effects) {
-        self.presence_changes.at.keys().for_each(|nick| self.send_current_presence(client, nick, effects));
+        for nick in self.presence_changes.at.keys() {
+            self.send_current_presence(client, nick, effects);
+        }
     }
 }

@@ -45,7 +45,11 @@ impl ClientsByDomain {
         });
         let Some(domain) = self.0.get_mut(at) else { return };
         match domain.position(client.as_str()) {
-            Ok(at) => domain.addresses.get_mut(at).into_iter().for_each(|it| it.clone_from(address)),
+            Ok(at) => {
+                if let Some(it) = domain.addresses.get_mut(at) {
+                    it.clone_from(address);
+                }
+            }
             Err(at) => {
                 insert_tightly(Arc::make_mut(&mut domain.clients), at, client.to_jid());
                 insert_tightly(&mut domain.addresses, at, address.clone());

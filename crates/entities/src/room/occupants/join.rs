@@ -114,7 +114,8 @@ impl Room {
         then: impl FnOnce(&mut Self, &mut Effects),
         effects: &mut Effects,
     ) -> Result<bool, StanzaError> {
-        let (user, exists) = (from.to_bare(), self.lifecycle.exists());
+        let user = from.to_bare();
+        let exists = self.lifecycle.exists();
         let had = self.affiliations.effective(&user);
         if !matches!(self.lifecycle, RoomLifecycle::Open) || had == RoomAffiliation::Outcast {
             self.check_join(now, from, address, join)?;
@@ -358,7 +359,8 @@ impl Room {
 
     /// Checks that somebody may use this nickname (7.2.8). Several clients of one person can share it.
     fn check_nick(&self, from: &FullJid, address: &FullJid) -> Result<(), StanzaError> {
-        let (nick, user) = (address.resource(), from.to_bare());
+        let nick = address.resource();
+        let user = from.to_bare();
         if nick.chars().all(char::is_whitespace) {
             // 17.1: a nickname of spaces would be invisible.
             Err(StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel))
@@ -409,7 +411,8 @@ impl Room {
         if is_join && occupant.primary_client() == Some(&client) {
             return;
         }
-        let (role, id) = ((occupant.role, occupant.is_visible), occupant.id.clone());
+        let role = (occupant.role, occupant.is_visible);
+        let id = occupant.id.clone();
         self.occupants.put(address, role, client, id, effects);
         if let Some(occupant) = self.occupants.get(address.resource()) {
             let own_codes = &self_presence_codes(stanza, address, &[]);
@@ -434,7 +437,8 @@ impl Room {
             return false;
         }
         let Some((before, others_stay)) = self.occupants.remove(from, effects) else { return false };
-        let (role, id) = (before.role, before.id.clone());
+        let role = before.role;
+        let id = before.id.clone();
         let session = before.primary_client().map(|client| client.session).unwrap_or_default();
         let details = PresenceDetails {
             is_unavailable: true,

@@ -54,7 +54,8 @@ pub(crate) struct OccupantListTransfer {
 impl OccupantListTransfer {
     /// A list of which nothing has been sent yet.
     pub(crate) fn new(client: &FullJid, address: &FullJid, action: AfterListAction) -> Self {
-        let (client, address) = (client.clone(), address.clone());
+        let client = client.clone();
+        let address = address.clone();
         Self { client, address, then: action, last: None, number: 0, has_waited: false }
     }
 }
@@ -153,7 +154,8 @@ impl Room {
             effects.put(ENTERING, list.client.as_str(), request.to_bytes());
         }
         self.occupant_lists.last += 1;
-        (list.number, list.has_waited) = (self.occupant_lists.last, false);
+        list.number = self.occupant_lists.last;
+        list.has_waited = false;
         self.send_list_ping(&list, effects);
         self.occupant_lists.in_flight.insert(list.client.clone(), list);
         if !std::mem::replace(&mut self.occupant_lists.is_timer_set, true) {
@@ -176,7 +178,9 @@ impl Room {
     /// Sends a portion. Returns whether there is more.
     fn send_list_batch(&self, list: &mut OccupantListTransfer, effects: &mut Effects) -> bool {
         let sees_addresses = self.sees_addresses(self.role_of(&list.client, &list.address));
-        let (mut count, mut bytes, mut last) = (0, 0, None);
+        let mut count = 0;
+        let mut bytes = 0;
+        let mut last = None;
         let before = list.last.take();
         let others = self.occupants.visible_after(before.as_deref());
         for other in others.filter(|other| other.address != list.address) {
@@ -185,7 +189,9 @@ impl Room {
                 return true;
             }
             let presence = self.presence_of(other, &PresenceDetails::default(), sees_addresses, false);
-            (count, bytes, last) = (count + 1, bytes + presence.size(), Some(other.nick()));
+            count = count + 1;
+            bytes = bytes + presence.size();
+            last = Some(other.nick());
             self.send_to(&presence, &list.client, effects);
         }
         false

@@ -180,7 +180,9 @@ impl Room {
     }
 
     fn send_to_all_except(&self, stanza: &Stanza, except: &[Jid], effects: &mut Effects) {
-        self.occupants.clients().by_domain().for_each(|to| self.hosts.broadcast(stanza, to, except, effects));
+        for to in self.occupants.clients().by_domain() {
+            self.hosts.broadcast(stanza, to, except, effects);
+        }
     }
 
     /// Sends a stanza to one client.

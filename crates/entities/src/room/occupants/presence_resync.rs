@@ -86,10 +86,9 @@ impl Room {
         }
         for _ in 0..PENDING_MAX.div_ceil(self.pending_presence.clients.len().max(1)) {
             let Some(nick) = self.pending_presence.nicks.pop_first() else { break };
-            self.pending_presence
-                .clients
-                .iter()
-                .for_each(|client| self.send_current_presence(client, &nick, effects));
+            for client in self.pending_presence.clients.iter() {
+                self.send_current_presence(client, &nick, effects);
+            }
         }
         if self.pending_presence.nicks.is_empty() {
             self.pending_presence.clients.clear();

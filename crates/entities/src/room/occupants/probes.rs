@@ -78,7 +78,9 @@ impl OccupantProbes {
     /// Drops the stanzas of a client that no longer wants to enter.
     pub(crate) fn drop_deferred(&mut self, client: &FullJid) {
         let is_its = |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
-        self.deferred.iter_mut().for_each(|deferred| deferred.retain(|stanza| !is_its(stanza)));
+        if let Some(deferred) = &mut self.deferred {
+            deferred.retain(|stanza| !is_its(stanza));
+        }
     }
 
     /// Returns the stanzas that waited. Later ones do not wait.
@@ -95,7 +97,9 @@ impl Room {
         if !foreign.is_empty() {
             // Other servers do not answer a room's probe. They only report that a client does not exist, so the
             // clients get a message instead.
-            foreign.iter().for_each(|client| self.probe_remote_client(client, effects));
+            for client in foreign.iter() {
+                self.probe_remote_client(client, effects);
+            }
             self.schedule_remote_check(effects);
         }
         if restored.is_empty() {
@@ -112,7 +116,9 @@ impl Room {
     /// Asks clients that have not answered, and sets the timer to ask again.
     pub(crate) fn retry_probes(&mut self, effects: &mut Effects) {
         self.probes.next = 0;
-        (0..PROBE_WINDOW).for_each(|_| self.probe_next(effects));
+        for _ in 0..PROBE_WINDOW {
+            self.probe_next(effects);
+        }
         if !self.probes.clients.is_empty() {
             let after = if self.hosts.is_clustered { CLUSTER_RETRY_INTERVAL } else { RETRY_INTERVAL };
             RoomTimer::ProbeRetry.set(after, effects);

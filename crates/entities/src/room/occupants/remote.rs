@@ -57,9 +57,9 @@ impl Room {
         let clients = remote_activity
             .iter()
             .flat_map(|domain| self.occupants.clients().at_domain(domain.jid().domain()));
-        clients
-            .filter(|client| !active.contains(client))
-            .for_each(|it| self.probe_remote_client(&it, effects));
+        for it in clients.filter(|client| !active.contains(client)) {
+            self.probe_remote_client(&it, effects);
+        }
         if !remote_activity.is_empty() {
             self.schedule_remote_check(effects);
         }

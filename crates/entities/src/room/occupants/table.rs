@@ -172,7 +172,8 @@ impl OccupantTable {
         id: OccupantId,
     ) -> Option<(FullJid, u64)> {
         let stored: OccupantRecord = stored::decode(&record.value)?;
-        let (jid, address) = (FullJid::parse(&record.key).ok()?, room.with_resource(&stored.nick).ok()?);
+        let jid = FullJid::parse(&record.key).ok()?;
+        let address = room.with_resource(&stored.nick).ok()?;
         let session = OccupantSession { id: stored.stay, start: LogId(stored.start) };
         let client = OccupantClient { jid: jid.clone(), session, presence: stored.presence.into() };
         self.add(&address, (stored.role, !stored.is_hidden), client, id);
@@ -246,8 +247,11 @@ impl OccupantTable {
     fn store_client(&self, jid: &FullJid, effects: &mut Effects) {
         let Some((occupant, client)) = self.with_client(jid) else { return };
         let presence = client.presence.to_string();
-        let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_visible);
-        let (session, start) = (client.session.id, client.session.start.0);
+        let nick = occupant.nick().to_owned();
+        let role = occupant.role;
+        let is_hidden = !occupant.is_visible;
+        let session = client.session.id;
+        let start = client.session.start.0;
         let record =
             OccupantRecord { v: 1, nick, role, presence, is_hidden, at: self.now, stay: session, start };
         effects.put(OCCUPANTS, jid.as_str(), stored::encode_sorted(&record));
@@ -288,10 +292,13 @@ impl OccupantTable {
     pub(crate) fn change(&mut self, nick: &str, role: OccupantRole, is_visible: bool, effects: &mut Effects) {
         self.record_change(nick, is_visible);
         let Some(mut occupant) = self.take(nick) else { return };
-        (occupant.role, occupant.is_visible) = (role, is_visible);
+        occupant.role = role;
+        occupant.is_visible = is_visible;
         let clients: Vec<FullJid> = occupant.clients.iter().map(|client| client.jid.clone()).collect();
         self.insert(occupant);
-        clients.iter().for_each(|jid| self.store_client(jid, effects));
+        for jid in clients.iter() {
+            self.store_client(jid, effects);
+        }
     }
 
     /// The occupant with this nickname.
@@ -408,12 +415,15 @@ mod tests {
 
     #[test]
     fn clients_are_found_while_others_come_and_go() {
-        let (mut occupant_table, mut nicks) = (OccupantTable::default(), BTreeMap::<String, String>::new());
+        let mut occupant_table = OccupantTable::default();
+        let mut nicks = BTreeMap::<String, String>::new();
         let jid = |text: &str| FullJid::parse(text).unwrap();
-        let (presence, effects) = (Stanza::presence(PresenceType::Available), &mut Effects::new());
+        let presence = Stanza::presence(PresenceType::Available);
+        let effects = &mut Effects::new();
         for step in 0..3_000_u64 {
             let draw = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
-            let (client, nick) = (format!("u{}@b/{}", draw % 9, draw / 9 % 3), format!("N{}", draw / 27 % 7));
+            let client = format!("u{}@b/{}", draw % 9, draw / 9 % 3);
+            let nick = format!("N{}", draw / 27 % 7);
             if draw / 189 % 5 == 0 {
                 occupant_table.remove_all(&nick, effects);
                 nicks.retain(|_, other| *other != nick);

@@ -130,7 +130,8 @@ impl RoomHats {
         }
         match name {
             "create" => {
-                let (title, hue) = (text(TITLE)?.ok_or(StanzaCondition::BadRequest)?, text(HUE)?);
+                let title = text(TITLE)?.ok_or(StanzaCondition::BadRequest)?;
+                let hue = text(HUE)?;
                 if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {
                     return Err(limit::full("hats in a room", HATS_MAX));
                 }

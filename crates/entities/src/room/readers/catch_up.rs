@@ -45,7 +45,9 @@ impl CatchUpReads {
     /// A message was said.
     pub(crate) fn record_message(&mut self, room_message: &RoomMessage) {
         let has_room = |since: &&mut Vec<RoomMessage>| since.len() < PAGE_SIZE;
-        self.in_flight.values_mut().filter(has_room).for_each(|since| since.push(room_message.clone()));
+        for since in self.in_flight.values_mut().filter(has_room) {
+            since.push(room_message.clone());
+        }
     }
 }
 
@@ -84,7 +86,8 @@ impl Room {
                 // The last message that the client got can be one of the history.
                 let position = self.ids.decode(after).unwrap_or_default().max(session.start);
                 if position == self.last_message {
-                    let (end, has_more) = (self.ids.encode(position), false);
+                    let end = self.ids.encode(position);
+                    let has_more = false;
                     self.send_signal(
                         &client,
                         OccupantSignal::Page { session_id: id, after, id: &end, has_more },
@@ -202,7 +205,8 @@ impl Room {
             // The last entries were mail.
             page.end = page.end.max(read);
         } else if page.end < self.last_message {
-            (page.lost, page.end) = (Some(self.last_message), self.last_message);
+            page.lost = Some(self.last_message);
+            page.end = self.last_message;
         } else if self.last_message != LogId::default() {
             page.end = self.last_message;
         }
@@ -225,12 +229,14 @@ impl Room {
             return self.drop_client(now, client, &[333], effects);
         }
         for messages in &page.messages {
-            let (mut stanza, id) = (messages.with_delay(&self.jid), self.ids.encode(messages.id));
+            let mut stanza = messages.with_delay(&self.jid);
+            let id = self.ids.encode(messages.id);
             OccupantSignal::Message { after: &after, id: Some(&id) }.add_to(&mut stanza);
             self.send_to(&stanza, client, effects);
             after = id;
         }
-        let (id, has_more) = (self.ids.encode(page.end), page.has_more);
+        let id = self.ids.encode(page.end);
+        let has_more = page.has_more;
         self.send_signal(
             client,
             OccupantSignal::Page { session_id, after: &after, id: &id, has_more },

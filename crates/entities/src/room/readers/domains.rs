@@ -109,10 +109,13 @@ impl Room {
         for client in page.lost.map(|lost| self.clients_at(domain, lost)).unwrap_or_default() {
             self.drop_client(now, &client, &[333], effects);
         }
-        let (mut copies, mut end, mut has_more) = (0, page.end, page.has_more);
+        let mut copies = 0;
+        let mut end = page.end;
+        let mut has_more = page.has_more;
         for messages in &page.messages {
             if copies >= COPIES_MAX {
-                (end, has_more) = (after, true);
+                end = after;
+                has_more = true;
                 break;
             }
             let clients = self.clients_at(domain, messages.id);
@@ -190,7 +193,9 @@ impl Room {
             bytes += client.as_str().len();
             bytes > ADDRESS_BYTES_MAX
         };
-        clients.extract_if(.., is_too_much).for_each(|client| self.send_to(&stanza, &client, effects));
+        for client in clients.extract_if(.., is_too_much) {
+            self.send_to(&stanza, &client, effects);
+        }
         Self::send_advance(
             domain,
             RoomLogAdvance { clients, ..self.build_advance(domain, between) },

@@ -287,7 +287,9 @@ impl Room {
         let Some(occupant) = self.occupants.get(nick) else { return };
         self.broadcast_presence(occupant, details, effects);
         if role == OccupantRole::Moderator && before.role != role {
-            before.clients.iter().for_each(|client| self.send_voice_requests(&client.jid, effects));
+            for client in before.clients.iter() {
+                self.send_voice_requests(&client.jid, effects);
+            }
         }
         if self.sees_addresses(role) && !self.sees_addresses(before.role) {
             for client in before.clients {
@@ -325,8 +327,9 @@ impl Room {
         actor: Option<&str>,
         effects: &mut Effects,
     ) {
-        let (before, affiliation, reason) =
-            (self.affiliations.effective(user), to.affiliation, to.reason.clone());
+        let before = self.affiliations.effective(user);
+        let affiliation = to.affiliation;
+        let reason = to.reason.clone();
         self.set_affiliation(now, user, to, effects);
         if before != affiliation && affiliation != RoomAffiliation::None {
             // Members have voice, and outcasts begin anew.
@@ -351,7 +354,8 @@ impl Room {
             let mut details =
                 PresenceDetails { reason: reason.as_deref(), actor, ..PresenceDetails::default() };
             if let Some(codes) = removal {
-                (details.is_unavailable, details.codes) = (true, codes);
+                details.is_unavailable = true;
+                details.codes = codes;
                 self.remove_occupant(&nick, &details, effects);
                 continue;
             }
@@ -405,7 +409,9 @@ impl Room {
             item.attr("affiliation", affiliation.name()).attr("jid", user.as_str()).attr("role", "none");
         let told = self.room_message(&item.close().build());
         for occupant in self.occupants.iter().filter(|occupant| self.sees_addresses(occupant.role)) {
-            occupant.clients.iter().for_each(|client| self.send_to(&told, &client.jid, effects));
+            for client in occupant.clients.iter() {
+                self.send_to(&told, &client.jid, effects);
+            }
         }
     }
 

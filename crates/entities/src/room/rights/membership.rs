@@ -1,7 +1,8 @@
 //! An account of this server knows the rooms that store something about it, so that they forget it after its removal.
 
 use super::{AffiliationRecord, RoomAffiliation};
-use crate::protocol::{InternalElement, rooms::RoomMembershipNotice};
+use crate::protocol::InternalElement;
+use crate::protocol::rooms::RoomMembershipNotice;
 use crate::room::{Room, RoomFact};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, Stanza};
@@ -15,7 +16,8 @@ impl Room {
         to: AffiliationRecord,
         effects: &mut Effects,
     ) {
-        let (did_belong, before) = (self.has_data_about(user), self.affiliations.accepted(user));
+        let did_belong = self.has_data_about(user);
+        let before = self.affiliations.accepted(user);
         self.affiliations.set(user, to, effects);
         self.notify_membership(now, user, did_belong, effects);
         self.emit_fact(now, RoomFact::Affiliated { user, before }, effects);

@@ -106,8 +106,8 @@ pub(crate) fn check_role_change(
     target: OccupantPrivileges,
     to: OccupantRole,
 ) -> Result<(), StanzaCondition> {
-    let (is_admin, is_moderator) =
-        (actor.affiliation >= RoomAffiliation::Admin, actor.role == OccupantRole::Moderator);
+    let is_admin = actor.affiliation >= RoomAffiliation::Admin;
+    let is_moderator = actor.role == OccupantRole::Moderator;
     let is_protected = target.affiliation >= RoomAffiliation::Admin;
     match to {
         _ if !is_admin && !is_moderator => Err(StanzaCondition::Forbidden),

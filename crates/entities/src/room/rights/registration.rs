@@ -21,7 +21,8 @@ impl Room {
     /// Handles a request in the namespace `jabber:iq:register`.
     pub(crate) fn register(&mut self, request: RoomRequest<'_>, effects: &mut Effects) -> IqResult {
         let RoomRequest { now, stanza, from, payload } = request;
-        let (kind, user) = (stanza.iq_type(), from.to_bare());
+        let kind = stanza.iq_type();
+        let user = from.to_bare();
         let affiliation = self.affiliations.effective(&user);
         let reserved = self.affiliations.get(&user).and_then(|own| own.nick.clone());
         let is_removal = kind == IqType::Set && payload.child("remove", ns::REGISTER).is_some();

@@ -91,7 +91,8 @@ impl Room {
         effects: &mut Effects,
     ) {
         let first = self.affiliations.effective(user).default_role(self.config.is_moderated);
-        let (has_voice, would_have) = (role >= OccupantRole::Participant, first >= OccupantRole::Participant);
+        let has_voice = role >= OccupantRole::Participant;
+        let would_have = first >= OccupantRole::Participant;
         if has_voice == would_have {
             return self.clear_voice(now, user, effects);
         }
@@ -128,7 +129,8 @@ impl Room {
         if form.form_type() != Some(ns::MUC_REQUEST) {
             return Err(StanzaCondition::BadRequest.into());
         }
-        let (user, role) = (occupant.bare_jid(), occupant.role);
+        let user = occupant.bare_jid();
+        let role = occupant.role;
         let Some(allow) = form.value("muc#request_allow") else {
             if form.value("muc#role") != Some("participant") {
                 return Err(StanzaCondition::BadRequest.into());
@@ -224,7 +226,9 @@ impl Room {
         }
         let is_due =
             |it: &&Occupant| it.role == OccupantRole::Visitor && !self.voices.is_revoked(&it.bare_jid());
-        let (mut due, mut stanzas, mut are_all) = (Vec::new(), 0, true);
+        let mut due = Vec::new();
+        let mut stanzas = 0;
+        let mut are_all = true;
         for visitor in self.occupants.iter().filter(is_due) {
             if stanzas >= most {
                 are_all = false;

@@ -72,7 +72,9 @@ impl User {
             return CommandReply::Exists;
         }
         effects.write(StoreWrite::Erase);
-        (self.delivery, self.inbox, self.settled) = (self.delivery.reset(), Inbox::default(), Vec::new());
+        self.delivery = self.delivery.reset();
+        self.inbox = Inbox::default();
+        self.settled = Vec::new();
         self.delivery.preserve_tail(effects);
         CommandReply::Done
     }

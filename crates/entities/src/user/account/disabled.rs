@@ -4,7 +4,9 @@
 
 use super::external::ExternalIdentity;
 use crate::account_status::{AccountGeneration, AccountStatus, GENERATION};
-use crate::protocol::{InternalElement, accounts::AccountState, invitations::GenerationEndNotice};
+use crate::protocol::InternalElement;
+use crate::protocol::accounts::AccountState;
+use crate::protocol::invitations::GenerationEndNotice;
 use crate::stored;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{HandlerResponse, HandlerResult};

@@ -174,7 +174,8 @@ fn admit(
     known: Option<ExternalIdentity>,
     effects: &mut Effects,
 ) -> HandlerResult {
-    let (id, issuer) = (said.id.as_deref(), said.issuer.as_deref());
+    let id = said.id.as_deref();
+    let issuer = said.issuer.as_deref();
     // A new issuer cannot tell which of two people has the name now.
     let is_disputed = user.disabled.as_ref().is_some_and(|it| it.by == Some(DisabledBy::OtherPerson));
     let is_different_user =

@@ -64,7 +64,9 @@ pub(crate) fn revoke_invitations(ids: Vec<String>) -> HandlerResult {
             _ => None,
         };
         let found: Vec<StoredInvitation> = query_result.iter().filter_map(first).collect();
-        found.iter().for_each(|invitation| invitation.remove(effects));
+        for invitation in found.iter() {
+            invitation.remove(effects);
+        }
         json_response(&InvitationPage {
             entries: found.iter().map(StoredInvitation::summary).collect(),
             next: None,

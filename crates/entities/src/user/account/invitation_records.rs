@@ -84,7 +84,8 @@ impl InvitationIndex<'_> {
         };
         let position =
             position.map(|position| self.prefix() + &position.replacen('.', &KEY_SEPARATOR.to_string(), 1));
-        let (after, before) = (position.max(Some(first)).map(Into::into), Some(end.into()));
+        let after = position.max(Some(first)).map(Into::into);
+        let before = Some(end.into());
         StoreQuery::RecordsBetween { collection: INVITED, after, before, is_backward: false, limit }
     }
 
@@ -104,7 +105,8 @@ impl InvitationIndex<'_> {
 impl StoredInvitation {
     /// An invitation that nobody has claimed.
     pub(super) fn new(token: &str, name: Option<&str>, contact: Option<&str>, ends: u64) -> Self {
-        let (name, contact) = (name.map(Into::into), contact.map(Into::into));
+        let name = name.map(Into::into);
+        let contact = contact.map(Into::into);
         Self { v: 1, hash: token_hash(token), name, contact, groups: None, ends, claimed: None }
     }
 
@@ -123,7 +125,8 @@ impl StoredInvitation {
     pub(super) fn query_id(id: &str) -> Option<StoreQuery> {
         let start = HEXLOWER.decode(id.as_bytes()).ok().filter(|start| start.len() == ID_BYTES)?;
         let start = record_key(&URL_SAFE_NO_PAD.encode(start));
-        let (before, after) = (Some(format!("{start}~").into()), Some(start.into()));
+        let before = Some(format!("{start}~").into());
+        let after = Some(start.into());
         Some(StoreQuery::RecordsBetween { collection: INVITED, after, before, is_backward: false, limit: 1 })
     }
 
@@ -144,7 +147,9 @@ impl StoredInvitation {
 
     /// Stores a new invitation.
     pub(super) fn insert(&self, effects: &mut Effects) {
-        self.keys().for_each(|key| self.put(key, effects));
+        for key in self.keys() {
+            self.put(key, effects);
+        }
     }
 
     /// Stores when it was claimed, or that it is free again.
@@ -155,7 +160,9 @@ impl StoredInvitation {
 
     /// Removes it, also from its lists.
     pub(super) fn remove(&self, effects: &mut Effects) {
-        self.keys().for_each(|key| effects.delete(INVITED, key));
+        for key in self.keys() {
+            effects.delete(INVITED, key);
+        }
     }
 
     fn put(&self, key: String, effects: &mut Effects) {

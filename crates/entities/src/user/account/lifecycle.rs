@@ -1,7 +1,8 @@
 //! The account itself, and commands of operators.
 
 use super::external;
-use crate::protocol::{IqPayload, operators::DirectRequest};
+use crate::protocol::IqPayload;
+use crate::protocol::operators::DirectRequest;
 use crate::transfer::{self, Importer};
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::SubscriptionState;
@@ -62,7 +63,8 @@ impl User {
             EntityCommand::ListSessions => CommandReply::Sessions(self.sessions()),
             EntityCommand::Describe if self.account.is_none() => CommandReply::NotFound,
             EntityCommand::Describe => {
-                let (contacts, waiting) = (self.roster.visible_count() as u64, self.inbox.len() as u64);
+                let contacts = self.roster.visible_count() as u64;
+                let waiting = self.inbox.len() as u64;
                 CommandReply::Account { contacts, waiting }
             }
             EntityCommand::Kick(name, text) => self.kick(now, name.as_deref(), &text, effects),

@@ -11,8 +11,9 @@ use stentor_engine::{
     CommandReply, Effects, EntityKey, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery, StoreWrite,
 };
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, MessageType, Stanza, StanzaCondition};
-use stentor_xmpp::{StanzaError, StreamCondition, StreamError, ns};
+use stentor_xmpp::{
+    BareJid, IqType, MessageType, Stanza, StanzaCondition, StanzaError, StreamCondition, StreamError, ns,
+};
 
 /// The last step of a request, which runs once no message waits.
 type RemovalContinuation = Box<dyn FnOnce(&mut User, &IqRequest<'_>, &mut Effects) + Send>;
@@ -145,7 +146,9 @@ impl User {
         self.streams.clear();
         self.emit(now, AccountFact::Removing { knows_services: account.knows_services }, effects);
         self.reset_listeners();
-        FEATURES.iter().for_each(|feature| (feature.on_removed)(self, now, effects));
+        for feature in FEATURES.iter() {
+            (feature.on_removed)(self, now, effects);
+        }
         self.emit(now, AccountFact::Removed, effects);
         CommandReply::Done
     }

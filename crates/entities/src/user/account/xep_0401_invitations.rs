@@ -8,9 +8,9 @@ use super::invitation_records::{self as records, BATCH_SIZE, InvitationIndex, St
 use super::removed_names;
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::{
-    ClaimInvitation, CreateInvitation, InvitationRequest as About, ReleaseInvitation, UserInvite,
+    ClaimInvitation, CreateInvitation, GetInvitation, InvitationDetails, InvitationRequest as About,
+    RedeemInvitation, ReleaseInvitation, RevokeInvitations, UserInvite,
 };
-use crate::protocol::invitations::{GetInvitation, InvitationDetails, RedeemInvitation, RevokeInvitations};
 use crate::user::User;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
@@ -98,9 +98,8 @@ fn decide(
     query_result: &[QueryResult],
     effects: &mut Effects,
 ) -> HandlerResult {
-    let (now, own) = (request.now.unix, || {
-        StoredInvitation::read(query_result.first()).ok_or(StanzaCondition::ItemNotFound)
-    });
+    let now = request.now.unix;
+    let own = || StoredInvitation::read(query_result.first()).ok_or(StanzaCondition::ItemNotFound);
     match &asked {
         About::CreateInvitation(CreateInvitation { token, ends, name, contact, groups }) => {
             let mut invitation = StoredInvitation::new(token, name.as_deref(), contact.as_deref(), *ends);
@@ -124,7 +123,9 @@ fn decide(
         About::ClaimInvitation(asked) => return claim(user, now, asked, query_result, effects),
         About::RevokeInvitations(RevokeInvitations { contact }) => {
             let batch = InvitationIndex::Contact(contact).read(query_result.first());
-            batch.iter().for_each(|invitation| invitation.remove(effects));
+            for invitation in batch.iter() {
+                invitation.remove(effects);
+            }
             if !batch.is_empty() {
                 return query_store(request, asked);
             }
@@ -166,11 +167,9 @@ fn create(
             StanzaError::new(StanzaCondition::Conflict).with_text("this name is promised to somebody else")
         );
     }
-    InvitationIndex::Expiry
-        .read(query_result.get(2))
-        .iter()
-        .filter(|it| it.ends <= now)
-        .for_each(|it| it.remove(effects));
+    for it in InvitationIndex::Expiry.read(query_result.get(2)).iter().filter(|it| it.ends <= now) {
+        it.remove(effects);
+    }
     invitation.insert(effects);
     Ok(())
 }

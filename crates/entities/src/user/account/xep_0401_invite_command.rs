@@ -3,7 +3,8 @@
 //!
 //! Not here: `create-account`, which is for operators. They have `stentor invite`.
 
-use crate::protocol::{InternalElement, invitations::UserInvite};
+use crate::protocol::InternalElement;
+use crate::protocol::invitations::UserInvite;
 use crate::stanza::xep_0004_forms::{self as forms, FormField};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
@@ -46,9 +47,11 @@ pub fn invitation_uri(
 }
 
 fn invite(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
-    let (token, ends) = (generate_token(user, request), request.now.unix + INVITATION_TTL);
+    let token = generate_token(user, request);
+    let ends = request.now.unix + INVITATION_TTL;
     user.add_preauth_token(request.now, &token, ends, effects)?;
-    let (host, contact) = (user.jid.to_domain(), user.jid.clone());
+    let host = user.jid.to_domain();
+    let contact = user.jid.clone();
     let uri =
         |with_account| invitation_uri(host.as_str(), &token, None, Some(contact.as_str()), with_account);
     if !user.host.as_ref().is_some_and(|host| host.users_invite) {

@@ -111,7 +111,9 @@ fn login(
         (given.token, given.mechanism, given.credential)
     {
         let ends = now + TOKEN_TTL_MILLISECONDS;
-        let (number, mechanism, credential) = (number.into(), mechanism.into(), credential.into());
+        let number = number.into();
+        let mechanism = mechanism.into();
+        let credential = credential.into();
         client.new = Some(TokenRecord { number, mechanism, ends, credential });
         handle_request.ends = Some(timestamp(ends));
     }
@@ -197,7 +199,8 @@ fn list(records: &[StoredRecord]) -> HandlerResult {
             client;
         let chosen =
             record_bound_resource.into_iter().map(|name| ChosenResource { resource: name.into() }).collect();
-        let (id, resource) = (record.key.to_string(), resource.into());
+        let id = record.key.to_string();
+        let resource = resource.into();
         Some(DeviceInfo { id, software, device, resource, since, seen, token_ends, chosen })
     };
     respond_with(&DeviceList { all: records.iter().filter_map(device).collect() })

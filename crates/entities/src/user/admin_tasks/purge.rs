@@ -49,7 +49,8 @@ impl User {
         let spam =
             |rows: &[LogRow]| rows.iter().filter(is_spam).map(|row| row.id).collect::<BTreeSet<LogId>>();
         let undelivered: BTreeSet<LogId> = self.inbox.undelivered().collect();
-        let (kept, open) = (spam(archived), spam(open));
+        let kept = spam(archived);
+        let open = spam(open);
         let has_request =
             |user: &Self| user.roster.get(sender).is_some_and(|item| item.extras.request.is_some());
         let purge_result = PurgeResult {
@@ -90,7 +91,9 @@ impl User {
         is_dry: bool,
         effects: &mut Effects,
     ) -> WithholdResult {
-        let (mut dropped, mut domains, mut in_flight) = (Vec::new(), BTreeSet::new(), 0);
+        let mut dropped = Vec::new();
+        let mut domains = BTreeSet::new();
+        let mut in_flight = 0;
         for sending in self.delivery.outbox_entries().filter(|sending| sending.rejection.is_none()) {
             let is_of_client = sending.stanza.from().is_some_and(|from| !from.is_bare());
             match sending.target {

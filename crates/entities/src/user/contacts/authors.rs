@@ -1,7 +1,8 @@
 //! Rules about senders, for messages that a room sends for somebody: invitations and their answers, private messages,
 //! and mentions. The sender of the stanza is the room, so the rules are applied to its author too.
 
-use crate::protocol::{InternalElement, rooms::MessageAuthor};
+use crate::protocol::InternalElement;
+use crate::protocol::rooms::MessageAuthor;
 use crate::user::User;
 use crate::user::received::{FilterStep, ReceivedStanza, rejected};
 use stentor_engine::Effects;

@@ -6,7 +6,9 @@
 //! again. So both sides agree once there is room.
 
 use super::rfc_6121_presence::bare_presence;
-use crate::protocol::{InternalElement, accounts::DirectedPresenceMarker, remote::DomainReachableNotice};
+use crate::protocol::InternalElement;
+use crate::protocol::accounts::DirectedPresenceMarker;
+use crate::protocol::remote::DomainReachableNotice;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
@@ -134,7 +136,9 @@ impl User {
         if self.resources.iter().any(|resource| resource.presence.is_some()) {
             let contacts = self.roster.subscribers().chain(self.roster.subscriptions());
             let there: Vec<BareJid> = contacts.filter(|it| it.domain() == domain).cloned().collect();
-            there.into_iter().for_each(|contact| self.queue_resync(contact));
+            for contact in there {
+                self.queue_resync(contact);
+            }
             self.emit(received.now, AccountFact::DomainReachable(domain), effects);
             self.schedule_resync(effects);
         }

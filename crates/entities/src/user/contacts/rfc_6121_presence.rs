@@ -30,7 +30,9 @@ impl User {
         if priority >= 0 && !took_messages {
             self.begin_accepting(index);
         }
-        self.resources.get(index).into_iter().for_each(|resource| resource.send_snapshot(effects));
+        if let Some(resource) = self.resources.get(index) {
+            resource.send_snapshot(effects);
+        }
         self.record_online(now, index, is_initial, effects);
         self.broadcast(&stanza, effects);
         if is_initial {
@@ -138,7 +140,9 @@ impl User {
         stanza: &Stanza,
         effects: &mut Effects,
     ) {
-        contacts.for_each(|contact| self.send_copy(stanza, contact.to_jid(), effects));
+        for contact in contacts {
+            self.send_copy(stanza, contact.to_jid(), effects);
+        }
     }
 
     /// Sends a stanza to one more address.

@@ -98,7 +98,8 @@ impl User {
             None => RosterItem::new(jid),
         };
         // A client repeats the name and the groups that it was shown. Those of a group do not become the user's own.
-        let (shares, mut groups) = (self.roster.shares(&item.jid), groups(given)?);
+        let shares = self.roster.shares(&item.jid);
+        let mut groups = groups(given)?;
         let shared_name = shares.iter().find_map(|share| share.name.as_deref());
         let name = given.attribute("name").filter(|name| !name.is_empty());
         if item.name.is_some() || name != shared_name {
@@ -143,7 +144,8 @@ impl User {
 
     /// Stores the user's own item of a contact, and pushes it to the clients that see it. The contact's groups stay.
     pub(crate) fn change_item(&mut self, now: Now, own: RosterItem, is_pushed: bool, effects: &mut Effects) {
-        let (jid, shares) = (own.jid.clone(), self.roster.shares(&own.jid).to_vec());
+        let jid = own.jid.clone();
+        let shares = self.roster.shares(&own.jid).to_vec();
         self.store_roster_item(now, own.with_shares(shares), effects);
         if is_pushed {
             self.push_roster_item(now, &jid, false, effects);
@@ -153,7 +155,8 @@ impl User {
 
     /// Replaces and pushes a whole item, also with its groups. The caller stores the roster's version.
     pub(super) fn replace_item(&mut self, now: Now, item: RosterItem, effects: &mut Effects) {
-        let (jid, is_removed) = (item.jid.clone(), !item.is_visible());
+        let jid = item.jid.clone();
+        let is_removed = !item.is_visible();
         match item.is_empty() {
             true => self.delete_item(now, &jid, effects),
             false => self.store_roster_item(now, item, effects),

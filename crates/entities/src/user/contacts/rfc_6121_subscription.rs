@@ -273,7 +273,8 @@ impl RosterSubscription {
         let state = self.state.after_inbound(SubscriptionType::Subscribe);
         let subscription =
             Self { state: state.after_outbound(SubscriptionType::Subscribed), approved: false };
-        let (reply, presence) = (Some(SubscriptionType::Subscribed), Some(FollowUpPresence::Available));
+        let reply = Some(SubscriptionType::Subscribed);
+        let presence = Some(FollowUpPresence::Available);
         InboundTransition {
             subscription,
             deliver: false,

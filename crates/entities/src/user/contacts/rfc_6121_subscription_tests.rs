@@ -298,7 +298,8 @@ fn two_sides_agree() {
         let mut sides = [RosterSubscription::default(); 2];
         for step in 0..steps {
             let choice = script / 8_usize.pow(step) % 8;
-            let (from, stanza) = (choice / 4, stanzas[choice % 4]);
+            let from = choice / 4;
+            let stanza = stanzas[choice % 4];
             let outcome = sides[from].outbound(stanza);
             sides[from] = outcome.subscription;
             if outcome.route {

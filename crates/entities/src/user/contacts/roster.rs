@@ -120,7 +120,8 @@ impl RosterItem {
             shared: None,
         }
         .into();
-        let (jid, name) = (self.jid.clone(), own.name.clone());
+        let jid = self.jid.clone();
+        let name = own.name.clone();
         Self { jid, name, subscription: own.subscription, is_listed: own.is_listed, extras }
     }
 

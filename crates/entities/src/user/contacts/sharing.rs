@@ -29,7 +29,8 @@ impl User {
         sharing: SharedContacts<'_>,
         effects: &mut Effects,
     ) -> usize {
-        let (SharedContacts { id, label, contacts }, version) = (sharing, self.roster.version);
+        let SharedContacts { id, label, contacts } = sharing;
+        let version = self.roster.version;
         let mut wanted: BTreeMap<&str, Option<&str>> =
             contacts.iter().map(|(local, name)| (local.as_str(), name.as_deref())).collect();
         let entry = |name: Option<&str>| SharedGroupEntry {
@@ -48,8 +49,8 @@ impl User {
         for (contact, entry) in changes {
             self.share_contact(now, &contact, id, entry, effects);
         }
-        let (mut room, mut missing) =
-            (self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible_count()), 0);
+        let mut room = self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible_count());
+        let mut missing = 0;
         for (local, name) in wanted {
             let Ok(contact) = BareJid::new(Some(local), self.jid.domain()) else { continue };
             let needed = usize::from(self.roster.get(&contact).is_none_or(|item| !item.is_visible()));
@@ -75,11 +76,14 @@ impl User {
         entry: Option<SharedGroupEntry>,
         effects: &mut Effects,
     ) {
-        let (own, before) = (self.roster.own_item(contact), self.roster.shares(contact));
+        let own = self.roster.own_item(contact);
+        let before = self.roster.shares(contact);
         let mut shares: Vec<SharedGroupEntry> =
             before.iter().filter(|other| *other.id != *id).cloned().chain(entry).collect();
         shares.sort_by(|one, other| one.id.cmp(&other.id));
-        let (state, was_shared, is_shared) = (own.subscription.state, !before.is_empty(), !shares.is_empty());
+        let state = own.subscription.state;
+        let was_shared = !before.is_empty();
+        let is_shared = !shares.is_empty();
         self.replace_item(now, own.with_shares(shares), effects);
         if was_shared && !is_shared && !state.is_from() {
             self.send_presence_to(contact, false, effects);

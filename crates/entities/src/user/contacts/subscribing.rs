@@ -40,7 +40,8 @@ impl User {
             }
         };
         let is_new = self.roster.get(&contact).is_none_or(|item| !item.is_visible());
-        let (item, is_shared) = (self.roster.own_item(&contact), !self.roster.shares(&contact).is_empty());
+        let item = self.roster.own_item(&contact);
+        let is_shared = !self.roster.shares(&contact).is_empty();
         let change = item.subscription.outbound(kind);
         let limits = &self.hosts.limits;
         let is_full = is_new
@@ -91,8 +92,8 @@ impl User {
         let mut stanza = stanza.clone();
         // 3.1.3: it is treated as if it were sent to the bare JID.
         stanza.set_to(Some(self.jid.to_jid()));
-        let (mut item, is_shared) =
-            (self.roster.own_item(&contact), !self.roster.shares(&contact).is_empty());
+        let mut item = self.roster.own_item(&contact);
+        let is_shared = !self.roster.shares(&contact).is_empty();
         let is_expected = kind == SubscriptionType::Subscribe && self.use_token(now, &stanza, effects);
         // The token works like a pre-approval by the user (3.4).
         item.subscription.approved |= is_expected;
@@ -208,7 +209,9 @@ impl User {
             stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Subscribed;
         if let Some(to) = stanza.to().filter(|to| is_approval && self.sees_presence(to)) {
             // A single server has records only of clients that are seen elsewhere. This contact may be the first one.
-            (0..self.resources.len()).for_each(|index| self.record_online(now, index, false, effects));
+            for index in 0..self.resources.len() {
+                self.record_online(now, index, false, effects);
+            }
             self.send_presence_to(&to.to_bare(), true, effects);
             self.emit(now, AccountFact::Approved(&to.to_bare()), effects);
         }

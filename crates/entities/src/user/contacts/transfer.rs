@@ -52,7 +52,8 @@ impl User {
         }
         let subscription =
             RosterSubscription::from_stored(contact.subscription(), contact.asks, contact.is_approved, false);
-        (item.subscription, item.is_listed) = (subscription.unwrap_or_default(), true);
+        item.subscription = subscription.unwrap_or_default();
+        item.is_listed = true;
         item.name = contact.name.as_deref().filter(|name| !name.is_empty()).map(Into::into);
         item.set_groups(contact.groups.iter().filter(|it| !it.is_empty()).map(|it| (**it).into()).collect());
         self.change_item(now, item, false, effects);

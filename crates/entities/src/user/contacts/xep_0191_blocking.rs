@@ -7,7 +7,8 @@
 
 use super::authors::named_author;
 use super::rfc_6121_presence::bare_presence;
-use crate::protocol::{InternalElement, accounts::HiddenResource};
+use crate::protocol::InternalElement;
+use crate::protocol::accounts::HiddenResource;
 use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, ProtocolFeature, StanzaDirection};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
@@ -21,8 +22,10 @@ use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey};
 use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, IqType, Jid, MessageType, StanzaCondition, StanzaKind};
-use stentor_xmpp::{PresenceType, Stanza, StanzaError, UnackedQueue, ns};
+use stentor_xmpp::{
+    BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind,
+    UnackedQueue, ns,
+};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::BLOCKING],
@@ -244,7 +247,8 @@ impl User {
     ) {
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get_mut(index) else { return };
-            let (jid, is_connected) = (resource.jid.clone(), resource.session.is_some());
+            let jid = resource.jid.clone();
+            let is_connected = resource.session.is_some();
             let Some(management) = &mut resource.management else { continue };
             let queue = std::mem::take(&mut management.queue);
             let mut left = UnackedQueue::starting_at(queue.acknowledged());

@@ -47,7 +47,8 @@ impl PreauthTokens {
 
 /// Stores a token, after an operator has invited somebody in the account's name.
 fn handle_add_token(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
-    let (token, ends) = (request.payload.attribute("token"), request.payload.attribute("ends"));
+    let token = request.payload.attribute("token");
+    let ends = request.payload.attribute("ends");
     let ends = ends.and_then(|ends| ends.parse().ok()).ok_or(StanzaCondition::BadRequest)?;
     let token = token.ok_or(StanzaCondition::BadRequest)?;
     if user.add_preauth_token(request.now, token, ends, effects).is_err() {

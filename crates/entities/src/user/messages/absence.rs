@@ -111,7 +111,8 @@ impl User {
 
     /// The timer of the watch has run out.
     pub(crate) fn on_absence_timer(&mut self) {
-        (self.inbox.absence.is_timer_set, self.inbox.absence.is_reading) = (false, false);
+        self.inbox.absence.is_timer_set = false;
+        self.inbox.absence.is_reading = false;
     }
 
     /// Tells of the watched entries that the store has read.

@@ -125,7 +125,8 @@ impl User {
     /// Copies an entry that was read from the log, if the resource needs it.
     pub(super) fn send_row_carbon(&mut self, index: usize, row: &LogRow, effects: &mut Effects) {
         let Ok(entry) = LogEntry::parse(&row.value) else { return };
-        let (direction, stanza) = (StanzaDirection::from_entry(&entry.direction), &entry.stanza);
+        let direction = StanzaDirection::from_entry(&entry.direction);
+        let stanza = &entry.stanza;
         let Some(resource) = self.resources.get(index) else { return };
         let is_wanted = resource.wants_carbon(direction, stanza) && !self.is_from_blocked(stanza);
         if !is_wanted || is_device_only(&entry) || !self.message_handling(direction, stanza).is_copied {

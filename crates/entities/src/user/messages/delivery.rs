@@ -34,7 +34,8 @@ const FIRST_STANZA_TIMEOUT: u64 = 3_000;
 impl Resource {
     /// The client has sent nothing since it was bound. Stored messages wait a moment for it.
     pub(crate) fn begin_silent(&mut self, effects: &mut Effects) {
-        (self.delivery_mode, self.is_silent) = (DeliveryMode::Silent, true);
+        self.delivery_mode = DeliveryMode::Silent;
+        self.is_silent = true;
         UserTimer::Silence(self.attachment).set(FIRST_STANZA_TIMEOUT, effects);
     }
 }
@@ -287,7 +288,9 @@ impl User {
         let Some(resource) = self.resources.get_mut(index) else { return };
         resource.is_silent = false;
         let unread = std::mem::take(&mut resource.unread);
-        unread.iter().for_each(|id| self.on_entry_acknowledged(*id));
+        for id in unread.iter() {
+            self.on_entry_acknowledged(*id);
+        }
     }
 
     /// RFC 6121 8.5.3.1: a client that has still sent nothing gets the messages to its full address.
@@ -319,7 +322,8 @@ impl User {
         match next {
             None => {
                 resource.delivery_mode = DeliveryMode::Live;
-                (resource.log_position, resource.offered) = (self.delivery.tail(), Default::default());
+                resource.log_position = self.delivery.tail();
+                resource.offered = Default::default();
                 self.settle_acknowledged();
             }
             Some(id) if resource.session.is_some() && !resource.is_behind(&self.hosts.limits) => {

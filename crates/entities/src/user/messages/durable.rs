@@ -60,7 +60,9 @@ impl User {
         }
         let is_old = |id: &LogId| id_timestamp(*id) + NOTIFICATION_TTL < now.unix;
         let old: Vec<LogId> = self.inbox.device_only().filter(is_old).collect();
-        old.into_iter().for_each(|id| self.mark_delivered(id));
+        for id in old {
+            self.mark_delivered(id);
+        }
         self.settle_acknowledged();
         self.inbox.device_only().count() < max
     }

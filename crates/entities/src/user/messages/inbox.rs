@@ -12,8 +12,10 @@ use bytes::Bytes;
 use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardedStanza, LogId, Now, StreamId};
-use stentor_engine::{EntityEvent, ForwardOutcome};
+use stentor_engine::{
+    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, ForwardedStanza, LogId, Now,
+    StreamId,
+};
 use stentor_xmpp::{Stanza, StanzaKind};
 
 /// Entries that one client has, and that stay in the log for the account's other clients. When there are more, the
@@ -109,10 +111,11 @@ impl Inbox {
         };
         let addressed_resource =
             entry.stanza.to().and_then(|to| to.resource()).filter(|_| whom != TargetResources::Any);
-        let (addressed_resource, stream_position) =
-            (addressed_resource.map(Into::into), entry.direction.stream_position());
-        let (is_error, is_archived, original_key) =
-            (entry.stanza.is_error(), entry.is_archived, entry.original_key);
+        let addressed_resource = addressed_resource.map(Into::into);
+        let stream_position = entry.direction.stream_position();
+        let is_error = entry.stanza.is_error();
+        let is_archived = entry.is_archived;
+        let original_key = entry.original_key;
         let inbox_entry = InboxEntry {
             bytes,
             holders: 0,
@@ -150,7 +153,8 @@ impl Inbox {
                 self.waiting.range(LogId(first)..).map(|(id, _)| *id).take_while(|id| id.0 <= last).collect();
             answered.extend(ids.into_iter().filter_map(|id| self.mark_delivered(id)));
         }
-        (self.unrecorded, self.is_recorded) = (0, true);
+        self.unrecorded = 0;
+        self.is_recorded = true;
         answered
     }
 
@@ -171,7 +175,8 @@ impl Inbox {
             }
             goes_on = waiting.is_delivered;
         }
-        (self.unrecorded, self.is_recorded) = (0, !runs.is_empty());
+        self.unrecorded = 0;
+        self.is_recorded = !runs.is_empty();
         (!runs.is_empty()).then(|| serde_json::json!(StoredDeliveredRanges { v: 1, runs }).to_string())
     }
 
@@ -318,7 +323,11 @@ impl User {
                 Some(reply) => {
                     self.store_and_deliver(now, LogEntry::error_reply(now, reply, dedup_key), effects)
                 }
-                None => dedup_key.into_iter().for_each(|dedup_key| self.delivery.forget_dedup_key(dedup_key)),
+                None => {
+                    if let Some(dedup_key) = dedup_key {
+                        self.delivery.forget_dedup_key(dedup_key);
+                    }
+                }
             }
         }
     }

@@ -29,7 +29,8 @@ pub(crate) fn is_marker(stanza: &Stanza) -> bool {
 impl User {
     /// The error for a message that finds no room.
     pub(crate) fn inbox_full_error(&self) -> StanzaError {
-        let (messages, bytes) = (self.hosts.limits.offline_messages_max, self.hosts.limits.offline_bytes_max);
+        let messages = self.hosts.limits.offline_messages_max;
+        let bytes = self.hosts.limits.offline_bytes_max;
         let text = format!("at most {messages} messages with {bytes} bytes can wait for the recipient");
         StanzaError::new(StanzaCondition::ServiceUnavailable).with_text(text)
     }
@@ -59,13 +60,16 @@ impl User {
             if (messages, bytes) == (0, 0) {
                 break;
             }
-            (messages, bytes) = (messages.saturating_sub(1), bytes.saturating_sub(inbox_entry.bytes));
+            messages = messages.saturating_sub(1);
+            bytes = bytes.saturating_sub(inbox_entry.bytes);
             displaced.push(*id);
         }
         if (messages, bytes) != (0, 0) {
             return false;
         }
-        displaced.into_iter().for_each(|id| self.mark_delivered(id));
+        for id in displaced {
+            self.mark_delivered(id);
+        }
         self.settle_acknowledged();
         true
     }

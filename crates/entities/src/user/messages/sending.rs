@@ -113,7 +113,8 @@ impl User {
         origin: RequestOrigin,
         is_reliable: bool,
     ) -> Result<EntityKey, StanzaError> {
-        let (to, is_of_client) = (stanza.to().ok_or(StanzaCondition::BadRequest)?, origin.client().is_some());
+        let to = stanza.to().ok_or(StanzaCondition::BadRequest)?;
+        let is_of_client = origin.client().is_some();
         let target = match self.hosts.resolve(to) {
             RouteTarget::Entity(target) => self.hosts.handler_key(stanza, target),
             RouteTarget::Server => return Err(StanzaCondition::ServiceUnavailable.into()),

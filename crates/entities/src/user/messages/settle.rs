@@ -95,7 +95,8 @@ impl User {
     /// were handled, the number is stored in a record.
     fn remove_entries(&mut self, now: Now, entries: Vec<SettledEntry>, effects: &mut Effects) {
         let mut counts: BTreeMap<StreamId, u64> = BTreeMap::new();
-        let (inbox, settled) = (&self.inbox, &self.settled);
+        let inbox = &self.inbox;
+        let settled = &self.settled;
         let has_open = |range: &RangeInclusive<LogId>| {
             inbox.waiting.range(range.clone()).next().is_some()
                 || settled.iter().any(|settled| range.contains(&settled.id))

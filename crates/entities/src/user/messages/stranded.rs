@@ -32,7 +32,9 @@ impl User {
             return;
         }
         let mut held: BTreeMap<LogId, u32> = BTreeMap::new();
-        away().flat_map(held_by).for_each(|id| *held.entry(id).or_default() += 1);
+        for id in away().flat_map(held_by) {
+            *held.entry(id).or_default() += 1;
+        }
         let mut is_any = false;
         for (id, waiting) in &mut self.inbox.waiting {
             let predicate = waiting.addressed_resource.as_deref().is_none_or(|name| {
@@ -59,7 +61,8 @@ impl User {
         for id in held_by(resource).chain(resource.unread.iter().copied()) {
             offered.remove(&id);
         }
-        (resource.log_position, resource.offered) = (self.delivery.tail(), offered.into());
+        resource.log_position = self.delivery.tail();
+        resource.offered = offered.into();
     }
 
     /// The stream at `index` was resumed, and its client gets its messages again.
@@ -70,7 +73,9 @@ impl User {
             .waiting
             .values_mut()
             .filter(|it| it.addressed_resource.as_deref() == Some(resource.name()));
-        addressed_resource.for_each(|waiting| waiting.is_shared = false);
+        for waiting in addressed_resource {
+            waiting.is_shared = false;
+        }
         for id in held_by(resource) {
             if let Some(waiting) = self.inbox.waiting.get_mut(&id) {
                 waiting.is_shared = false;

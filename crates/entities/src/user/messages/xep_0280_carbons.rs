@@ -55,8 +55,11 @@ fn handle_toggle(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects
 
 /// 6.1: whether a message is copied.
 fn is_eligible(user: &User, direction: StanzaDirection, stanza: &Stanza) -> bool {
-    let (mut is_private, mut is_of_room, mut is_invitation) = (false, false, false);
-    let (mut has_body, mut is_talk) = (false, false);
+    let mut is_private = false;
+    let mut is_of_room = false;
+    let mut is_invitation = false;
+    let mut has_body = false;
+    let mut is_talk = false;
     for child in stanza.children() {
         match (child.namespace, child.name) {
             (ns::CARBONS, "private") | (ns::HINTS, "no-copy") => is_private = true,

@@ -11,8 +11,7 @@ use crate::archive::{self, ArchiveIdCipher, ArchiveQuery, ArchiveSource, Archive
 use crate::delivery::entry::{LogEntry, contact};
 use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, MessageHandling, ProtocolFeature, StanzaDirection};
-use crate::user::iq::IqContinuation;
-use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, exclusive};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, RequestOrigin, exclusive};
 use crate::user::sessions::StanzaSource;
 use crate::user::timer::UserTimer;
 use crate::user::{User, UserContinuation};
@@ -74,7 +73,8 @@ fn run_step(
             HandlerResponse::Query(queries, continuation)
         }
         ArchiveStep::Respond(found, payload) => {
-            let (account, is_search) = (user.jid.to_jid(), archive::is_full_text_search(&request.payload));
+            let account = user.jid.to_jid();
+            let is_search = archive::is_full_text_search(&request.payload);
             for found in found {
                 let RequestOrigin::Client(index) = request.origin else { break };
                 let source =
@@ -199,7 +199,9 @@ impl User {
 
     /// Removes entries by order of an operator.
     pub(crate) fn remove_archived(&self, ids: &[LogId], effects: &mut Effects) {
-        ids.iter().filter(|id| !self.is_in_flight(**id)).for_each(|id| effects.remove(*id));
+        for id in ids.iter().filter(|id| !self.is_in_flight(**id)) {
+            effects.remove(*id);
+        }
     }
 
     fn is_in_flight(&self, id: LogId) -> bool {

@@ -64,7 +64,8 @@ impl User {
             return;
         };
         if last.dedup_key == dedup_key && entry.stanza.to() != Some(&last.to) {
-            (entry.duplicate_of, entry.is_archived) = (Some(last.id), false);
+            entry.duplicate_of = Some(last.id);
+            entry.is_archived = false;
         }
     }
 

@@ -41,7 +41,8 @@ impl User {
         if self.rooms.sync_requests.is_empty() || self.reattach.is_some() {
             return;
         }
-        let (resources, limits) = (&self.resources, &self.hosts.limits);
+        let resources = &self.resources;
+        let limits = &self.hosts.limits;
         self.rooms.sync_requests.send_due(|request| {
             let Ok(room) = BareJid::parse(&request.room) else { return true };
             let resource = resources.iter().find(|resource| resource.jid == request.client);
@@ -76,14 +77,14 @@ impl User {
         stanza: &Stanza,
         effects: &mut Effects,
     ) -> FilterStep {
-        let (room, signal) = (stanza.from().map_or("", Jid::bare), OccupantSignal::parse(stanza));
+        let room = stanza.from().map_or("", Jid::bare);
+        let signal = OccupantSignal::parse(stanza);
         if stanza.is_error() && stanza.id() == Some(SYNC_REQUEST_ID) {
             if !is_overload_error(stanza) {
                 // The room cannot be read. Its next message shows a gap, if there is one.
-                stanza
-                    .to()
-                    .into_iter()
-                    .for_each(|client| self.rooms.sync_requests.forget(client.as_str(), room));
+                if let Some(client) = stanza.to() {
+                    self.rooms.sync_requests.forget(client.as_str(), room);
+                }
             }
             return FilterStep::CONSUMED;
         }
@@ -203,6 +204,8 @@ fn schedule_checks(requests: &mut RoomSyncRequests, resource: &Resource, ticks: 
 fn removal_presence(address: &Jid, client: &FullJid, response: &Stanza) -> Stanza {
     let mut removal_presence =
         bare_presence(PresenceType::Unavailable, address.clone()).with_to(client.to_jid());
-    response.children().for_each(|child| removal_presence.push(&response.element(child)));
+    for child in response.children() {
+        removal_presence.push(&response.element(child));
+    }
     removal_presence
 }

@@ -123,7 +123,8 @@ impl User {
         }
         let resource = self.addressed_resource(stanza).and_then(|index| self.resources.get_mut(index));
         let Some((stream, resource)) = resource.and_then(|it| Some((stream_of(it)?, it))) else { return };
-        let (number, at) = (position(resource) + 1, now.unix);
+        let number = position(resource) + 1;
+        let at = now.unix;
         advance(resource, number, effects);
         let text = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
         let stored = StoredJournalEntry { v: 1, stream: stream.to_string(), number, at, stanza: text };
@@ -155,7 +156,8 @@ impl User {
             let first = journal.messages.partition_point(|(number, _)| *number <= position);
             let missed: Vec<(u64, Stanza)> = journal.messages.range(first..).cloned().collect();
             let Some(((next, _), (last, _))) = missed.first().zip(missed.last()) else { continue };
-            let (has_gap, last) = (*next > position + 1, *last);
+            let has_gap = *next > position + 1;
+            let last = *last;
             for (_, stanza) in missed {
                 self.receive(now, stanza, false, effects);
             }

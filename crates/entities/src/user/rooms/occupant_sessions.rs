@@ -32,7 +32,9 @@ impl Resource {
     }
 
     fn set_room_cursor(&mut self, room: &str, last: Option<&str>) {
-        self.room_cursors.iter_mut().for_each(|room_cursors| room_cursors.set_last(room, last));
+        if let Some(room_cursors) = &mut self.room_cursors {
+            room_cursors.set_last(room, last);
+        }
     }
 
     /// Its address in this room. `None` if it has left.
@@ -86,7 +88,8 @@ impl User {
             return;
         };
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let (room, client) = (to.bare(), resource.jid.clone());
+        let room = to.bare();
+        let client = resource.jid.clone();
         if stanza.presence_type() == PresenceType::Unavailable {
             if resource.occupant_session(room).is_some() {
                 resource.set_pending_join(room, None);
@@ -150,7 +153,9 @@ impl User {
     /// Forgets the stay of the client at `index` in this room.
     pub(super) fn end_occupant_session(&mut self, now: Now, index: usize, room: &str, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        resource.room_cursors.iter_mut().for_each(|room_cursors| room_cursors.end(room));
+        if let Some(room_cursors) = &mut resource.room_cursors {
+            room_cursors.end(room);
+        }
         resource.set_pending_join(room, None);
         let is_moved = resource.set_occupant_jid(room, None);
         self.rooms.sync_requests.forget(resource.jid.as_str(), room);
@@ -159,7 +164,9 @@ impl User {
 
     /// Hands changed stays to the session. `is_moved`: an address in a room has changed too.
     fn sync_room_cursors(&mut self, now: Now, index: usize, is_moved: bool, effects: &mut Effects) {
-        self.resources.get(index).into_iter().for_each(|resource| resource.send_snapshot(effects));
+        if let Some(resource) = self.resources.get(index) {
+            resource.send_snapshot(effects);
+        }
         if is_moved {
             self.record_online(now, index, true, effects);
         }
@@ -255,10 +262,11 @@ impl User {
     ) {
         let Some((resource, from)) = self.resources.get_mut(index).zip(stanza.from()) else { return };
         let room = from.bare();
-        let (is_leaving, is_entering) =
-            (resource.occupant_jid(room).is_none(), resource.pending_join(room).is_some());
+        let is_leaving = resource.occupant_jid(room).is_none();
+        let is_entering = resource.pending_join(room).is_some();
         let Some(session_id) = resource.occupant_session(room) else { return };
-        let (current, has_begun) = (session_id.id, session_id.last.is_some());
+        let current = session_id.id;
+        let has_begun = session_id.last.is_some();
         let is_gone = stanza.presence_type() == PresenceType::Unavailable;
         let mut is_moved = false;
         match signal {

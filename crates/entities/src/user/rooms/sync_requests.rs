@@ -50,7 +50,9 @@ impl RoomSyncRequests {
     fn get_or_insert(&mut self, client: &FullJid, room: &str, ticks: u8) -> Option<&mut RoomSyncRequest> {
         let index = self.find(client.as_str(), room).unwrap_or(self.0.requests.len());
         if index == self.0.requests.len() && index < REQUESTS_MAX {
-            let (client, room, retry_ticks) = (client.clone(), room.into(), RETRY_TICKS_INITIAL);
+            let client = client.clone();
+            let room = room.into();
+            let retry_ticks = RETRY_TICKS_INITIAL;
             self.0.requests.push(RoomSyncRequest {
                 client,
                 room,
@@ -66,7 +68,8 @@ impl RoomSyncRequests {
     /// The client has asked to enter or to leave. The room is asked if its answer does not come.
     pub(super) fn await_response(&mut self, client: &FullJid, room: &str) {
         if let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL) {
-            (request.ticks, request.retry_ticks) = (RETRY_TICKS_INITIAL, RETRY_TICKS_INITIAL);
+            request.ticks = RETRY_TICKS_INITIAL;
+            request.retry_ticks = RETRY_TICKS_INITIAL;
         }
     }
 
@@ -87,7 +90,8 @@ impl RoomSyncRequests {
     /// The client may have missed anything. The room is asked after at most so many ticks.
     pub(super) fn schedule_check(&mut self, client: &FullJid, room: &str, ticks: u8, wants_changes: bool) {
         if let Some(request) = self.get_or_insert(client, room, ticks) {
-            (request.ticks, request.is_outdated) = (request.ticks.min(ticks), true);
+            request.ticks = request.ticks.min(ticks);
+            request.is_outdated = true;
             request.wants_changes |= wants_changes;
         }
     }
@@ -96,7 +100,8 @@ impl RoomSyncRequests {
     pub(super) fn on_response(&mut self, client: &FullJid, room: &str, has_all: bool) {
         match self.get_or_insert(client, room, 0) {
             Some(request) if !has_all || request.is_outdated => {
-                (request.ticks, request.retry_ticks) = (0, RETRY_TICKS_INITIAL);
+                request.ticks = 0;
+                request.retry_ticks = RETRY_TICKS_INITIAL;
                 request.wants_changes &= request.is_outdated;
             }
             _ => self.forget(client.as_str(), room),
@@ -114,8 +119,9 @@ impl RoomSyncRequests {
     pub(super) fn send_due(&mut self, mut send: impl FnMut(&RoomSyncRequest) -> bool) {
         for request in self.0.requests.iter_mut().filter(|request| request.ticks == 0) {
             if send(request) {
-                (request.ticks, request.retry_ticks, request.is_outdated) =
-                    (request.retry_ticks, RETRY_TICKS_MAX.min(request.retry_ticks * 2), false);
+                request.ticks = request.retry_ticks;
+                request.retry_ticks = RETRY_TICKS_MAX.min(request.retry_ticks * 2);
+                request.is_outdated = false;
             }
         }
     }
@@ -132,6 +138,8 @@ impl RoomSyncRequests {
             return *self = Self::default();
         }
         self.0.is_timer_set = false;
-        self.0.requests.iter_mut().for_each(|request| request.ticks = request.ticks.saturating_sub(1));
+        for request in self.0.requests.iter_mut() {
+            request.ticks = request.ticks.saturating_sub(1);
+        }
     }
 }

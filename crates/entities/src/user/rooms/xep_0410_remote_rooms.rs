@@ -10,7 +10,8 @@ mod reflections;
 
 pub(super) use occupants::RemoteOccupants;
 
-use crate::protocol::{InternalElement, remote::ConnectionLossNotice};
+use crate::protocol::InternalElement;
+use crate::protocol::remote::ConnectionLossNotice;
 use crate::stanza::xep_0045_status::{absent, with_codes};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
@@ -147,7 +148,8 @@ impl User {
         else {
             return;
         };
-        let (client, address) = (client.clone(), address.to_jid());
+        let client = client.clone();
+        let address = address.to_jid();
         if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
             self.on_remote_leave(now, index, Some(&address), effects);
             self.rooms.remote_occupants.end_checks(client.as_str(), address.as_str());
@@ -250,7 +252,8 @@ impl User {
                 return true;
             }
             PresenceType::Error => {
-                let (client, address) = (seat.client.clone(), seat.address.clone());
+                let client = seat.client.clone();
+                let address = seat.address.clone();
                 self.leave_remote_at(now, occupant_index, effects);
                 if is_ours(stanza) {
                     // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
@@ -260,12 +263,16 @@ impl User {
             }
             _ => {
                 // XEP-0045 7.1: a client's own presence comes last, after that of all other occupants.
-                (seat.is_joined, seat.next_ping) = (true, now.monotonic + SELF_PING_INTERVAL);
-                let (client, unseen) = (seat.client.clone(), std::mem::take(&mut seat.unseen));
+                seat.is_joined = true;
+                seat.next_ping = now.monotonic + SELF_PING_INTERVAL;
+                let client = seat.client.clone();
+                let unseen = std::mem::take(&mut seat.unseen);
                 let room = seat.address.to_bare();
                 // These occupants left while the room could not be reached.
                 let gone = unseen.iter().filter_map(|nick| room.with_resource(nick).ok());
-                gone.for_each(|address| self.notify_occupant_left(&client, &address, &[], effects));
+                for address in gone {
+                    self.notify_occupant_left(&client, &address, &[], effects);
+                }
                 self.end_joining(occupant_index, effects);
             }
         }
@@ -290,7 +297,9 @@ impl User {
                 domain.is_none_or(|domain| occupant.address.domain() == domain)
             };
             let remote_occupants = self.rooms.remote_occupants.occupants.iter_mut().filter(is_of);
-            remote_occupants.for_each(|occupant| occupant.next_ping = now.monotonic + RECONNECT_PING_DELAY);
+            for occupant in remote_occupants {
+                occupant.next_ping = now.monotonic + RECONNECT_PING_DELAY;
+            }
             self.schedule_self_pings(now, effects);
         }
     }
@@ -397,7 +406,9 @@ impl User {
             ping.push(&ElementBuilder::new("ping", ns::PING).build());
             pings.push(ping);
         }
-        pings.into_iter().for_each(|ping| self.route(ping, effects));
+        for ping in pings {
+            self.route(ping, effects);
+        }
         self.retry_leaves(now, effects);
         self.schedule_self_pings(now, effects);
     }

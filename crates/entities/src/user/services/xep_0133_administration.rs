@@ -3,7 +3,8 @@
 //! An account that an operator has given a role has a record, so the role ends with the account. Such an account passes
 //! its administrators' commands to the server, which checks the role, and answers the client.
 
-use crate::protocol::{InternalElement, accounts::SetRole};
+use crate::protocol::InternalElement;
+use crate::protocol::accounts::SetRole;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, ProtocolFeature};
@@ -53,7 +54,9 @@ pub(super) fn forward_to_server(
         return Err(StanzaCondition::Forbidden.into());
     }
     let mut stanza = request.stanza.clone();
-    menu.into_iter().for_each(|menu| stanza.push(menu));
+    if let Some(menu) = menu {
+        stanza.push(menu);
+    }
     effects.call(stanza);
     Ok(HandlerResponse::Deferred)
 }

@@ -107,7 +107,8 @@ fn slot(user: &mut User, request: &IqRequest<'_>) -> HandlerResult {
     require_get(request)?;
     let hosts = Arc::clone(&user.hosts);
     let (served, web) = hosts.uploads(request.to_domain).ok_or(StanzaCondition::ItemNotFound)?;
-    let (host, bytes_max) = (&*served.host.domain, served.profile.uploads.file_bytes_max);
+    let host = &*served.host.domain;
+    let bytes_max = served.profile.uploads.file_bytes_max;
     let is_component = || hosts.components.get(request.from.domain()).is_some_and(|it| *it.host == *host);
     if request.from.domain() != host && !is_component() {
         return Err(StanzaCondition::Forbidden.into());

@@ -9,8 +9,9 @@ use crate::user::messages::StrandedScope;
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
 use core::net::IpAddr;
-use stentor_engine::{Effects, FromSession, InjectedBugs, MemberId, Now};
-use stentor_engine::{ResumedStream, SessionKey, StreamId, ToSession};
+use stentor_engine::{
+    Effects, FromSession, InjectedBugs, MemberId, Now, ResumedStream, SessionKey, StreamId, ToSession,
+};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaCounter, StreamCondition, StreamError, UnackedQueue};
 
 /// For a connected client, the limits of unacknowledged stanzas are this many times higher. The occupants of a big
@@ -150,7 +151,8 @@ impl User {
     fn close_stream(&mut self, now: Now, stream: StreamId, effects: &mut Effects) -> Option<StanzaCounter> {
         let ended_stream = self.streams.get(&stream).copied().unwrap_or_default();
         if self.hosts.is_clustered && self.account.is_some() {
-            let (by, recorded) = (self.next_attachment(), ended_stream.handled.unwrap_or(0));
+            let by = self.next_attachment();
+            let recorded = ended_stream.handled.unwrap_or(0);
             if self.stores_messages() {
                 put_stream(now, stream, ended_stream.handled, by, effects);
             }
@@ -193,7 +195,8 @@ impl User {
     fn send_ack(&mut self, now: Now, index: usize, effects: &mut Effects) {
         self.persist_handled(now, index, effects);
         let Some(resource) = self.resources.get(index) else { return };
-        let (attachment, inbound) = (resource.attachment, resource.handled);
+        let attachment = resource.attachment;
+        let inbound = resource.handled;
         if let Some(session) = resource.session {
             effects.send_to_session(session, ToSession::AckResponse { attachment, inbound });
         }
@@ -361,9 +364,12 @@ impl User {
             effects.send_to_session(session, ToSession::End(error));
         }
         let ended_stream = resource.counter();
-        resource.unread.iter().for_each(|id| self.release_entry(*id));
+        for id in resource.unread.iter() {
+            self.release_entry(*id);
+        }
         if let Some(management) = resource.management {
-            let (recorded, superseded_by) = (management.recorded, management.superseded_by);
+            let recorded = management.recorded;
+            let superseded_by = management.superseded_by;
             match ended_stream {
                 Some((stream, count)) if management.is_id_sent => {
                     let ended_stream =

@@ -8,12 +8,15 @@ use stentor_xmpp::{PresenceType, Stanza};
 impl User {
     /// Asks the sessions to attach again. Returns the first events for the next user.
     pub(crate) fn into_takeover_events(self, effects: &mut Effects) -> Vec<EntityEvent> {
-        let (mut expected, last_attachment, mut awaits_reattach) = (Vec::new(), self.last_attachment, false);
+        let mut expected = Vec::new();
+        let last_attachment = self.last_attachment;
+        let mut awaits_reattach = false;
         for resource in self.resources {
             if let Some(session) = resource.session {
                 effects.send_to_session(session, ToSession::Reattach);
             }
-            let (session, snapshot) = (resource.session, resource.snapshot());
+            let session = resource.session;
+            let snapshot = resource.snapshot();
             expected.push(ExpectedResource { session, jid: resource.jid, snapshot });
         }
         for jid in self.ended {

@@ -16,8 +16,10 @@ use crate::user::timer::UserTimer;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::limits::{ENTITY_EVENTS_MAX, TAKEOVER_ATTACH_TIMEOUT};
-use stentor_engine::{Effects, EntityEvent, ExpectedResource, FromSession, LogId, SessionHandover};
-use stentor_engine::{Now, OutboundCopy, SessionKey, TakeoverState, ToSession};
+use stentor_engine::{
+    Effects, EntityEvent, ExpectedResource, FromSession, LogId, Now, OutboundCopy, SessionHandover,
+    SessionKey, TakeoverState, ToSession,
+};
 use stentor_xmpp::{Stanza, StanzaCounter, StreamCondition, StreamError, UnackedQueue, ns};
 
 /// Sessions that were asked to attach, and have not. A session that drops out of this list is asked again with its
@@ -94,8 +96,8 @@ impl User {
             UserTimer::Reattach.set(TAKEOVER_ATTACH_TIMEOUT, effects);
         }
         let (expected, gone) = lost.resources.into_iter().partition(|expected| expected.session.is_some());
-        let (is_open, deadline) =
-            (lost.awaits_reattach, now.monotonic.saturating_add(TAKEOVER_ATTACH_TIMEOUT));
+        let is_open = lost.awaits_reattach;
+        let deadline = now.monotonic.saturating_add(TAKEOVER_ATTACH_TIMEOUT);
         self.reattach = Some(Box::new(ReattachState {
             is_open,
             expected,
@@ -288,7 +290,8 @@ impl User {
                 managed.unmanaged,
             );
             if let Some(over) = self.streams.remove(&managed.stream) {
-                (management.durable, management.recorded) = (over.handled.unwrap_or(0), over.recorded);
+                management.durable = over.handled.unwrap_or(0);
+                management.recorded = over.recorded;
                 management.superseded_by = over.superseded_by;
             }
             management.queue = self.restore_queue(handover.acknowledged, handover.unacknowledged);
@@ -299,7 +302,9 @@ impl User {
         effects.send_to_session(session, ToSession::Attached { attachment, inbound: resource.handled });
         self.resources.push(resource);
         self.restore_remote_occupants(now, true, effects);
-        handover.delivered.into_iter().for_each(|entry| self.mark_delivered(entry));
+        for entry in handover.delivered {
+            self.mark_delivered(entry);
+        }
         Some((attachment, InboundReplay { first: handover.confirmed + 1, copies: handover.unconfirmed }))
     }
 
@@ -351,7 +356,9 @@ impl User {
         if resource.is_recorded {
             self.orphan_record(resource.name());
         }
-        resource.unread.iter().for_each(|id| self.release_entry(*id));
+        for id in resource.unread.iter() {
+            self.release_entry(*id);
+        }
         let Some(management) = resource.management else { return };
         let StreamManagementState { durable, recorded, superseded_by, .. } = *management;
         let over = crate::user::load::EndedStream { handled: Some(durable), at: 0, recorded, superseded_by };

@@ -96,7 +96,8 @@ impl User {
         let can_wake = self.resources.get(index).is_some_and(|resource| self.can_wake(resource.name()));
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some(management) = &resource.management else { return };
-        let (attachment, max) = (resource.attachment, u64::from(management.max) * 1_000);
+        let attachment = resource.attachment;
+        let max = u64::from(management.max) * 1_000;
         resource.disconnected_at = now.monotonic;
         if can_wake && !resource.is_sleeping() {
             resource
@@ -159,7 +160,9 @@ impl User {
         if let Some(resource) = self.resources.get_mut(index) {
             resource.change_unsent(|unsent| requests.extend(unsent.extract_if(.., is_request)));
         }
-        requests.iter().for_each(|request| self.bounce_request(&request.bytes, effects));
+        for request in requests.iter() {
+            self.bounce_request(&request.bytes, effects);
+        }
     }
 
     /// Called after each event. Compacts the queues of sleeping clients that have grown. A client whose queue is still

@@ -17,7 +17,9 @@ impl Resource {
             unmanaged: management.unmanaged,
         };
         let mut properties = self.properties.clone();
-        self.room_cursors.iter().for_each(|room_cursors| room_cursors.store_in(&mut properties));
+        if let Some(room_cursors) = &self.room_cursors {
+            room_cursors.store_in(&mut properties);
+        }
         ResourceSnapshot {
             since: self.since,
             presence: self.presence.as_ref().map(|presence| presence.stanza.clone()),
@@ -65,7 +67,8 @@ impl Resource {
     /// Sends the current state to the session, which keeps it.
     pub(crate) fn send_snapshot(&self, effects: &mut Effects) {
         if let Some(session) = self.session {
-            let (attachment, snapshot) = (self.attachment, Box::new(self.snapshot()));
+            let attachment = self.attachment;
+            let snapshot = Box::new(self.snapshot());
             effects.send_to_session(session, ToSession::Snapshot { attachment, snapshot });
         }
     }

@@ -38,8 +38,12 @@ fn notice(words: &str) -> String {
 fn devices_without_a_token_are_forgotten_first() {
     let mut scenario = Scenario::online(&[A]);
     logs_in(&mut scenario, "phone", true);
-    (0..60).for_each(|number| logs_in(&mut scenario, &format!("tab{number}"), false));
-    (0..49).for_each(|number| logs_in(&mut scenario, &format!("app{number}"), true));
+    for number in 0..60 {
+        logs_in(&mut scenario, &format!("tab{number}"), false);
+    }
+    for number in 0..49 {
+        logs_in(&mut scenario, &format!("app{number}"), true);
+    }
     assert!(operates(&mut scenario, "<clients xmlns='urn:stentor:clients:1'/>").contains("id='phone'"));
     scenario.assert_received(A, &[]);
     logs_in(&mut scenario, "last", true);
@@ -56,7 +60,9 @@ fn devices_without_a_token_are_forgotten_first() {
 #[test]
 fn all_directed_presence_is_taken_back() {
     let mut scenario = Scenario::clustered(&[A, B]);
-    (0..60).for_each(|number| scenario.sends(A, &format!("<presence to='ann{number}@a.example'/>")));
+    for number in 0..60 {
+        scenario.sends(A, &format!("<presence to='ann{number}@a.example'/>"));
+    }
     scenario.sends(A, "<presence to='bob@b.example'/>");
     scenario.clear();
     scenario.moves(ALICE);

@@ -140,6 +140,8 @@ fn clients_cannot_forge_or_flood_reports() {
     scenario.sends(ALICE, &format!("<message to='{HOST}'>{forged}</message>"));
     scenario.arrives(&format!("<message from='x@spam.example' to='{HOST}'>{forged}</message>"));
     assert_eq!(listed(&scenario, None), []);
-    (0..103).for_each(|number| reports_address(&mut scenario, ALICE, &format!("{number}@spam.example")));
+    for number in 0..103 {
+        reports_address(&mut scenario, ALICE, &format!("{number}@spam.example"));
+    }
     assert_eq!((listed(&scenario, None).len(), scenario.limits_reached.len()), (100, 3));
 }

@@ -91,8 +91,11 @@ fn refused_announcement_can_be_repeated() {
 fn space_is_counted_in_portions() {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[ALICE, BOB]);
-    (0..450).for_each(|number| writes(&mut scenario, ALICE, BOB, &number.to_string()));
-    let (mut storage_usage, mut batches) = (StorageUsage::default(), 0);
+    for number in 0..450 {
+        writes(&mut scenario, ALICE, BOB, &number.to_string());
+    }
+    let mut storage_usage = StorageUsage::default();
+    let mut batches = 0;
     while let queries = storage_usage.queries(&scenario.key_of(BOB))
         && !queries.is_empty()
     {

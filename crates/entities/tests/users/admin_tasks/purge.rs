@@ -8,8 +8,8 @@ use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult, WithholdRe
 /// Removes all portions. Returns the numbers of waiting messages, archived messages and requests.
 fn purges(scenario: &mut Scenario, jid: &str, sender: &str, since: u64, is_dry: bool) -> [u64; 3] {
     let sender = sender.trim_end_matches("/x").to_owned();
-    let (mut admin_command, mut sums) =
-        (PurgeCommand { sender, since, before: None, retractions: 3, is_dry }, [0; 3]);
+    let mut admin_command = PurgeCommand { sender, since, before: None, retractions: 3, is_dry };
+    let mut sums = [0; 3];
     loop {
         let purge_result: PurgeResult =
             scenario.admin_command(jid, AdminCommand::Purge(admin_command.clone())).unwrap();
@@ -18,8 +18,8 @@ fn purges(scenario: &mut Scenario, jid: &str, sender: &str, since: u64, is_dry: 
             sums[1] + purge_result.archived,
             sums[2] + purge_result.requests,
         ];
-        (admin_command.before, admin_command.retractions) =
-            (purge_result.next, admin_command.retractions.saturating_sub(purge_result.archived));
+        admin_command.before = purge_result.next;
+        admin_command.retractions = admin_command.retractions.saturating_sub(purge_result.archived);
         if purge_result.next.is_none() {
             return sums;
         }
@@ -33,10 +33,14 @@ fn waiting_and_archived_spam_is_removed() {
         writes(&mut scenario, SPAMMER, BOB, "before");
         scenario.advance_time(5);
         let since = scenario.now.unix;
-        (0..120).for_each(|number| writes(&mut scenario, SPAMMER, BOB, &format!("spam{number}")));
+        for number in 0..120 {
+            writes(&mut scenario, SPAMMER, BOB, &format!("spam{number}"));
+        }
         writes(&mut scenario, BOB, SPAMMER, "stop");
         scenario.closes(BOB);
-        (0..130).for_each(|number| writes(&mut scenario, SPAMMER, BOB, &format!("spam-{number}")));
+        for number in 0..130 {
+            writes(&mut scenario, SPAMMER, BOB, &format!("spam-{number}"));
+        }
         writes(&mut scenario, ALICE, BOB, "honest");
         scenario
             .sends(SPAMMER, "<presence to='bob@b.example' type='subscribe'><status>spam</status></presence>");
@@ -51,7 +55,8 @@ fn waiting_and_archived_spam_is_removed() {
         assert_eq!(purges(&mut scenario, BOB, SPAMMER, since, false), [0; 3], "a repeat");
         scenario.advance_time(20);
         scenario.restarts();
-        let (log, got) = (scenario.log(BOB).concat(), returns(&mut scenario, BOB));
+        let log = scenario.log(BOB).concat();
+        let got = returns(&mut scenario, BOB);
         assert!(got.contains("text of honest") && !got.contains("spam"), "{got}");
         assert!(!log.contains("text of spam"), "{log}");
         assert_eq!(["text of before", "text of stop"].map(|text| log.contains(text)), [archived > 0; 2]);
@@ -106,7 +111,9 @@ fn room_forgets_spam_with_and_without_archive() {
         assert!(scenario.is_probed_for(ROOM, SPAMMER) && !scenario.is_probed_for(ROOM, BOB));
         // With an archive, some of the spam is older than all that the room has in memory.
         let count = if is_archived == 1 { 1_100 } else { 150 };
-        (0..count).for_each(|number| writes(&mut scenario, SPAMMER, ROOM, &format!("spam{number}")));
+        for number in 0..count {
+            writes(&mut scenario, SPAMMER, ROOM, &format!("spam{number}"));
+        }
         let hidden = "<body>text of spam</body><no-permanent-store xmlns='urn:xmpp:hints'/>";
         scenario.sends(SPAMMER, &format!("<message to='{ROOM}' type='groupchat'>{hidden}</message>"));
         writes(&mut scenario, ALICE, ROOM, "honest");

@@ -114,9 +114,9 @@ fn ban_at_one_host_stops_an_account_of_another() {
     for client in [SPAMMER, ALICE] {
         scenario.sends(client, "<presence><status>here</status></presence>");
     }
-    [SPAMMER, ALICE]
-        .iter()
-        .for_each(|client| scenario.assert_received(client, &[&format!("<presence…from='{client}'…")]));
+    for client in [SPAMMER, ALICE].iter() {
+        scenario.assert_received(client, &[&format!("<presence…from='{client}'…")]);
+    }
     scenario.sends(SPAMMER, "<message to='carol@b.example' type='chat'><body>hello</body></message>");
     scenario.assert_received("carol@b.example/x", &["<message…hello…"]);
 }

@@ -216,7 +216,9 @@ fn unavailable_follows_directed_presence() {
         scenario.sends(A, "<presence to='bob@b.example/x'><show>chat</show></presence>");
         let shown = "<presence to='bob@b.example/x' from='alice@a.example/x'><show>chat</show></presence>";
         scenario.assert_received(B, &[shown]);
-        said.iter().for_each(|stanza| scenario.sends(A, stanza));
+        for stanza in said.iter() {
+            scenario.sends(A, stanza);
+        }
         assert_eq!(scenario.take(B), *expected, "RFC 6121 4.6: {row}");
     }
     // 4.6.3: the same holds for a resource that is not available, and for a stream that ends without `unavailable`.
@@ -287,7 +289,8 @@ fn stranger_cannot_detect_an_account() {
                 let answers = scenario.take(B).into_iter().map(|answer| answer.replace(name, "NAME"));
                 answers.collect::<Vec<_>>()
             };
-            let (alice, nobody) = (answers("alice"), answers("nobody"));
+            let alice = answers("alice");
+            let nobody = answers("nobody");
             if request.starts_with("<presence ") || resource.is_empty() {
                 assert_eq!(alice, nobody, "S109: {request} to …{resource}");
             } else {

@@ -328,6 +328,8 @@ fn request_beyond_a_limit_gets_an_error() {
         scenario.take(&fan).into_iter().find(|stanza| stanza.contains("type='error'"))
     };
     assert!(asks(0, &"x".repeat(9_000)).unwrap().contains("8192 bytes"));
-    (1..=500).for_each(|number| assert_eq!(asks(number, "hi"), None));
+    for number in 1..=500 {
+        assert_eq!(asks(number, "hi"), None);
+    }
     assert!(asks(501, "hi").unwrap().contains("500 requests"));
 }

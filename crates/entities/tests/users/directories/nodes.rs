@@ -81,7 +81,8 @@ fn cost_does_not_depend_on_the_size() {
     let [small, large] = [(500, 500), (100_000, 1_000)].map(|(hidden, public)| {
         let mut harness = stored(hidden, public);
         starts(&mut harness);
-        let (last, count) = (format!("p{:06}", public - 1), format!("<count>{public}</count>"));
+        let last = format!("p{:06}", public - 1);
+        let count = format!("<count>{public}</count>");
         let work: [&dyn Fn(&mut DirectoryHarness); 7] = [
             &|harness| assert_eq!(nodes(harness, BOB, &items("<max>2</max>")), "p000000 p000001"),
             &|harness| assert_eq!(nodes(harness, BOB, &items("<max>1</max><before/>")), last),
@@ -130,7 +131,9 @@ fn subscriptions_are_not_written_by_the_service() {
     creates(&mut harness, ALICE, "news");
     harness.run();
     harness.commits.clear();
-    (0..200).for_each(|n| subscribes(&mut harness, &format!("u{n}@a.example"), "news"));
+    for n in 0..200 {
+        subscribes(&mut harness, &format!("u{n}@a.example"), "news");
+    }
     let parts = harness.commits.keys().filter(|key| matches!(key, EntityKey::Service(_))).count();
     assert!(parts > 32 && !harness.commits.contains_key(&service()), "{:?}", harness.commits);
     assert_eq!(nodes(&mut harness, "u7@a.example", &pubsub("<subscriptions/>")), "news");
@@ -154,9 +157,13 @@ fn subscription_is_listed_after_a_crash() {
 #[test]
 fn earlier_and_new_nodes_make_one_list() {
     let mut harness = DirectoryHarness::new();
-    ["a", "c"].iter().for_each(|name| stores_node(&mut harness, name));
+    for name in ["a", "c"].iter() {
+        stores_node(&mut harness, name);
+    }
     assert!(creates(&mut harness, ALICE, "b") && creates(&mut harness, ALICE, "d"));
-    ["a", "b", "c", "d"].iter().for_each(|name| subscribes(&mut harness, BOB, name));
+    for name in ["a", "b", "c", "d"].iter() {
+        subscribes(&mut harness, BOB, name);
+    }
     let page = |inner| pubsub(&format!("<subscriptions/>{}", set(inner)));
     for (inner, expected) in
         [("", "a b c d"), ("<max>3</max>", "a b c"), ("<max>2</max><after>a</after>", "b c")]
@@ -177,9 +184,13 @@ fn earlier_and_new_nodes_make_one_list() {
 #[test]
 fn only_due_nodes_are_loaded() {
     let mut harness = DirectoryHarness::new();
-    (0..150).for_each(|n| stores_node(&mut harness, &format!("early{n}")));
+    for n in 0..150 {
+        stores_node(&mut harness, &format!("early{n}"));
+    }
     harness.advance_time(12 * 3_600);
-    (0..150).for_each(|n| stores_node(&mut harness, &format!("late{n}")));
+    for n in 0..150 {
+        stores_node(&mut harness, &format!("late{n}"));
+    }
     // Each node of the earlier version is asked once.
     starts(&mut harness);
     harness.advance_time(10);

@@ -72,7 +72,8 @@ fn finds(harness: &mut DirectoryHarness, words: &str) -> String {
 
 /// The rooms on all pages of a search.
 fn finds_all(harness: &mut DirectoryHarness, field: &str, value: &str) -> Vec<String> {
-    let (mut found, mut after) = (Vec::new(), String::new());
+    let mut found = Vec::new();
+    let mut after = String::new();
     loop {
         let answer = harness.request(ALICE, &service(), "get", &search(field, value, &after));
         found.extend(all_after(&answer, "<item address='", '@').into_iter().map(str::to_owned));
@@ -85,7 +86,8 @@ fn finds_all(harness: &mut DirectoryHarness, field: &str, value: &str) -> Vec<St
 fn cost_does_not_depend_on_the_size() {
     let [small, large] = [(300, 700), (100_000, 2_000)].map(|(hidden, public)| {
         let mut harness = indexed(hidden, public);
-        let (all, last) = (hidden + public, format!("p{:06}", public - 1));
+        let all = hidden + public;
+        let last = format!("p{:06}", public - 1);
         let mut costs = Vec::new();
         let mut check = |work: &dyn Fn(&mut DirectoryHarness) -> String, expected: &str| {
             costs.push(harness.cost(|harness| assert_eq!(work(harness), expected)));
@@ -161,7 +163,8 @@ fn build_survives_crashes_and_changes() {
     let changes = changes
         .into_iter()
         .chain([("p000590", listing("Wine", true, 2)), ("p000591", listing("", false, 0))]);
-    let (mut bench, mut calm) = (stored(4_000, 600), indexed(4_000, 600));
+    let mut bench = stored(4_000, 600);
+    let mut calm = indexed(4_000, 600);
     assert_eq!(page(&mut bench, "<max>1</max>"), "p000000 [0/]");
     bench.crashes();
     for (room, listing) in changes {
@@ -220,7 +223,9 @@ fn failed_store_gives_an_error_and_recovers() {
 #[test]
 fn flood_of_searches_leaves_room_for_others() {
     let mut bench = indexed(0, 1);
-    (0..2_000).for_each(|_| bench.sends("mallory@a.example", &service(), "get", &search("q", "zz", "")));
+    for _ in 0..2_000 {
+        bench.sends("mallory@a.example", &service(), "get", &search("q", "zz", ""));
+    }
     bench.sends(ALICE, &service(), "get", &search("q", "chat", ""));
     bench.run();
     let count = |text| bench.responses.iter().filter(|answer| answer.contains(text)).count();

@@ -24,7 +24,9 @@ fn says(scenario: &mut Scenario, from: &str, id: &str, content: &str) {
 
 /// Each message has its text as its id.
 fn writes(scenario: &mut Scenario, from: &str, texts: &[&str]) {
-    texts.iter().for_each(|text| says(scenario, from, text, &format!("<body>{text}</body>")));
+    for text in texts.iter() {
+        says(scenario, from, text, &format!("<body>{text}</body>"));
+    }
 }
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
@@ -224,7 +226,8 @@ fn pages_go_both_ways() {
     assert_eq!(inbox(&mut scene, "<max>1</max><before/>").0, second);
     assert!(inbox(&mut scene, "<after>invented</after>").1.contains("<item-not-found"));
 
-    let (mut after, mut listed) = (None, Vec::new());
+    let mut after = None;
+    let mut listed = Vec::new();
     for _ in 0..3 {
         let page = by_api(&mut scene, after);
         listed.extend(page.chats.into_iter().map(|chat| (chat.with, chat.unread)));

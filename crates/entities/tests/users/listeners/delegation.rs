@@ -116,7 +116,8 @@ fn component_answers_for_the_account() {
 #[test]
 fn wrong_reply_becomes_an_error() {
     let to = format!("to='{JULIET}'");
-    let (id, result) = ("id='1'", "type='result'");
+    let id = "id='1'";
+    let result = "type='result'";
     for (reply, is_right) in [
         (format!("<iq {to} {id} {result} xmlns='jabber:client'/>"), true),
         (format!("<iq {to} {id} {result} from='a.example' xmlns='jabber:client'>{DONE}</iq>"), true),
@@ -217,7 +218,8 @@ fn component_does_not_get_its_own_requests() {
              </privileged_iq>"
         )
     };
-    let (own, other) = (inner(""), inner(" to='romeo@a.example'"));
+    let own = inner("");
+    let other = inner(" to='romeo@a.example'");
     for (from, payload, is_forwarded) in [
         ("pubsub.c.example", nodes, false),
         ("people.c.example", nodes, false),
@@ -358,7 +360,8 @@ fn component_answers_about_the_nodes_of_accounts() {
         let mut scenario = connected(&names, ComponentPrivileges::default());
         let query = format!("<query xmlns='http://jabber.org/protocol/disco#{query}'/>");
         scenario.sends(JULIET, &format!("<iq id='1' type='get' to='{to}'>{query}</iq>"));
-        let (got, sent) = (scenario.take(JULIET), scenario.sent_to_components());
+        let got = scenario.take(JULIET);
+        let sent = scenario.sent_to_components();
         assert_eq!((got.len(), sent.len()), if is_forwarded { (0, 1) } else { (1, 0) }, "{query} {to}");
     }
 }

@@ -361,7 +361,9 @@ fn late_update_changes_nothing() {
         sets(&mut scenario, "sales", true, &[ANNA]);
         scenario.advance_time(10);
         assert!(!updates.is_empty());
-        updates.into_iter().for_each(|update| scenario.dispatch(late.clone(), EntityEvent::Relay(update)));
+        for update in updates {
+            scenario.dispatch(late.clone(), EntityEvent::Relay(update));
+        }
         assert!(roster(&mut scenario, BERT).is_empty() && !enters(&mut scenario, BERT));
     }
 }
@@ -430,7 +432,9 @@ fn large_group_has_only_its_room() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "sales", true, &[ANNA, BERT]);
     let many: Vec<String> = (0..499).map(|number| format!("u{number}@a.example")).collect();
-    many.iter().for_each(|account| scenario.account(account));
+    for account in many.iter() {
+        scenario.account(account);
+    }
     let added = people(&scenario, &many.iter().map(String::as_str).collect::<Vec<_>>());
     let locals = added.iter().map(|person| person.local.clone()).collect();
     edits(&mut scenario, "sales", GroupEdit::Add(added));

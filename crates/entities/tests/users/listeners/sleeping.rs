@@ -163,9 +163,13 @@ fn presence_of_a_busy_room_takes_no_room() {
     };
     // The client has counted the first three, so they must keep their places.
     resumes(&mut scenario, count);
-    (0..3).for_each(|number| shows(&mut scenario, number));
+    for number in 0..3 {
+        shows(&mut scenario, number);
+    }
     scenario.loses_connection(PHONE);
-    (3..1_000).for_each(|number| shows(&mut scenario, number));
+    for number in 3..1_000 {
+        shows(&mut scenario, number);
+    }
     assert!(woken(&mut scenario).is_empty());
     says(&mut scenario, "dinner");
     assert_eq!(woken(&mut scenario), [true]);
@@ -183,9 +187,13 @@ fn full_queue_wakes_the_phone_and_then_ends() {
     let limits = UserLimits { unacknowledged_stanzas_max: 50, ..UserLimits::default() };
     let (mut scenario, count) = sleeping_phone(limits);
     let news = format!("<message to='{PHONE}' type='headline'><body>news</body></message>");
-    (0..35).for_each(|_| scenario.sends(ROMEO, &news));
+    for _ in 0..35 {
+        scenario.sends(ROMEO, &news);
+    }
     assert_eq!(woken(&mut scenario), [false]);
-    (0..25).for_each(|_| scenario.sends(ROMEO, &news));
+    for _ in 0..25 {
+        scenario.sends(ROMEO, &news);
+    }
     scenario.resumes(PHONE, count);
     scenario.assert_received(PHONE, &["not resumed…"]);
 }

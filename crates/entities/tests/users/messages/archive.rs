@@ -119,7 +119,8 @@ fn filters_select_matching_messages() {
     scenario.advance_time(20);
     let all = ask(&mut scenario, &[], "", "");
     let id = |number: usize| all.messages[number].0.clone();
-    let (second, fifth) = (id(1), id(4));
+    let second = id(1);
+    let fifth = id(4);
     // The first message has the time at which the scene starts, 22:13:20.
     for (section, fields, expected) in [
         ("4.1.1: a bare address", &[("with", "bob@b.example")][..], "0 1 2 3 4 5 6 7 8 9 10"),

@@ -40,7 +40,8 @@ fn outcome(scenario: &mut Scenario, x: Option<&str>, y: Option<&str>) -> char {
     let mut got = |client: &str, is_there: Option<&str>| {
         is_there.is_some() && !scenario.take(&format!("alice@a.example/{client}")).is_empty()
     };
-    let (at_x, at_y) = (got("x", x), got("y", y));
+    let at_x = got("x", x);
+    let at_y = got("y", y);
     let takes = |priority: Option<&str>| priority.is_some_and(|p| p.parse::<i8>().is_ok_and(|p| p >= 0));
     let mut outcomes = Vec::new();
     if is_error {

@@ -60,7 +60,8 @@ fn full_error_store_loses_no_error() {
     for target in [NOBODY, "bob@b.example/nobody", "who@elsewhere.example"] {
         for crashes in [false, true] {
             let mut scenario = small();
-            let (mut sent, mut ended) = (0, false);
+            let mut sent = 0;
+            let mut ended = false;
             while !ended && sent < 100 {
                 sent += 1;
                 scenario.sends(B, &normal(target, &sent.to_string()));

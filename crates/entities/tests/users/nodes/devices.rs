@@ -85,7 +85,9 @@ fn absent_device_keeps_its_subscription() {
 fn old_notifications_make_room_for_another_device() {
     let mut scenario = with_device(UserLimits { offline_messages_max: 8, ..UserLimits::default() });
     scenario.closes(FRANCISCO);
-    (0..9).for_each(|number| drop(publishes(&mut scenario, HAMLET, &number.to_string(), "a")));
+    for number in 0..9 {
+        drop(publishes(&mut scenario, HAMLET, &number.to_string(), "a"));
+    }
     scenario.come_online(&[PHONE]);
     set(&mut scenario, PHONE, "", &format!("<subscribe node='{NODE}' jid='{PHONE}'/>"));
     scenario.closes(PHONE);

@@ -204,7 +204,8 @@ fn last_item_comes_with_presence() {
         scenario.sends(client, "<presence/>");
         scenario.take(client).into_iter().filter(|got| got.contains("<event ")).collect::<Vec<_>>()
     };
-    let (phone, other) = ("francisco@b.example/phone", "francisco@b.example/other");
+    let phone = "francisco@b.example/phone";
+    let other = "francisco@b.example/other";
     let got = comes(&mut scenario, phone);
     assert!(got.len() == 1 && got[0].contains("<item id='a'>") && got[0].contains("<delay "), "{got:?}");
     assert_eq!(comes(&mut scenario, other).len(), 1);

@@ -2,7 +2,8 @@
 
 use super::*;
 use stentor_engine::{Collection, CommandReply, EntityCommand, EntityKey, FormatLevel};
-use stentor_entities::protocol::{InternalElement, accounts::DisableAccount};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::accounts::DisableAccount;
 use stentor_entities::{DomainState, RemovalStep, UserLimits, erasure};
 
 const RELAY: &str = "princely_musings+000@pubsub.a.example";
@@ -21,7 +22,9 @@ fn enrols(scenario: &mut Scenario, people: impl Iterator<Item = String>) -> Stri
 /// The node has its 1,000 subscribers, who are clients of five accounts. Francisco and Horatio come behind them.
 fn large(mut scenario: Scenario, kind: &str) -> Scenario {
     creates_at(&mut scenario, SERVICE, &[("notification_type", kind)]);
-    (0..5).for_each(|number| scenario.account(&format!("crowd{number}@a.example")));
+    for number in 0..5 {
+        scenario.account(&format!("crowd{number}@a.example"));
+    }
     enrols(&mut scenario, (0..1_000).map(|number| format!("crowd{}@a.example/{number}", number % 5)));
     subscribes(&mut scenario, FRANCISCO);
     subscribes(&mut scenario, HORATIO);
@@ -64,7 +67,9 @@ fn relay_passes_on_each_kind_of_notification() {
 fn crash_of_a_relay_loses_and_doubles_nothing() {
     let mut scenario = large(online_scenario(), "normal");
     scenario.unreachable = Some(crate::scene::key(HORATIO));
-    ["a", "b"].into_iter().for_each(|id| drop(publishes(&mut scenario, HAMLET, id, id)));
+    for id in ["a", "b"] {
+        drop(publishes(&mut scenario, HAMLET, id, id));
+    }
     assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["a", ""]);
     scenario.dies(&relay());
     scenario.unreachable = None;
@@ -81,7 +86,9 @@ fn crash_of_a_relay_loses_and_doubles_nothing() {
 fn ban_does_not_wait_for_earlier_items() {
     let mut scenario = large(online_scenario(), "normal");
     scenario.unreachable = Some(crate::scene::key(HORATIO));
-    ["a", "b"].into_iter().for_each(|id| drop(publishes(&mut scenario, HAMLET, id, id)));
+    for id in ["a", "b"] {
+        drop(publishes(&mut scenario, HAMLET, id, id));
+    }
     let ban = "<affiliation jid='francisco@b.example' affiliation='outcast'/>";
     set(&mut scenario, HAMLET, "#owner", &format!("<affiliations node='{NODE}'>{ban}</affiliations>"));
     scenario.unreachable = None;
@@ -96,7 +103,9 @@ fn relay_tells_a_full_account_of_its_gap() {
     scenario.come_online(&[HAMLET, FRANCISCO, HORATIO]);
     let mut scenario = large(scenario, "normal");
     scenario.closes(FRANCISCO);
-    ["a", "b", "c"].into_iter().for_each(|id| drop(publishes(&mut scenario, HAMLET, id, id)));
+    for id in ["a", "b", "c"] {
+        drop(publishes(&mut scenario, HAMLET, id, id));
+    }
     scenario.dies(&relay());
     scenario.come_online(&[FRANCISCO]);
     learns_of_a_gap_once(&mut scenario);
@@ -126,7 +135,9 @@ fn subscriber_of_a_tenant_who_goes_holds_up_no_relay() {
         publishes(&mut scenario, HAMLET, "a", "a");
         assert_eq!((relayed(&scenario), &*items(&mut scenario, ANNA)), (3, "a"));
         ends(&mut scenario);
-        ["b", "c"].into_iter().for_each(|id| drop(publishes(&mut scenario, HAMLET, id, id)));
+        for id in ["b", "c"] {
+            drop(publishes(&mut scenario, HAMLET, id, id));
+        }
         scenario.advance_time(20);
         assert_eq!([ANNA, HORATIO].map(|client| items(&mut scenario, client)), ["", "abc"], "{number}");
         assert_eq!(

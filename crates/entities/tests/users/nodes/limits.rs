@@ -66,7 +66,9 @@ fn subscriber_abroad_learns_of_a_gap() {
     scenario.arrives(&format!(
         "<iq type='set' id='1' from='bob@there.example/x' to='{SERVICE}'>{subscribe}</iq>"
     ));
-    (0..550).for_each(|number| drop(publishes(&mut scenario, HAMLET, &number.to_string(), "a")));
+    for number in 0..550 {
+        drop(publishes(&mut scenario, HAMLET, &number.to_string(), "a"));
+    }
     scenario.reaches("there.example");
     while !scenario.sent_to_remote().is_empty() {}
     for (id, is_told) in [("x", true), ("y", false)] {

@@ -54,7 +54,8 @@ fn unknown_publish_option_is_a_conflict() {
 
 #[test]
 fn expired_items_of_an_account_are_deleted() {
-    let (mut scenario, home) = (online_scenario(), HOMES[1]);
+    let mut scenario = online_scenario();
+    let home = HOMES[1];
     let story = [("max_items", "max"), ("item_expire", "86400")];
     let stored = |scenario: &Scenario| scenario.records(home, Collection("items"));
     for id in ["a", "b"] {
@@ -74,7 +75,9 @@ fn page_is_found_in_both_orders() {
     for home in HOMES {
         let mut scenario = online_scenario();
         creates_at(&mut scenario, home, &[("max_items", "max")]);
-        "abcdef".chars().for_each(|id| drop(publishes_at(&mut scenario, home, &id.to_string(), "a", &[])));
+        for id in "abcdef".chars() {
+            drop(publishes_at(&mut scenario, home, &id.to_string(), "a", &[]));
+        }
         for (page, expected) in
             [("<before>e</before>", "cd"), ("<before/>", "ef"), ("<after>a</after>", "bc"), ("", "ab")]
         {
@@ -98,9 +101,9 @@ fn answer_that_lacks_items_says_so() {
     for home in HOMES {
         let mut scenario = online_scenario();
         creates_at(&mut scenario, home, &[("max_items", "max")]);
-        "abcd".chars().for_each(|id| {
-            drop(publishes_at(&mut scenario, home, &id.to_string(), &"a".repeat(150_000), &[]))
-        });
+        for id in "abcd".chars() {
+            drop(publishes_at(&mut scenario, home, &id.to_string(), &"a".repeat(150_000), &[]));
+        }
         let got = reads(&mut scenario, home);
         assert_eq!(ids(&got), "bcd", "{home}");
         assert!(got.contains("<first>b</first><last>d</last><count>4</count>"), "{home}");

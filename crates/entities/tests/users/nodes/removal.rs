@@ -52,10 +52,12 @@ fn rights_end_although_the_server_dies() {
         // The account's mail is lost, or what the service sends to its nodes.
         for is_mail in [true, false] {
             let mut scenario = with_rights(home);
-            (scenario.loses_forwards, scenario.delayed) = (is_mail, Some(Vec::new()));
+            scenario.loses_forwards = is_mail;
+            scenario.delayed = Some(Vec::new());
             assert_eq!(scenario.command(NAME, EntityCommand::RemoveAccount), CommandReply::Done);
             scenario.advance_time(20);
-            (scenario.loses_forwards, scenario.delayed) = (false, None);
+            scenario.loses_forwards = false;
+            scenario.delayed = None;
             scenario.restarts();
             scenario.wakes_all();
             heir_has_nothing(&mut scenario, home);
@@ -79,7 +81,8 @@ fn rights_of_a_blocked_account_end() {
 /// An earlier version has stored the node, and told Horatio's account nothing.
 #[test]
 fn rights_from_an_earlier_version_end() {
-    let (mut scenario, home) = (online_scenario(), HOMES[1]);
+    let mut scenario = online_scenario();
+    let home = HOMES[1];
     let node =
         r#"{"v":1,"config":{"access_model":["whitelist"]},"affiliations":{"horatio@a.example":"member"}}"#;
     scenario.stores(home, ("nodes", NODE), node);

@@ -81,7 +81,9 @@ fn client_with_too_many_interests_is_told() {
     for (count, is_told) in [(200, false), (1_000, true)] {
         let mut scenario = contacts_scenario();
         let nodes: Vec<String> = (0..count).map(|number| format!("urn:example:node:{number}")).collect();
-        nodes.iter().take(200).for_each(|node| publishes(&mut scenario, node, "1"));
+        for node in nodes.iter().take(200) {
+            publishes(&mut scenario, node, "1");
+        }
         comes_for(&mut scenario, ROMEO, &nodes.iter().map(String::as_str).collect::<Vec<_>>());
         let got = scenario.take(ROMEO).concat();
         assert_eq!((got.matches("<item ").count(), got.contains("Only 16384 bytes")), (200, is_told));

@@ -37,7 +37,8 @@ fn sends(scenario: &mut Scenario, ids: std::ops::Range<usize>) -> usize {
 #[test]
 fn burst_is_slowed_and_not_refused() {
     let mut scenario = connected(UserLimits::default());
-    let (mut next, mut arrived) = (1, 0);
+    let mut next = 1;
+    let mut arrived = 0;
     while next < 2_000 {
         let stopped = sends(&mut scenario, next..2_000);
         assert!((1..400).contains(&(stopped - next)), "{next} to {stopped}");

@@ -33,7 +33,9 @@ impl ComponentPool {
             ended: Vec::new(),
             outcomes: (0, 0),
         };
-        connections.iter().for_each(|number| pool.connects(*number));
+        for number in connections.iter() {
+            pool.connects(*number);
+        }
         pool
     }
 
@@ -42,7 +44,8 @@ impl ComponentPool {
             match effect {
                 OutgoingEffect::Session(session, ToSession::Outbound { stanza, .. }) => {
                     let stanza = Stanza::from_bytes(stanza).unwrap();
-                    let (from, id) = (stanza.from().unwrap(), stanza.id().unwrap().to_owned());
+                    let from = stanza.from().unwrap();
+                    let id = stanza.id().unwrap().to_owned();
                     if id.starts_with("s2s-ping-") {
                         assert_eq!(from.as_str(), "capulet.example");
                         self.pings.insert(session.serial, stanza);
@@ -97,7 +100,9 @@ impl ComponentPool {
     }
 
     fn all_write(&mut self, id: u64) {
-        (0..SENDERS).for_each(|sender| self.writes(sender, id));
+        for sender in 0..SENDERS {
+            self.writes(sender, id);
+        }
     }
 
     fn all_show(&mut self, kind: &str) {
@@ -152,7 +157,9 @@ fn others_get_what_a_lost_connection_has_not_confirmed() {
         let mut lost = pool.take();
         lost.retain(|_, (connection, _)| *connection == 2);
         loses(&mut pool);
-        lost.keys().for_each(|sender| pool.writes(*sender, 3));
+        for sender in lost.keys() {
+            pool.writes(*sender, 3);
+        }
         pool.answer_pings(&[1, 3]);
         let again = pool.take();
         assert!(!lost.is_empty() && again.keys().eq(lost.keys()), "{again:?}");

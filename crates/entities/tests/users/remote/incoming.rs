@@ -15,7 +15,9 @@ fn chat(body: u32) -> String {
 /// A stream that has brought these stanzas.
 fn stream(scenario: &mut Scenario, stanzas: &[String]) -> InboundQueue {
     let mut inbound_queue = scenario.stream();
-    stanzas.iter().for_each(|stanza| scenario.brings(&mut inbound_queue, stanza));
+    for stanza in stanzas.iter() {
+        scenario.brings(&mut inbound_queue, stanza);
+    }
     inbound_queue
 }
 

@@ -110,7 +110,9 @@ fn message_that_breaks_the_stream_twice_is_returned() {
 fn rejected_message_does_not_block_others() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
-    (2..=4).for_each(|id| drop(scenario.message(id, Some(id - 1))));
+    for id in 2..=4 {
+        drop(scenario.message(id, Some(id - 1)));
+    }
     assert_eq!(scenario.ready(true), ["send 1", "send 2", "send 3", "send 4"]);
     assert_eq!(scenario.lost(PeerDisconnect::StanzaRejected), ["connect capulet.example"]);
     assert_eq!(scenario.ready(true), ["send 1"], "one at a time");
@@ -130,14 +132,18 @@ fn rejected_message_does_not_block_others() {
 #[test]
 fn many_suspects_take_few_round_trips() {
     let mut scenario = RemoteScenario::new();
-    (1..=1_000).for_each(|id| drop(scenario.message(id, (id > 1).then(|| id - 1))));
+    for id in 1..=1_000 {
+        drop(scenario.message(id, (id > 1).then(|| id - 1)));
+    }
     for _ in 0..2 {
         assert_eq!(scenario.ready(true).len(), 1_000);
         scenario.lost(PeerDisconnect::Interrupted);
     }
     scenario.after(7_000);
     scenario.ready(true);
-    [1, 2, 4].into_iter().for_each(|count| drop(scenario.handled(count)));
+    for count in [1, 2, 4] {
+        drop(scenario.handled(count));
+    }
     scenario.lost(PeerDisconnect::Interrupted);
     let count = |done: Vec<String>| done.iter().filter(|it| it.starts_with("send")).count() as u64;
     let mut rounds = vec![count(scenario.ready(true))];

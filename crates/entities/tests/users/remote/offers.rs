@@ -109,7 +109,8 @@ fn a_dead_domain_holds_a_bounded_number_of_stanzas() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     scenario.lost(PeerDisconnect::Failed);
-    let (mut kept, mut refused) = (0, 0);
+    let mut kept = 0;
+    let mut refused = 0;
     for number in 0..12_000 {
         let presence = format!(
             "<presence id='{number}' from='juliet@capulet.example/{number}' to='romeo@montague.example'/>"

@@ -186,7 +186,8 @@ fn planned_move_passes_presence_on() {
 #[test]
 fn retired_domain_reports_no_dropped_stanza_as_handled() {
     use stentor_engine::LogId;
-    use stentor_entities::protocol::{InternalElement, occupant_session::RoomLogAdvance};
+    use stentor_entities::protocol::InternalElement;
+    use stentor_entities::protocol::occupant_session::RoomLogAdvance;
     let step = |after, clients: &[&str]| {
         let clients = clients.iter().map(|it| stentor_xmpp::FullJid::parse(it).unwrap()).collect();
         let step = RoomLogAdvance {
@@ -232,7 +233,8 @@ fn next_entity_skips_messages_that_have_arrived() {
     scenario.message(1, None);
     scenario.message(2, Some(1));
     let target = crate::scene::key("juliet@capulet.example");
-    let (id, outcome) = (stentor_engine::LogId(1), stentor_engine::ForwardOutcome::Accepted);
+    let id = stentor_engine::LogId(1);
+    let outcome = stentor_engine::ForwardOutcome::Accepted;
     scenario.handle(EntityEvent::Confirm(stentor_engine::ForwardConfirmation { id, target, outcome }));
     assert_eq!(scenario.ready(true), ["send 2", "juliet@capulet.example 1: accepted"]);
 }

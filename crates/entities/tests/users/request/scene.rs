@@ -99,7 +99,9 @@ impl FuzzScenario {
     }
 
     fn with_store(store: Rc<MemoryStore>, hosts: Arc<Hosts>) -> Self {
-        let (shells, events, clients) = (BTreeMap::new(), VecDeque::new(), Vec::new());
+        let shells = BTreeMap::new();
+        let events = VecDeque::new();
+        let clients = Vec::new();
         Self {
             hosts,
             store,
@@ -148,7 +150,8 @@ impl FuzzScenario {
     pub(crate) fn sends(&mut self, index: usize, stanza: Stanza) {
         let client = &mut self.clients[index];
         client.received += 1;
-        let (attachment, first) = (client.attachment.unwrap(), client.received);
+        let attachment = client.attachment.unwrap();
+        let first = client.received;
         self.sends_event(index, FromSession::Inbound { attachment, first, stanzas: vec![stanza] });
     }
 
@@ -196,9 +199,11 @@ impl FuzzScenario {
             self.is_changed |= !matches!(output, ShellOutput::Send(OutgoingEffect::Session(..)));
             match output {
                 ShellOutput::Write(set) => {
-                    let (ticket, number) = (set.ticket, self.batches + 1);
+                    let ticket = set.ticket;
+                    let number = self.batches + 1;
                     self.check_values(&set.writes);
-                    (self.batches, self.is_written) = (number, true);
+                    self.batches = number;
+                    self.is_written = true;
                     let refused =
                         Rc::make_mut(&mut self.store).commit(&WriteBatch { number, sets: vec![set] });
                     assert!(refused.is_empty(), "{refused:?}");

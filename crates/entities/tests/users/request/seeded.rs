@@ -133,7 +133,8 @@ fn input(seed: u64, stanzas: &[&[u8]]) -> Vec<u8> {
 fn seeded_inputs() {
     let seeds = seeds();
     let stanzas: Vec<&[u8]> = seeds.iter().flat_map(|(_, seed)| seed[1..].split(|b| *b == 0xff)).collect();
-    let (mut read, mut seen) = (0, BTreeSet::new());
+    let mut read = 0;
+    let mut seen = BTreeSet::new();
     for seed in 0..INPUTS {
         let bytes = input(seed, &stanzas);
         let Ok(outcomes) = catch_unwind(|| request(&bytes)) else {

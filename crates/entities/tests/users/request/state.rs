@@ -77,8 +77,11 @@ impl FuzzSetup {
         for index in usize::from(!self.is(Self::IS_AVAILABLE))..jids.len() {
             scenario.sends(index, INITIAL_STANZAS.with(|said| said[1].clone()));
         }
-        scenario.clients.iter_mut().for_each(|client| client.got.clear());
-        (scenario.is_written, scenario.is_changed) = (false, false);
+        for client in scenario.clients.iter_mut() {
+            client.got.clear();
+        }
+        scenario.is_written = false;
+        scenario.is_changed = false;
         scenario
     }
 }

@@ -169,7 +169,9 @@ fn refused_message_comes_once_and_in_order() {
             stentor_engine::EntityKey::Room(crate::scene::bare(R)),
             EntityEvent::Relay(refusal.unwrap()),
         );
-        later.iter().for_each(|body| scenario.sends(A, &super::says(body)));
+        for body in later.iter() {
+            scenario.sends(A, &super::says(body));
+        }
         scenario.advance_time(5);
         assert_eq!(texts(&mut scenario, B), [&["2"], later].concat());
     }

@@ -30,7 +30,8 @@ fn retraction_of_one_version_removes_all() {
         writes(&mut scenario, A, ("5", "1"), "stays of another");
         writes(&mut scenario, B, ("1", ""), "stays later");
         writes(&mut scenario, B, ("6", "1"), "stays corrected");
-        let (name, retract) = (&names[version], "<retract xmlns='urn:xmpp:message-retract:1'");
+        let name = &names[version];
+        let retract = "<retract xmlns='urn:xmpp:message-retract:1'";
         if is_own {
             scenario.sends(
                 B,

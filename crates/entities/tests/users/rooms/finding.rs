@@ -50,7 +50,8 @@ fn rooms_are_found_by_words() {
     ] {
         scenario.sends(A, &super::join("ann").replace("coven", room));
         let fields = [("roomname", name), ("roomdesc", description), ("publicroom", is_public)];
-        let (before, after) = (scenario.take(A), R.replace("coven", room));
+        let before = scenario.take(A);
+        let after = R.replace("coven", room);
         assert!(!before.is_empty());
         super::configures_at(&mut scenario, A, &after, &fields);
     }

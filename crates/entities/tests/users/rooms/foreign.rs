@@ -72,7 +72,9 @@ fn remote_occupant_stays_through_a_short_outage() {
     scenario.peer_event(THERE, lost(link));
     // More than may wait in memory.
     let said: Vec<String> = (0..700).map(|number| number.to_string()).collect();
-    said.iter().skip(1).for_each(|body| scenario.sends(A, &says(body)));
+    for body in said.iter().skip(1) {
+        scenario.sends(A, &says(body));
+    }
     stays_away(&mut scenario, 10);
     scenario.advance_time(30);
     scenario.reaches(THERE);
@@ -299,7 +301,9 @@ fn unacknowledged_messages_survive_the_domains_entity() {
             scenario.room_dies(R);
             scenario.wakes_room(R);
         }
-        later.iter().for_each(|body| scenario.sends(A, &says(body)));
+        for body in later.iter() {
+            scenario.sends(A, &says(body));
+        }
         scenario.advance_time(3);
         scenario.reaches(THERE);
         assert_eq!(texts_sent(&mut scenario), [&["2"], later].concat(), "room dies: {room_dies}");

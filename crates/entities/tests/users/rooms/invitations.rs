@@ -11,7 +11,8 @@ fn mediated(addresses: &str, id: &str, content: &str) -> String {
 
 #[test]
 fn invitation_and_decline_keep_their_ids() {
-    let (mut scenario, to) = (room(&[], &[]), format!("to='{R}'"));
+    let mut scenario = room(&[], &[]);
+    let to = format!("to='{R}'");
     scenario.sends(A, &mediated(&to, "inv1", "<invite to='bob@b.example'/>"));
     scenario.assert_received(B, &["<message …id='inv1'>…<invite …"]);
     scenario.sends(B, &mediated(&to, "no1", &format!("<decline to='{R}/ann'/>")));

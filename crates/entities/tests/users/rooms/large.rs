@@ -174,7 +174,8 @@ fn entering_costs_as_much_for_each_stanza_in_any_room() {
         assert!(sent >= 2 * count, "{sent}");
         allocations as f64 / sent as f64
     };
-    let (small, large) = (cost(50), cost(5_000));
+    let small = cost(50);
+    let large = cost(5_000);
     assert!(large <= 2.0 * small, "{large} allocations for each, and {small} in a small room");
 }
 
@@ -222,7 +223,9 @@ fn loaded_room_asks_its_occupants_in_turn() {
     assert_eq!(probes.len(), 1_000);
     let mut asked = 0;
     while let Some(probe) = probes.pop() {
-        let (id, from, to) = (probe.id().unwrap(), probe.to().unwrap(), probe.from().unwrap());
+        let id = probe.id().unwrap();
+        let from = probe.to().unwrap();
+        let to = probe.from().unwrap();
         let answered = scenario.send_to_room(R, &format!("<presence id='{id}' from='{from}' to='{to}'/>"));
         probes.extend(answered.into_iter().filter(is_probe));
         asked += 1;

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 fn all_invitations_are_sent_or_none() {
     for (count, members) in [(60, 60), (501, 0)] {
         let mut scenario = room(&[("membersonly", "1")], &[]);
-        (0..members).for_each(|number| scenario.account(&format!("{number}@a.example")));
+        for number in 0..members {
+            scenario.account(&format!("{number}@a.example"));
+        }
         let invites: String = (0..count).map(|number| format!("<invite to='{number}@a.example'/>")).collect();
         let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'>{invites}</x>");
         scenario.sends(A, &format!("<message to='{R}'>{x}</message>"));

@@ -7,7 +7,8 @@ use stentor_xmpp::{Stanza, ns};
 
 /// Sends a stanza as a session on another member does: it is read from the stream, and written for the link.
 fn writes(scenario: &mut Scenario, client: &str, xml: &str) {
-    let (mut framer, mut input) = (Framer::fragments(XmlLimits::CLIENT, ns::CLIENT), xml.as_bytes());
+    let mut framer = Framer::fragments(XmlLimits::CLIENT, ns::CLIENT);
+    let mut input = xml.as_bytes();
     let Ok(Some(XmlFrame::Element(raw))) = framer.next(&mut input) else { panic!("{xml}") };
     let bytes = Stanza::from_raw(&raw, ns::CLIENT).unwrap().to_bytes();
     scenario.sends(client, std::str::from_utf8(&bytes).unwrap());

@@ -78,7 +78,9 @@ fn journal_shrinks_with_acknowledgements_and_ends_with_the_stream() {
     lets_in(&mut scenario);
     says(&mut scenario, 0);
     let with_one = scenario.records(ALICE, STATE);
-    (1..100).for_each(|body| says(&mut scenario, body));
+    for body in 1..100 {
+        says(&mut scenario, body);
+    }
     assert_eq!(scenario.records(ALICE, STATE), with_one + 99);
     scenario.acks(A, 101);
     assert_eq!(scenario.records(ALICE, STATE), with_one);

@@ -163,9 +163,9 @@ fn read_markers_take_no_place_in_the_history() {
     let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/><store xmlns='urn:xmpp:hints'/>";
     for number in 0..10 {
         scenario.sends(A, &says(&number.to_string()));
-        (0..40).for_each(|_| {
-            scenario.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"))
-        });
+        for _ in 0..40 {
+            scenario.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));
+        }
     }
     for _ in ["from memory", "from the log"] {
         scenario.sends(B, &join("bob"));

@@ -32,7 +32,9 @@ fn scenario() -> Scenario {
 }
 
 fn speaks(scenario: &mut Scenario, texts: &[&str]) {
-    texts.iter().for_each(|text| scenario.sends(A, &says(text)));
+    for text in texts.iter() {
+        scenario.sends(A, &says(text));
+    }
 }
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {

@@ -35,7 +35,8 @@ impl Scenario {
 
     /// True if a ban of the sender would ask this account or room.
     pub(crate) fn is_probed_for(&self, jid: &str, sender: &str) -> bool {
-        let (key, sender) = (self.key_of(jid), bare(sender));
+        let key = self.key_of(jid);
+        let sender = bare(sender);
         purge::is_sender_known(
             &key,
             &sender,

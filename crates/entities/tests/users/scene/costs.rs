@@ -55,8 +55,8 @@ impl Scenario {
         let rows = queries.iter().map(|query| self.memory.query(key, query)).collect();
         entity.on_loaded(self.now, rows, &mut Effects::new());
         let costs = (0..5).map(|number| {
-            let (event, mut effects) =
-                (EntityEvent::Relay(Stanza::parse(&xml(number)).unwrap()), Effects::new());
+            let event = EntityEvent::Relay(Stanza::parse(&xml(number)).unwrap());
+            let mut effects = Effects::new();
             let start = Instant::now();
             let ((), allocations) =
                 crate::counting::count_allocations(|| entity.handle(self.now, event, &mut effects));

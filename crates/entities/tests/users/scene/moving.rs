@@ -51,7 +51,8 @@ impl Scenario {
 
     /// The entity of another server moves by plan. The stanzas that it passes on arrive behind those of `meanwhile`.
     pub(crate) fn domain_moves(&mut self, domain: &str, meanwhile: impl FnOnce(&mut Self)) {
-        let (key, mut outputs) = (EntityKey::Domain(super::bare(domain)), Vec::new());
+        let key = EntityKey::Domain(super::bare(domain));
+        let mut outputs = Vec::new();
         self.shells.get_mut(&key).expect("it is loaded").retire(self.now, RetireReason::Move, &mut outputs);
         self.apply_outputs(&key, outputs);
         let passed_on = std::mem::take(&mut self.events);
@@ -110,7 +111,8 @@ impl Scenario {
     pub(crate) fn attaches(&mut self, client: &str) {
         let client = self.clients.get_mut(client).unwrap();
         let told = client.handle(ToSession::Reattach).expect("it is attached");
-        let (key, session) = (client.key.clone(), client.session);
+        let key = client.key.clone();
+        let session = client.session;
         self.dispatch(key, EntityEvent::Session(session, told));
     }
 

@@ -127,7 +127,8 @@ impl Scenario {
     /// Delivers a stanza to an account as the first of a new stream.
     pub(crate) fn delivers(&mut self, account: &str, xml: &str) {
         self.serial += 1;
-        let (stream, stanza) = (self.serial, Stanza::parse(xml).unwrap());
+        let stream = self.serial;
+        let stanza = Stanza::parse(xml).unwrap();
         self.command(
             account,
             EntityCommand::Deliver(InboundDelivery { stream, number: 1, previous: None, stanza }),

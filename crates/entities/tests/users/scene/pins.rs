@@ -82,7 +82,11 @@ impl GoldenRecorder {
             output => writeln!(self.effects, "{} {output:?}", key.jid()).unwrap(),
         }
         match output {
-            ShellOutput::Write(set) => set.writes.iter().for_each(|write| self.record_write(key, write)),
+            ShellOutput::Write(set) => {
+                for write in set.writes.iter() {
+                    self.record_write(key, write);
+                }
+            }
             ShellOutput::Send(OutgoingEffect::Event(_, EntityEvent::Forward(forward))) => {
                 self.record_stanza(&forward.stanza)
             }
@@ -140,7 +144,8 @@ impl Drop for GoldenRecorder {
         let thread = std::thread::current();
         // The folder is left out, so that a file of tests can move.
         let mut path = thread.name().unwrap().rsplit("::");
-        let (test, file) = (path.next().unwrap(), path.next().unwrap_or_default());
+        let test = path.next().unwrap();
+        let file = path.next().unwrap_or_default();
         let scenario = format!("{file}::{test} {}", SCENARIOS.replace(SCENARIOS.get() + 1));
         if let Some(folder) = std::env::var_os("STENTOR_EFFECTS") {
             std::fs::write(std::path::Path::new(&folder).join(&scenario), &self.effects).unwrap();

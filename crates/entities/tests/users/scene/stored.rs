@@ -9,7 +9,8 @@ use stentor_engine::{
 impl super::Scenario {
     /// Stores a record that an earlier version wrote. `place` has the record's collection and key.
     pub(crate) fn stores(&mut self, owner: &str, place: (&'static str, &str), value: &str) {
-        let (collection, key) = (Collection(place.0), place.1.into());
+        let collection = Collection(place.0);
+        let key = place.1.into();
         self.writes(
             owner,
             vec![StoreWrite::Put {

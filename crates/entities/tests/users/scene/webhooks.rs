@@ -14,7 +14,8 @@ const BYTES: u64 = 80 * 1024;
 
 /// The settings of a webhook that gets these kinds of events from all domains, without text.
 pub(crate) fn webhook(name: &str, kinds: &[WebhookEventKind]) -> Webhook {
-    let (name, kinds) = (name.to_owned(), kinds.to_vec());
+    let name = name.to_owned();
+    let kinds = kinds.to_vec();
     Webhook { name, kinds, domains: [].into(), has_text: false, backlog_bytes_max: 1 << 30 }
 }
 

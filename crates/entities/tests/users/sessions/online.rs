@@ -241,7 +241,9 @@ fn known_departures_do_not_displace_a_missed_one() {
     clients.extend(others.iter().map(String::as_str));
     let mut scenario = Scenario::clustered(&clients);
     scenario.befriends(ALICE, BOB);
-    others.iter().for_each(|client| scenario.closes(client));
+    for client in others.iter() {
+        scenario.closes(client);
+    }
     scenario.advance_time(6);
     scenario.clear();
     scenario.hands_over(ALICE);

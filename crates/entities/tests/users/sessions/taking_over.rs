@@ -344,7 +344,8 @@ fn resumable_stream_moves_with_its_user() {
 
 #[test]
 fn unmanaged_sender_survives_a_planned_move() {
-    let (alice, bob) = ("alice@a.example/x", "bob@b.example/x");
+    let alice = "alice@a.example/x";
+    let bob = "bob@b.example/x";
     let mut scenario = Scenario::online(&[alice, bob]);
     let message = format!("<message to='{bob}' type='chat'><body>hi</body></message>");
     scenario.sends(alice, &message);

@@ -2,7 +2,8 @@
 
 use super::*;
 use serde_json::json;
-use stentor_entities::protocol::{InternalElement, accounts::DisableAccount};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::accounts::DisableAccount;
 
 fn scenario() -> Scenario {
     webhook_scenario(&[WebhookEventKind::MessageOffline])
@@ -13,7 +14,8 @@ fn message_for_offline_user_has_one_event() {
     let mut scene = scenario();
     scene.sends(JULIET, &chat(ROMEOS, 1));
     let events = scene.receives(HOOK);
-    let (id, archive_id) = (each(&events, "/id")[0], each(&events, "/data/archive_id")[0]);
+    let id = each(&events, "/id")[0];
+    let archive_id = each(&events, "/data/archive_id")[0];
     let data = json!({ "account": ROMEOS, "from": JULIET, "to": ROMEOS, "message_id": "1", "archive_id": archive_id });
     let time = "2023-11-14T22:13:20.000Z";
     let expected = json!({ "id": id, "type": "message.offline", "timestamp": time, "domain": "b.example", "data": data });
@@ -132,7 +134,9 @@ fn unacknowledged_messages_have_events_once_in_order() {
         scene.advance_time(60);
         comes_managed(&mut scene, ROMEO);
         // More than are read at once.
-        (0..=120).for_each(|id| scene.sends(JULIET, &chat(ROMEOS, id)));
+        for id in 0..=120 {
+            scene.sends(JULIET, &chat(ROMEOS, id));
+        }
         scene.acks(ROMEO, 1);
         scene.advance_time(3);
         has_events(&mut scene, &[]);

@@ -57,7 +57,8 @@ fn filters_choose_events_and_their_text() {
         webhook("other", &[WebhookEventKind::AccountCreated]),
     ]);
     scenario.sends(JULIET, &chat(ROMEOS, "\"&lt;\\"));
-    let (plain, with_text) = (scenario.receives(HOOK), scenario.receives("b"));
+    let plain = scenario.receives(HOOK);
+    let with_text = scenario.receives("b");
     assert!(plain.len() == 2 && !json!(plain).to_string().contains("secret"), "{plain:#?}");
     assert_eq!(each(&with_text, "/data/body"), ["secret \"<\\"]);
     assert!(each(&plain, "/id").contains(&each(&with_text, "/id")[0]), "all webhooks get the same id");
@@ -74,7 +75,9 @@ fn account_has_events_through_removal_and_return() {
     let mut scenario = webhook_scenario(&all_kinds());
     scenario.loses_forwards = true;
     for _ in 0..2 {
-        ["disable", "disable", "enable", "enable"].into_iter().for_each(|verb| operates(&mut scenario, verb));
+        for verb in ["disable", "disable", "enable", "enable"] {
+            operates(&mut scenario, verb);
+        }
         assert_eq!(scenario.command(ROMEOS, EntityCommand::RemoveAccount), CommandReply::Done);
         scenario.account(ROMEOS);
     }
@@ -92,15 +95,17 @@ fn account_has_events_through_removal_and_return() {
 
 #[test]
 fn removal_of_a_stored_domain_waits_for_events() {
-    let (mut scenario, anna) = (webhook_scenario(&[]), "anna@t.example");
+    let mut scenario = webhook_scenario(&[]);
+    let anna = "anna@t.example";
     scenario.stores_domain("t.example", DomainState::Open);
     scenario
         .has_webhooks(&[Webhook { domains: ["t.example".to_owned()].into(), ..webhook(HOOK, &all_kinds()) }]);
     scenario.account(anna);
     scenario.stores_domain("t.example", DomainState::Removing(RemovalStep::Accounts));
     scenario.loses_forwards = true;
-    (0..5)
-        .for_each(|_| assert_eq!(scenario.command(anna, erasure::erase_all_command()), CommandReply::Exists));
+    for _ in 0..5 {
+        assert_eq!(scenario.command(anna, erasure::erase_all_command()), CommandReply::Exists);
+    }
     scenario.loses_forwards = false;
     scenario.advance_time(6);
     assert_eq!(
@@ -120,8 +125,8 @@ fn items_and_reports_have_events() {
         domains: ["a.example".to_owned()].into(),
         ..webhook(HOOK, &all_kinds())
     }]);
-    let (xml, publish) =
-        ("<x xmlns='urn:x'/>", "<publish node='n'><item id='i'><x xmlns='urn:x'/></item></publish>");
+    let xml = "<x xmlns='urn:x'/>";
+    let publish = "<publish node='n'><item id='i'><x xmlns='urn:x'/></item></publish>";
     let check = |scenario: &mut Scenario, kind: &str, data: Value| {
         let events = scenario.receives(HOOK);
         assert_eq!((each(&events, "/type"), each(&events, "/domain")), (vec![kind], vec!["a.example"]));
@@ -132,7 +137,8 @@ fn items_and_reports_have_events() {
     };
     scenario.sends(JULIET, &pubsub("pubsub.a.example", "<create node='n'/>"));
     scenario.sends(JULIET, &pubsub("pubsub.a.example", publish));
-    let (service, account) = ("pubsub.a.example", "juliet@a.example");
+    let service = "pubsub.a.example";
+    let account = "juliet@a.example";
     let data = json!({ "service": service, "node": "n", "item_id": "i", "publisher": account, "xml": xml });
     check(&mut scenario, "item.published", data);
     scenario.sends(JULIET, &pubsub(account, publish));

@@ -6,7 +6,9 @@ use stentor_entities::webhooks::backlog::WebhookQueueRequest;
 use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, queue_key};
 
 fn sends_all(scenario: &mut Scenario, ids: std::ops::Range<u64>) {
-    ids.for_each(|id| scenario.sends(JULIET, &chat(ROMEOS, id)));
+    for id in ids {
+        scenario.sends(JULIET, &chat(ROMEOS, id));
+    }
 }
 
 fn numbers(events: &[Value]) -> Vec<u64> {
@@ -45,7 +47,9 @@ fn events_take_no_room_from_messages() {
     scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::MessageSent])]);
     // Messages to oneself need no forward, so only events pile up.
     scenario.loses_forwards = true;
-    (0..200).for_each(|id| scenario.sends(JULIET, &chat("juliet@a.example", id)));
+    for id in 0..200 {
+        scenario.sends(JULIET, &chat("juliet@a.example", id));
+    }
     scenario.clear();
     scenario.sends(JULIET, &chat(ROMEOS, 200));
     scenario.requests_ack(JULIET);

@@ -88,7 +88,9 @@ fn event_names_each_absent_member_once() {
     let mut scenario = ball(&[WebhookEventKind::RoomMessageOffline]);
     affiliates(&mut scenario, "tybalt@a.example", "outcast");
     let mut members: Vec<_> = (0..100).map(|n| format!("{n:0>600}@a.example")).collect();
-    members.iter().for_each(|member| affiliates(&mut scenario, member, "member"));
+    for member in members.iter() {
+        affiliates(&mut scenario, member, "member");
+    }
     members.push(ROMEOS.to_owned());
     says(&mut scenario, JULIET, "1");
     scenario.sends(JULIET, &format!("<message to='{ROOM}' type='groupchat'><subject>a</subject></message>"));

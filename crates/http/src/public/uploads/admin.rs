@@ -148,7 +148,9 @@ impl UploadAdmin {
         self.run(|uploads| {
             Box::pin(async move {
                 let used = uploads.usage.sync(&*uploads.storage).await?;
-                used.into_iter().for_each(|used| uploads.space.set_used(used));
+                if let Some(used) = used {
+                    uploads.space.set_used(used);
+                }
                 Ok(())
             })
         })
@@ -201,7 +203,8 @@ fn distinct(mut files: Vec<UploadedFile>) -> Vec<UploadedFile> {
 
 impl AccountFileUsage {
     fn add(&mut self, file: &UploadedFile) {
-        (self.files, self.bytes) = (self.files + 1, self.bytes.saturating_add(file.bytes));
+        self.files = self.files + 1;
+        self.bytes = self.bytes.saturating_add(file.bytes);
     }
 }
 
@@ -224,7 +227,9 @@ impl UploadManager {
                     });
                     ranking.accounts += 1;
                 }
-                ranking.largest.last_mut().into_iter().chain([&mut ranking.all]).for_each(|it| it.add(file));
+                for it in ranking.largest.last_mut().into_iter().chain([&mut ranking.all]) {
+                    it.add(file);
+                }
             }
         }
         keep_largest(&mut ranking.largest);

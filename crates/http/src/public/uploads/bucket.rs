@@ -203,7 +203,8 @@ fn parse_marker(object: &str) -> Option<UploadedFile> {
     let (account, upload) = object.strip_prefix(OWNERS)?.split_once('/')?;
     let account = String::from_utf8(URL_SAFE_NO_PAD.decode(account).ok()?).ok()?;
     let mut parts = upload.splitn(3, '-');
-    let (time, bytes) = (Duration::from_nanos(parts.next()?.parse().ok()?), parts.next()?.parse().ok()?);
+    let time = Duration::from_nanos(parts.next()?.parse().ok()?);
+    let bytes = parts.next()?.parse().ok()?;
     Some(UploadedFile { account, name: parts.next()?.to_owned(), bytes, time })
 }
 

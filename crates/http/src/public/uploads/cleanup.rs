@@ -43,7 +43,8 @@ pub(super) async fn clean_after_removals(
 
 /// Keeps the free space up to date, and warns while files are refused.
 pub(super) async fn watch_space(upload_manager: Data<UploadManager>) {
-    let (space, mut reported) = (&upload_manager.space, 0);
+    let space = &upload_manager.space;
+    let mut reported = 0;
     loop {
         sleep(REFRESH_INTERVAL).await;
         upload_manager.storage.refresh();
@@ -100,7 +101,9 @@ impl UploadManager {
     /// older version has not done. An account that cannot be listed does not stop the others.
     async fn run_full_scan(&self) -> Result<(), UploadError> {
         let is_first = self.usage.full_scan().is_none();
-        let (mut count, mut bytes, mut result) = (0, 0_u64, Ok(()));
+        let mut count = 0;
+        let mut bytes = 0_u64;
+        let mut result = Ok(());
         self.added.set(0);
         let mut batches = self.storage.all_files();
         while let Some(files) = batches.next().await {
@@ -132,7 +135,8 @@ impl UploadManager {
     /// Deletes those of an account's files that are due. Returns the others.
     async fn remove_due_files<'a>(&self, files: &'a [UploadedFile]) -> Vec<&'a UploadedFile> {
         let Some(UploadedFile { account, .. }) = files.first() else { return Vec::new() };
-        let (removed, retention) = ((self.removed.0)(account).await, self.quota(account).retention);
+        let removed = (self.removed.0)(account).await;
+        let retention = self.quota(account).retention;
         let mut kept = Vec::new();
         for file in files {
             let is_gone = if removed >= Some(file.time) {

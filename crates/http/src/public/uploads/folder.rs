@@ -2,8 +2,7 @@
 //! link to each file by account, which is no copy. `incoming/` has incomplete files, and `notes/` the notes.
 
 use std::fs;
-use std::io::Read as _;
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -12,8 +11,7 @@ use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use stentor_files::unix_time;
-use stentor_files::{create_folder, sync_folder, sync_name};
+use stentor_files::{create_folder, sync_folder, sync_name, unix_time};
 use stentor_transfer::CHUNK_BYTES;
 use stentor_upload::UploadSpace;
 
@@ -52,7 +50,8 @@ pub(super) fn create_all(path: &Path) -> io::Result<()> {
 impl UploadStorage for Arc<FolderStorage> {
     fn store<'a>(&'a self, file: &'a UploadedFile, mut body: UploadBody) -> StorageFuture<'a, ()> {
         Box::pin(async move {
-            let (begun, finished) = (file.clone(), file.clone());
+            let begun = file.clone();
+            let finished = file.clone();
             let mut incoming = blocking(self, move |folder| folder.begin(&begun)).await?;
             while let Some(part) = body.next_chunk().await? {
                 incoming = blocking(self, move |folder| {
@@ -114,7 +113,8 @@ impl UploadStorage for Arc<FolderStorage> {
     }
 
     fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()> {
-        let (published, link) = (self.file_path(&file.name), self.owner_path(&file.account).join(&file.name));
+        let published = self.file_path(&file.name);
+        let link = self.owner_path(&file.account).join(&file.name);
         Box::pin(blocking(self, move |folder| {
             for path in published.into_iter().chain([link]) {
                 ignoring(ErrorKind::NotFound, fs::remove_file(path))?;
@@ -206,7 +206,8 @@ impl FolderStorage {
     /// Publishes a complete file, unless another attempt was first. It is on disk when this returns.
     fn finish(&self, file: &UploadedFile, partial_file: &PartialFile) -> Result<(), UploadError> {
         partial_file.content.sync_all()?;
-        let (owner, path) = (self.owner_path(&file.account), self.file_path(&file.name)?);
+        let owner = self.owner_path(&file.account);
+        let path = self.file_path(&file.name)?;
         let shard = path.parent().ok_or(UploadError::NotFound)?;
         create(&owner)?;
         create(shard)?;

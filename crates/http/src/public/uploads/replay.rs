@@ -39,7 +39,8 @@ impl<'a> ReplayableBody<'a> {
             return Ok(Some(Bytes::copy_from_slice(part)));
         }
         let Some(part) = self.body.next_chunk().await? else { return Ok(None) };
-        let (own, all) = (self.position + part.len(), self.copied.get() + part.len());
+        let own = self.position + part.len();
+        let all = self.copied.get() + part.len();
         match &mut self.copy {
             Some(copy) if own <= BUCKET_COPY_BYTES_MAX && all <= BUCKET_COPIES_BYTES_MAX => {
                 copy.extend_from_slice(&part);

@@ -3,7 +3,8 @@
 //! An imported file keeps its address, because that is inside encrypted messages. Its name here follows from the random
 //! part of that address, so no table is needed to find it.
 
-use actix_web::rt::{spawn, task::JoinHandle};
+use actix_web::rt::spawn;
+use actix_web::rt::task::JoinHandle;
 use actix_web::web::{Bytes, Data};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};

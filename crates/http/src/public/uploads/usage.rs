@@ -124,7 +124,8 @@ impl UsageTracker {
         storage: &dyn UploadStorage,
         full_scan: Duration,
     ) -> Result<(), UploadError> {
-        let ((number, last_recorded), bytes) = (self.last_recorded.get(), self.change.get());
+        let (number, last_recorded) = self.last_recorded.get();
+        let bytes = self.change.get();
         if bytes != last_recorded {
             storage
                 .create_note(UsageNote { full_scan, source: &self.process, number: number + 1, bytes }.path())

@@ -17,7 +17,8 @@ const HOURS: &str = "notes/hours/ZXhhbXBsZS5vcmc";
 
 /// Stores a file of five bytes as an older version did, without notes.
 fn store_old(folder: &Path, account: &str, number: usize, age: Duration) {
-    let (owner, name) = (folder.join("owners").join(account), format!("{number:032}"));
+    let owner = folder.join("owners").join(account);
+    let name = format!("{number:032}");
     fs::create_dir_all(&owner).expect("a folder");
     fs::write(owner.join(&name), "hello").expect("room");
     let file = fs::File::options().write(true).open(owner.join(name)).expect("a file");
@@ -32,9 +33,11 @@ fn count(folder: &Path, part: &str) -> usize {
 fn only_accounts_with_expired_files_are_read() {
     for others in [1_000, 2_000] {
         let folder = tempfile::tempdir().expect("a folder");
-        let (path, place) = (folder.path(), UploadLocation::Folder(folder.path().to_owned()));
-        (0..others)
-            .for_each(|number| store_old(path, &format!("u{}@example.org", number / 10), number, HOUR));
+        let path = folder.path();
+        let place = UploadLocation::Folder(folder.path().to_owned());
+        for number in 0..others {
+            store_old(path, &format!("u{}@example.org", number / 10), number, HOUR);
+        }
         store_old(path, "juliet@example.org", others, 50 * HOUR);
         let first = with(settings(place.clone(), 100 * HOUR));
         wait_for("the first census ends", || count(path, "notes/usage") == 1);
@@ -49,7 +52,8 @@ fn only_accounts_with_expired_files_are_read() {
             Box::pin(async { None })
         }));
         let shorter = UploadSettings { removed, ..settings(place, 24 * HOUR) };
-        let (space, _web) = (Arc::clone(&shorter.space), with(shorter));
+        let space = Arc::clone(&shorter.space);
+        let _web = with(shorter);
         wait_for("the file and its note are deleted", || count(path, HOURS) < hours);
         assert_eq!(count(path, "owners/juliet@example.org"), 0);
         assert_eq!((asked.load(Ordering::Relaxed), space.used()), (1, 5 * others as u64));
@@ -59,7 +63,8 @@ fn only_accounts_with_expired_files_are_read() {
 #[test]
 fn other_members_only_read_the_count() {
     let folder = tempfile::tempdir().expect("a folder");
-    let (path, place) = (folder.path(), UploadLocation::Folder(folder.path().to_owned()));
+    let path = folder.path();
+    let place = UploadLocation::Folder(folder.path().to_owned());
     store_old(path, "juliet@example.org", 1, HOUR);
     let _in_charge = with(settings(place.clone(), 24 * HOUR));
     wait_for("the first census ends", || count(path, "notes/usage") == 1);

@@ -58,13 +58,15 @@ impl FaultyBucket {
 }
 
 fn respond(mut socket: &TcpStream, state: &Mutex<FakeBucketState>) {
-    let (mut reader, mut head) = (BufReader::new(socket), String::new());
+    let mut reader = BufReader::new(socket);
+    let mut head = String::new();
     while reader.read_line(&mut head).is_ok_and(|bytes| bytes > 2) {}
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     reader.read_exact(&mut body).expect("the body");
     let mut words = head.split(' ');
-    let (method, path) = (words.next().expect("a method"), words.next().expect("a path"));
+    let method = words.next().expect("a method");
+    let path = words.next().expect("a path");
     let object = path.trim_start_matches("/b/").to_owned();
     let mut state = state.lock().expect("no panic");
     state.head.clone_from(&head);

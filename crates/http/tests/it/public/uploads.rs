@@ -169,7 +169,8 @@ fn files_of_all_members_count_for_the_limit(place: &UploadLocation) {
         domains: Arc::new(super::SingleQuota(None)),
         ..settings(place.clone(), HOUR)
     };
-    let (space, web) = (Arc::clone(&limited.space), with(limited));
+    let space = Arc::clone(&limited.space);
+    let web = with(limited);
     wait_for("the files are counted", || space.used() == 6);
     assert_eq!(space.free(), Some(4));
     assert_eq!(web.put(&slot(2, 5).1, b"hello"), "http/1.1 507 insufficient storage");
@@ -191,7 +192,8 @@ fn files_go_with_their_account(place: &UploadLocation) {
     let told = Arc::clone(&until);
     let removed = RemovedAccountLookup(Arc::new(move |_| Box::pin(std::future::ready(told.get().copied()))));
     let settings = UploadSettings { removed, ..settings(place.clone(), HOUR) };
-    let (web, unaware) = (with(settings.clone()), on(place, HOUR));
+    let web = with(settings.clone());
+    let unaware = on(place, HOUR);
     let [(first, path), (late, late_path), (missed, missed_path)] = [1, 2, 3].map(|number| slot(number, 5));
     assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
     until.set(Duration::MAX).expect("once");

@@ -21,7 +21,9 @@ use crate::{ControlError, ControlErrorKind as Kind, ControlResult};
 impl LdapSyncRound<'_> {
     /// Reads the store, and loads no account.
     pub(super) async fn compare(&mut self, ldap_users: &LdapUsers) -> ControlResult<LdapSyncPlan> {
-        let (context, mut plan, mut seen) = (self.context, LdapSyncPlan::default(), HashSet::new());
+        let context = self.context;
+        let mut plan = LdapSyncPlan::default();
+        let mut seen = HashSet::new();
         let mut walk = EntityWalk::new(context, WalkTarget::Accounts, Some(self.domain));
         while let Some(page) = walk.next_page().await? {
             let accounts =
@@ -52,7 +54,8 @@ impl LdapSyncRound<'_> {
 
     /// Disables first, so that many new people do not delay it. It rests as long as it has worked.
     pub(super) async fn apply(&mut self, plan: LdapSyncPlan, ldap_users: &LdapUsers) -> ControlResult<()> {
-        let (total, mut done) = (plan.changes.len(), 0);
+        let total = plan.changes.len();
+        let mut done = 0;
         let (disabled, others): (Vec<_>, Vec<_>) =
             plan.changes.into_iter().partition(|(_, change)| matches!(change, LdapAccountChange::Disable(_)));
         for page in disabled.chunks(CONCURRENT_DISABLES_MAX).chain(others.chunks(WALK_PAGE_SIZE)) {

@@ -73,7 +73,8 @@ impl LdapSyncRound<'_> {
         let id = id.or_else(|| group_id(&group.name)).ok_or_else(unfit)?;
         // A bad name must not keep those in the group who have left it.
         let name = if is_new || check_name(&group.name).is_ok() { group.name.clone() } else { id.clone() };
-        let (entry, has_room) = (group.id.clone(), self.ldap.settings().group_rooms);
+        let entry = group.id.clone();
+        let has_room = self.ldap.settings().group_rooms;
         let mut group = DirectoryGroup { id, entry, name, members: members.collect(), has_room };
         if is_new {
             group.id = self.context.free_group_id(self.domain, &group, used).await?;

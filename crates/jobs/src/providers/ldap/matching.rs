@@ -72,6 +72,8 @@ impl GroupMatches {
 
 fn counts(keys: impl Iterator<Item = String>) -> HashMap<String, usize> {
     let mut counts = HashMap::new();
-    keys.for_each(|key| *counts.entry(key).or_default() += 1);
+    for key in keys {
+        *counts.entry(key).or_default() += 1;
+    }
     counts
 }

@@ -72,8 +72,8 @@ impl LdapSyncPlan {
     /// Holds back a plan that disables too many, and says why. A wrong filter or lost rights make a listing that looks
     /// whole. People whom the directory itself calls disabled stay in the plan, unless they alone are too many.
     pub(super) fn limit_disables(&mut self, percent_max: u64) -> Result<(), String> {
-        let (allowed, enabled) =
-            (DISABLE_GUARD_MIN.max(self.enabled * percent_max as usize / 100), self.enabled);
+        let allowed = DISABLE_GUARD_MIN.max(self.enabled * percent_max as usize / 100);
+        let enabled = self.enabled;
         let disabled =
             self.changes.iter().filter(|(_, change)| matches!(change, LdapAccountChange::Disable(_))).count();
         if disabled <= allowed {
@@ -108,8 +108,8 @@ mod tests {
             Some(LdapUserStatus::Enabled { identity, dn: String::new(), primary_group: None })
         };
         let account = |words: &str| {
-            let (mut identity, issuer) =
-                (ExternalIdentity::default(), if words.contains("jwt") { "jwt" } else { "ldap" });
+            let mut identity = ExternalIdentity::default();
+            let issuer = if words.contains("jwt") { "jwt" } else { "ldap" };
             identity.id = words.contains('1').then(|| "1".to_owned());
             identity.issuer = (!words.contains("old")).then(|| issuer.to_owned());
             ExternalAccountState {

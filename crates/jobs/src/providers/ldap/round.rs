@@ -46,7 +46,8 @@ pub(in crate::providers) async fn sync_domains(
     ldap: &LdapProvider,
 ) -> Result<(), String> {
     context.providers.require_format_level().map_err(|error| error.message)?;
-    let (hosts, mut first_error) = (context.hosts(), None);
+    let hosts = context.hosts();
+    let mut first_error = None;
     let served = hosts.domains.hosts_with(|profile| profile.has_provider).map(|served| served.host);
     let open = served
         .filter(|host| host.state == DomainState::Open && ProviderScope::from_host(host) == *provider_scope);
@@ -67,11 +68,12 @@ impl<'a> LdapSyncRound<'a> {
         ldap: &'a LdapProvider,
         options: LdapSyncOptions<'a>,
     ) -> LdapSyncReport {
-        let (begun, report) = (Instant::now(), LdapSyncReport::default());
+        let begun = Instant::now();
+        let report = LdapSyncReport::default();
         let mut round = Self { context, domain, ldap, options, report, taken: BTreeSet::new(), failures: 0 };
         let error = round.sync().await.err().map(|error| error.message);
-        let (ended, milliseconds) =
-            (JobContext::timestamp(JobContext::now()), begun.elapsed().as_millis() as u64);
+        let ended = JobContext::timestamp(JobContext::now());
+        let milliseconds = begun.elapsed().as_millis() as u64;
         let mut report = LdapSyncReport { ended, milliseconds, error, ..round.report };
         if !options.is_dry_run {
             context.providers.ldap_changes.record(&report);
@@ -83,7 +85,8 @@ impl<'a> LdapSyncRound<'a> {
     }
 
     async fn sync(&mut self) -> ControlResult<()> {
-        let (domain, options) = (self.domain, self.options);
+        let domain = self.domain;
+        let options = self.options;
         self.report_progress("listing the directory".to_owned());
         let listing = self.ldap.list(domain).await.map_err(ControlError::unavailable)?;
         let users = &listing.users;
@@ -93,7 +96,9 @@ impl<'a> LdapSyncRound<'a> {
         let mut plan = self.compare(users).await?;
         self.record_listing(users);
         if options.is_dry_run {
-            plan.changes.iter().for_each(|(jid, change)| self.report.record_change(jid, *change));
+            for (jid, change) in plan.changes.iter() {
+                self.report.record_change(jid, *change);
+            }
         }
         let guarded = if options.is_forced {
             Ok(())
@@ -134,7 +139,9 @@ impl<'a> LdapSyncRound<'a> {
                 LdapUserStatus::Disabled => {}
             }
         }
-        ldap_users.invalid.iter().for_each(|line| report.problems.add(line.clone()));
+        for line in ldap_users.invalid.iter() {
+            report.problems.add(line.clone());
+        }
     }
 
     pub(super) fn jid(&self, localpart: &str) -> Option<BareJid> {

@@ -32,7 +32,8 @@ pub(super) async fn inject(
 
 async fn inject_into(testbed: &ChaosTestbed, fault: ScheduledFault) -> Result<(), String> {
     let ScheduledFault { kind, duration, member: number, .. } = fault;
-    let (member, all) = (testbed.member(number)?, testbed.members());
+    let member = testbed.member(number)?;
+    let all = testbed.members();
     let network = &testbed.network;
     let with_all = |endpoint, impairment| {
         (1..=all.len() + 1)

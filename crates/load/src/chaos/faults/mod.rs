@@ -25,7 +25,8 @@ pub(crate) async fn execute(
     traffic: &Rc<TrafficState>,
     (start, end): (Millis, Millis),
 ) -> Result<(), String> {
-    let (clock, mut running) = (traffic.clock, JoinSet::new());
+    let clock = traffic.clock;
+    let mut running = JoinSet::new();
     let mut earlier = Vec::<(Millis, watch::Sender<()>)>::new();
     for entry in schedule.entries().iter().copied() {
         clock.wait_until((start + entry.at).min(end)).await;
@@ -44,7 +45,8 @@ pub(crate) async fn execute(
         }
         let (fault, lasts) = watch::channel(());
         earlier.push((entry.at + entry.duration, fault));
-        let (testbed, traffic) = (testbed.cloned(), traffic.clone());
+        let testbed = testbed.cloned();
+        let traffic = traffic.clone();
         running.spawn_local(async move {
             let result = run_fault(entry, testbed.as_deref(), &traffic).await;
             drop(lasts);

@@ -97,7 +97,9 @@ impl FaultSchedule {
             singles
                 .retain(|kind| !store.is_embedded() || (!kind.needs_cluster() && kind.stores().is_empty()));
         }
-        let (mut entries, mut deck, mut now) = (Vec::new(), Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut deck = Vec::new();
+        let mut now = 0;
         loop {
             if deck.is_empty() {
                 deck = kinds.to_vec();
@@ -114,7 +116,8 @@ impl FaultSchedule {
             };
             let mut at = now + 100 * split_mix.within(IDLE_GAP);
             for kind in together {
-                let (duration, member) = (100 * split_mix.within(DURATION), 1 + split_mix.below(members));
+                let duration = 100 * split_mix.within(DURATION);
+                let member = 1 + split_mix.below(members);
                 if at + 100 * DURATION.start > length {
                     return Self(entries);
                 }

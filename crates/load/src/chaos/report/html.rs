@@ -50,7 +50,8 @@ impl HtmlReport<'_> {
     fn write_checks(&self, out: &mut Formatter<'_>) -> fmt::Result {
         writeln!(out, "<h2>Checks</h2><table><tr><th>check<th>violations<th>of<th class='words'>")?;
         for outcome in &self.0.verdict.checks {
-            let ((name, counted), class) = (outcome.check.labels(), class(outcome.violations == 0));
+            let (name, counted) = outcome.check.labels();
+            let class = class(outcome.violations == 0);
             writeln!(
                 out,
                 "<tr><td>{name}<td class='{class}'>{}<td>{}<td class='words'>{counted}",
@@ -98,7 +99,9 @@ impl HtmlReport<'_> {
         }
         writeln!(out, "<h2>Faults</h2><table><tr><th>fault<th>at<th>lasted<th>all clients served after")?;
         for fault in &verdict.faults {
-            let (at, lasted, served) = (fault.at_seconds, fault.lasted_seconds, fault.served_after_seconds);
+            let at = fault.at_seconds;
+            let lasted = fault.lasted_seconds;
+            let served = fault.served_after_seconds;
             writeln!(out, "<tr><td>{}<td>{at:.1} s<td>{lasted:.1} s<td>{served:.1} s", escape(&fault.fault))?;
         }
         writeln!(out, "</table>")
@@ -155,7 +158,8 @@ impl<'a> TimelineChart<'a> {
             self.latency + 20.0
         )?;
         for (fault, row) in self.report.verdict.faults.iter().zip(&self.rows) {
-            let (left, top) = (self.x(fault.at_seconds), ROW_HEIGHT * *row as f64 + 13.0);
+            let left = self.x(fault.at_seconds);
+            let top = ROW_HEIGHT * *row as f64 + 13.0;
             let index =
                 format!("x='{left:.1}' y='{top}' width='{:.1}'", WIDTH * fault.lasted_seconds / self.seconds);
             writeln!(
@@ -218,7 +222,9 @@ impl<'a> TimelineChart<'a> {
 
     /// A line of latencies, with gaps where nothing arrived.
     fn curve(&self, latency: fn(&TimelineSample) -> Option<u64>) -> Result<String, fmt::Error> {
-        let (mut path, mut pen, steps) = (String::new(), 'M', (LATENCIES.len() - 1) as f64);
+        let mut path = String::new();
+        let mut pen = 'M';
+        let steps = (LATENCIES.len() - 1) as f64;
         for (index, sample) in self.report.timeline.iter().enumerate() {
             let Some(time) = latency(sample) else {
                 pen = 'M';

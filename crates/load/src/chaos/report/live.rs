@@ -17,10 +17,13 @@ pub(crate) async fn show_live(traffic: &TrafficState, length: Millis) -> Infalli
     let is_terminal =
         std::io::stderr().is_terminal() && std::env::var_os("TERM").is_some_and(|name| name != "dumb");
     // For each second: the deliveries, and whether there was a fault.
-    let (mut samples, mut arrivals, mut shown) = (Vec::new(), 0, String::new());
+    let mut samples = Vec::new();
+    let mut arrivals = 0;
+    let mut shown = String::new();
     loop {
         pause(1_000).await;
-        let (history, phase) = (traffic.history.borrow(), traffic.phase());
+        let history = traffic.history.borrow();
+        let phase = traffic.phase();
         let faults: Vec<&str> = history
             .faults
             .iter()

@@ -8,7 +8,8 @@ pub(super) struct TextReport<'a>(pub(super) &'a ChaosReport);
 
 impl fmt::Display for TextReport<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (report, verdict) = (self.0, &self.0.verdict);
+        let report = self.0;
+        let verdict = &self.0.verdict;
         for outcome in &verdict.checks {
             for example in &outcome.examples {
                 writeln!(out, "\n{}: {}", outcome.check.labels().0, example.what)?;
@@ -20,7 +21,9 @@ impl fmt::Display for TextReport<'_> {
             writeln!(out, "\n{:34} {:>8} {:>8} {:>18}", "fault", "at", "lasted", "all served after")?;
         }
         for fault in &verdict.faults {
-            let (at, lasted, served) = (fault.at_seconds, fault.lasted_seconds, fault.served_after_seconds);
+            let at = fault.at_seconds;
+            let lasted = fault.lasted_seconds;
+            let served = fault.served_after_seconds;
             writeln!(out, "{:34} {at:6.1} s {lasted:6.1} s {served:16.1} s", fault.fault)?;
         }
         writeln!(
@@ -42,7 +45,8 @@ impl fmt::Display for TextReport<'_> {
             outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "{count:31}  {kind}"))?;
         }
         if verdict.lost_but_archived + verdict.doubled_by_sender > 0 {
-            let (archived, resent) = (verdict.lost_but_archived, verdict.doubled_by_sender);
+            let archived = verdict.lost_but_archived;
+            let resent = verdict.doubled_by_sender;
             writeln!(out, "\n{archived} of the lost deliveries are in an archive that the client can read.")?;
             writeln!(out, "{resent} of the doubles are of messages that their sender sent again.")?;
         }

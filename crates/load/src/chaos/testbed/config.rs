@@ -53,7 +53,8 @@ impl ServerAddresses {
 /// The settings of a single server. `peer` is the other domain, and the proxy that leads to it. Only limits differ
 /// from the defaults, because all clients come from one address, and write faster than people.
 pub(super) fn server(name: &str, domain: &str, at: &ServerAddresses, peer: (&str, SocketAddr)) -> String {
-    let (ServerAddresses { clients, web, http, federation, .. }, (peer, proxy)) = (at, peer);
+    let ServerAddresses { clients, web, http, federation, .. } = at;
+    let (peer, proxy) = peer;
     format!(
         r#"data = "{name}"
 

@@ -51,7 +51,8 @@ impl DiskImage {
 
     /// Keeps only what is on the disk now. The server must be frozen, and `kill` must end it.
     pub(super) async fn cut_power(&self, kill: impl Future<Output = ()>) -> Result<(), String> {
-        let (image, copy) = (self.image(), self.folder.with_extension("copy"));
+        let image = self.image();
+        let copy = self.folder.with_extension("copy");
         let changed =
             || image.metadata().and_then(|it| it.modified()).map_err(|error| failed(&image, &error));
         // A sync that the server has begun still writes. A copy made meanwhile would show no single moment.

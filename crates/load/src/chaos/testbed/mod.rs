@@ -130,7 +130,8 @@ impl ChaosTestbed {
             } else {
                 testbed.other()?
             };
-            let (config, jid) = (format!("{}.toml", server.name), servers.jid(account));
+            let config = format!("{}.toml", server.name);
+            let jid = servers.jid(account);
             server_binary
                 .run(&["--config", &config, "user", "add", &jid, "--password", &servers.password])
                 .await?;
@@ -262,8 +263,8 @@ impl AddressLayout {
         database: &TestbedDatabase,
         pid_files: Vec<PathBuf>,
     ) -> io::Result<ProxyNetwork> {
-        let (network, members) =
-            (ProxyNetwork::start(clock)?, ConnectionInitiator::Member(Arc::new(pid_files)));
+        let network = ProxyNetwork::start(clock)?;
+        let members = ConnectionInitiator::Member(Arc::new(pid_files));
         let route =
             |from, to, addresses| ProxyRoute { from: ConnectionInitiator::Known(from), to, addresses };
         for (number, at) in (1..).zip(&self.members) {

@@ -131,7 +131,8 @@ pub(crate) struct ProxyNetwork {
 impl ProxyNetwork {
     pub(super) fn start(clock: RunClock) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (handle, (alive, dropped)) = (runtime.handle().clone(), oneshot::channel());
+        let handle = runtime.handle().clone();
+        let (alive, dropped) = oneshot::channel();
         std::thread::Builder::new().name("network".to_owned()).spawn(move || runtime.block_on(dropped))?;
         let (rules, faults, reconnections) = Default::default();
         Ok(Self { runtime: handle, rules, faults, clock, reconnections, _alive: alive })
@@ -165,8 +166,10 @@ impl ProxyNetwork {
         let listener = std::net::TcpListener::bind(at)?;
         listener.set_nonblocking(true)?;
         let _context = self.runtime.enter();
-        let (listener, rules) = (TcpListener::from_std(listener)?, self.rules.subscribe());
-        let (clock, reconnections) = (self.clock, self.reconnections.clone());
+        let listener = TcpListener::from_std(listener)?;
+        let rules = self.rules.subscribe();
+        let clock = self.clock;
+        let reconnections = self.reconnections.clone();
         let is_federation = matches!(route.to, NetworkEndpoint::Cluster | NetworkEndpoint::OtherServer);
         let note = move || {
             if is_federation {
@@ -179,7 +182,8 @@ impl ProxyNetwork {
                     pause(100).await;
                     continue;
                 };
-                let (connection, note) = (serve(client, route.clone(), turn, rules.clone()), note.clone());
+                let connection = serve(client, route.clone(), turn, rules.clone());
+                let note = note.clone();
                 tokio::spawn(async move {
                     note();
                     // Both sides see an error as the end of their connection.
@@ -201,21 +205,23 @@ impl ProxyNetwork {
         let socket = std::net::UdpSocket::bind(at)?;
         socket.set_nonblocking(true)?;
         let _context = self.runtime.enter();
-        let (socket, rules) = (Arc::new(UdpSocket::from_std(socket)?), self.rules.subscribe());
+        let socket = Arc::new(UdpSocket::from_std(socket)?);
+        let rules = self.rules.subscribe();
         let to = *members.get(member.wrapping_sub(1)).ok_or(io::ErrorKind::InvalidInput)?;
         self.runtime.spawn(async move {
             let mut buffer = [0; 2048];
             loop {
                 let Ok((length, source)) = socket.recv_from(&mut buffer).await else { continue };
                 let Some(sender) = members.iter().position(|address| *address == source) else { continue };
-                let (direction, rules) =
-                    ((NetworkEndpoint::Member(sender + 1), NetworkEndpoint::Member(member)), rules.borrow());
+                let direction = (NetworkEndpoint::Member(sender + 1), NetworkEndpoint::Member(member));
+                let rules = rules.borrow();
                 if rules.has(direction, NetworkImpairment::Cut)
                     || rules.has(direction, NetworkImpairment::LoseGossip)
                 {
                     continue;
                 }
-                let (delay, socket) = (rules.delay(direction), socket.clone());
+                let delay = rules.delay(direction);
+                let socket = socket.clone();
                 let datagram = buffer.get(..length).unwrap_or_default().to_vec();
                 tokio::spawn(async move {
                     if let Some(delay) = delay {
@@ -243,7 +249,8 @@ async fn serve(
             NetworkEndpoint::Member(owner.ok_or(io::ErrorKind::NotFound)? + 1)
         }
     };
-    let (there, back) = ((from, route.to), (route.to, from));
+    let there = (from, route.to);
+    let back = (route.to, from);
     let is_open = |rules: &ActiveNetworkRules| {
         !rules.has(there, NetworkImpairment::Cut) && !rules.has(back, NetworkImpairment::Cut)
     };
@@ -254,7 +261,8 @@ async fn serve(
     let mut server = TcpStream::connect(addresses.as_slice()).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+    let (from_client, to_client) = client.split();
+    let (from_server, to_server) = server.split();
     tokio::try_join!(
         pump(from_client, to_server, there, rules.clone()),
         pump(from_server, to_client, back, rules)

@@ -96,7 +96,9 @@ impl DatabaseCluster {
         let is_killed = matches!(fault, NodeFault::Restart | NodeFault::Kill);
         if is_killed {
             // They hang first, so that none notices the end of another.
-            frozen.keys().for_each(|pid| process::send_signal(*pid, Signal::KILL));
+            for pid in frozen.keys() {
+                process::send_signal(*pid, Signal::KILL);
+            }
         }
         let is_cut = matches!(fault, NodeFault::Cut | NodeFault::CutFromMembers);
         let is_replaced = !matches!(fault, NodeFault::Restart | NodeFault::CutFromMembers);

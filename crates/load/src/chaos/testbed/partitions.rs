@@ -30,7 +30,9 @@ impl PartitionProxyArgs {
     }
 
     async fn follow(&self) -> io::Result<()> {
-        let (network, mut members, mut applied) = (ProxyNetwork::start(RunClock::start())?, 0, None);
+        let network = ProxyNetwork::start(RunClock::start())?;
+        let mut members = 0;
+        let mut applied = None;
         while let Ok(text) = std::fs::read_to_string(self.folder.join("partition")) {
             while MEMBERS.contains(&(members + 1)) && self.folder.join((members + 1).to_string()).exists() {
                 members += 1;
@@ -51,10 +53,8 @@ impl PartitionProxyArgs {
     fn relay(&self, network: &ProxyNetwork, member: u8) -> io::Result<()> {
         let address = |net, member, port| SocketAddr::from(([127, 0, net, member], port));
         let pid_files = MEMBERS.map(|member| self.folder.join(format!("{member}/pid"))).collect();
-        let (from, addresses) = (
-            ConnectionInitiator::Member(Arc::new(pid_files)),
-            fixed(vec![address(0, member, self.link_port)]),
-        );
+        let from = ConnectionInitiator::Member(Arc::new(pid_files));
+        let addresses = fixed(vec![address(0, member, self.link_port)]);
         network.relay(
             address(1, member, self.link_port),
             ProxyRoute { from, to: NetworkEndpoint::Member(member.into()), addresses },

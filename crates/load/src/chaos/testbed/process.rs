@@ -158,7 +158,9 @@ impl Drop for GuardedProcess {
         self.signal(self.kill_signal.signal().0);
         self.signal(Signal::CONT);
         let _ = self.child.wait();
-        self.leftovers.iter().for_each(|file| drop(std::fs::remove_file(file)));
+        for file in self.leftovers.iter() {
+            drop(std::fs::remove_file(file));
+        }
         self.guard.set_exit_signal(self.id(), self.kill_signal.signal().1, false);
     }
 }

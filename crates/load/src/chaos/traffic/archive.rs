@@ -48,7 +48,8 @@ impl ArchiveFetcher {
 
     /// Begins to read all that this run added.
     pub(super) fn begin(&mut self, now: Millis) {
-        (self.state, self.due) = (ArchiveReadState::Reading { since: now }, now);
+        self.state = ArchiveReadState::Reading { since: now };
+        self.due = now;
     }
 
     /// The query to send now.
@@ -88,14 +89,15 @@ impl ArchiveFetcher {
         }
         self.query_id.clear();
         if element::attribute(iq, "type") != Some("result") {
-            (self.error, self.due) =
-                (format!(" (it got {})", inbox::condition(iq)), traffic.now() + ERROR_DELAY);
+            self.error = format!(" (it got {})", inbox::condition(iq));
+            self.due = traffic.now() + ERROR_DELAY;
             return;
         }
         let last = element::text(iq, "last").map(str::to_owned);
         let is_complete = last.is_none()
             || matches!(element::descendant_attribute(iq, "fin", "complete"), Some("true" | "1"));
-        (self.after, self.due) = (last, 0);
+        self.after = last;
+        self.due = 0;
         let ArchiveReadState::Reading { since } = self.state else {
             self.state = ArchiveReadState::StartFound;
             return;

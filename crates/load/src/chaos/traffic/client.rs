@@ -127,7 +127,9 @@ impl ChaosClient {
 
     fn end_stream(&mut self) {
         self.traffic.history.borrow_mut().end_stream(self.stream, self.traffic.now());
-        self.room_sessions.iter_mut().for_each(|seat| seat.end_with_stream(&self.traffic));
+        for seat in self.room_sessions.iter_mut() {
+            seat.end_with_stream(&self.traffic);
+        }
     }
 
     /// Works until the client goes away, or loses its connection.
@@ -161,7 +163,8 @@ impl ChaosClient {
     /// Records which arrivals the client has acknowledged. The server has handled that once it acknowledges a later
     /// stanza.
     fn record_receipts(&mut self) {
-        let (link, mut history) = (&mut self.connection.link, self.traffic.history.borrow_mut());
+        let link = &mut self.connection.link;
+        let mut history = self.traffic.history.borrow_mut();
         let handled = link.sent().wrapping_sub(link.unacknowledged());
         if let Some((_, arrivals)) = self.receipt.take_if(|(sent, _)| *sent < handled)
             && let Some(stream) = history.streams.get_mut(self.stream)
@@ -191,14 +194,21 @@ impl ChaosClient {
                         .and_then(RoomSession::occupant_session)
                 };
                 inbox::record(traffic, self.stream, text, stay_in);
-                self.room_sessions.iter_mut().for_each(|room_session| room_session.on_error(traffic, text));
+                for room_session in self.room_sessions.iter_mut() {
+                    room_session.on_error(traffic, text);
+                }
             }
             ("presence", _) => {
-                self.room_sessions.iter_mut().for_each(|room_session| room_session.on_presence(traffic, text))
+                for room_session in self.room_sessions.iter_mut() {
+                    room_session.on_presence(traffic, text);
+                }
             }
             ("iq", _) => {
-                self.readers.iter_mut().for_each(|reader| reader.on_response(traffic, text));
-                let (now, mut history) = (traffic.now(), traffic.history.borrow_mut());
+                for reader in self.readers.iter_mut() {
+                    reader.on_response(traffic, text);
+                }
+                let now = traffic.now();
+                let mut history = traffic.history.borrow_mut();
                 match (self.requests.on_response(text), history.streams.get_mut(self.stream)) {
                     (Some(IqPurpose::Carbons), Some(stream)) => stream.ready = Some(now),
                     (Some(IqPurpose::Publication(message)), _) => history.record_ack(message, now),
@@ -216,7 +226,8 @@ impl ChaosClient {
 
     /// The request that enables or disables push, if the client has push.
     fn push(&self, verb: &str) -> Option<stanzas::IqTemplate> {
-        let (plan, DeviceRole { account, device, is_phone, .. }) = (&self.traffic.plan, &self.role);
+        let plan = &self.traffic.plan;
+        let DeviceRole { account, device, is_phone, .. } = &self.role;
         let has_push = *is_phone && self.traffic.topology.account_site(*account) == HostingSite::Cluster;
         let direct = plan.push_service.filter(|_| account % 2 == 0);
         let direct =
@@ -228,11 +239,14 @@ impl ChaosClient {
 
     /// Begins the phase of the run, if it is new.
     fn follow_phase(&mut self, now: Millis) -> Option<DisconnectReason> {
-        let (traffic, role, phase) = (&*self.traffic, &self.role, self.traffic.phase());
+        let traffic = &*self.traffic;
+        let role = &self.role;
+        let phase = self.traffic.phase();
         if self.phase.replace(phase) == Some(phase) {
             return None;
         }
-        let (enable_push, disable_push) = (self.push("enable"), self.push("disable"));
+        let enable_push = self.push("enable");
+        let disable_push = self.push("disable");
         // The laptop subscribes for the account. The room's owner does so first.
         let follow = role.subscribed_room.filter(|room| {
             !role.is_phone && role.owned_rooms.contains(room) == (phase == TrafficPhase::Create)
@@ -247,16 +261,21 @@ impl ChaosClient {
             TrafficPhase::Create => {
                 let owned =
                     self.room_sessions.iter_mut().filter(|seat| role.owned_rooms.contains(&seat.room));
-                owned.for_each(|seat| seat.enter_at(Some(now)));
+                for seat in owned {
+                    seat.enter_at(Some(now));
+                }
                 let node = role.published_node.map(|node| stanzas::create_node(traffic, node));
-                node.into_iter()
-                    .chain(enable_push)
-                    .chain(follow)
-                    .for_each(|query| self.requests.add(IqPurpose::Setup, query));
+                for query in node.into_iter().chain(enable_push).chain(follow) {
+                    self.requests.add(IqPurpose::Setup, query);
+                }
             }
             TrafficPhase::Join => {
-                self.room_sessions.iter_mut().for_each(|seat| seat.enter_at(Some(now)));
-                follow.into_iter().for_each(|query| self.requests.add(IqPurpose::Setup, query));
+                for seat in self.room_sessions.iter_mut() {
+                    seat.enter_at(Some(now));
+                }
+                if let Some(query) = follow {
+                    self.requests.add(IqPurpose::Setup, query);
+                }
                 if let Some((node, subscriber)) = role.node_subscription {
                     let query = stanzas::subscribe(traffic, node, traffic.topology.recipient_jid(subscriber));
                     self.requests.add(IqPurpose::Setup, query);
@@ -265,7 +284,9 @@ impl ChaosClient {
             TrafficPhase::Talk => self.next_action = now + self.random.within(0..ACTION_INTERVAL.end),
             TrafficPhase::Drain => {}
             TrafficPhase::Read => {
-                self.readers.iter_mut().for_each(|reader| reader.begin(now));
+                for reader in self.readers.iter_mut() {
+                    reader.begin(now);
+                }
                 if role.subscribed_room.is_some() && !role.is_phone {
                     self.requests.add(IqPurpose::Unread, stanzas::unread_counts());
                 }
@@ -287,10 +308,9 @@ impl ChaosClient {
                     .iter()
                     .map(|room| stanzas::destroy_room(traffic.topology.room_jid(*room)));
                 let node = role.published_node.map(|node| stanzas::delete_node(traffic, node));
-                rooms
-                    .chain(node)
-                    .chain(disable_push)
-                    .for_each(|query| self.requests.add(IqPurpose::Cleanup, query));
+                for query in rooms.chain(node).chain(disable_push) {
+                    self.requests.add(IqPurpose::Cleanup, query);
+                }
                 self.room_sessions.clear();
             }
         }
@@ -323,8 +343,10 @@ impl ChaosClient {
     }
 
     fn choose_address(&mut self) -> Option<MessageDestination> {
-        let (traffic, account) = (&*self.traffic, self.role.account);
-        let (topology, pacing) = (&traffic.topology, traffic.pacing.borrow());
+        let traffic = &*self.traffic;
+        let account = self.role.account;
+        let topology = &traffic.topology;
+        let pacing = traffic.pacing.borrow();
         let seat = self
             .room_sessions
             .get(self.random.below(self.room_sessions.len()))
@@ -481,7 +503,8 @@ impl ChaosClient {
         };
         self.connection.end_wait();
         status.has_push.set(false);
-        let (traffic, from) = (&self.traffic, self.traffic.now());
+        let traffic = &self.traffic;
+        let from = self.traffic.now();
         let is_awake = || awaits_push && (status.has_push.get() || traffic.phase() != TrafficPhase::Talk);
         while traffic.now() < from + time && !is_awake() {
             pause(TICK_INTERVAL).await;

@@ -47,7 +47,8 @@ pub(super) async fn run_component(traffic: Rc<TrafficState>, component: Componen
 async fn log_in(component: &ComponentEndpoint, address: SocketAddr) -> Result<ClientLink, ClientError> {
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
-    let (mut link, mut text) = (ClientLink::new(LinkTransport::Plain(socket)), String::new());
+    let mut link = ClientLink::new(LinkTransport::Plain(socket));
+    let mut text = String::new();
     link.is_component = true;
     let header = format!(
         "<stream:stream xmlns='jabber:component:accept' xmlns:stream='http://etherx.jabber.org/streams' to='{}'>",
@@ -80,7 +81,9 @@ impl ChaosComponent<'_> {
     /// Works until the run ends, or the connection is lost.
     async fn work(mut self, split_mix: &mut SplitMix64) -> Result<(), ClientError> {
         let traffic = self.traffic;
-        let (mut last_read, mut next_message, mut has_pinged) = (traffic.now(), 0, false);
+        let mut last_read = traffic.now();
+        let mut next_message = 0;
+        let mut has_pinged = false;
         while traffic.phase() != TrafficPhase::Leave {
             self.read()?;
             let now = traffic.now();
@@ -89,7 +92,8 @@ impl ChaosComponent<'_> {
                 return Err(ClientError::Silent(SILENCE_TIMEOUT / 1000));
             }
             if now > last_read + PING_DELAY && !std::mem::replace(&mut has_pinged, true) {
-                let (from, to) = (escape(self.domain), escape(&traffic.plan.servers.cluster.domain));
+                let from = escape(self.domain);
+                let to = escape(&traffic.plan.servers.cluster.domain);
                 let ping = format!(
                     "<iq type='get' id='ping' from='{from}' to='{to}'><ping xmlns='urn:xmpp:ping'/></iq>"
                 );
@@ -105,7 +109,8 @@ impl ChaosComponent<'_> {
             }
             if let Ok(result) = timeout(Duration::from_millis(50), self.link.progress()).await {
                 result?;
-                (last_read, has_pinged) = (traffic.now(), false);
+                last_read = traffic.now();
+                has_pinged = false;
             }
         }
         traffic.report(self.device, TrafficPhase::Leave, None);
@@ -113,8 +118,8 @@ impl ChaosComponent<'_> {
     }
 
     fn write(&mut self, account: usize, now: Millis) {
-        let (traffic, to) =
-            (self.traffic, MessageDestination::Chat(RecipientAddress { account, device: None }));
+        let traffic = self.traffic;
+        let to = MessageDestination::Chat(RecipientAddress { account, device: None });
         if traffic.topology.account_site(account) == HostingSite::Cluster {
             let number = traffic.history.borrow_mut().record_sent(self.stream, to, now);
             let stanza =
@@ -125,7 +130,8 @@ impl ChaosComponent<'_> {
 
     /// The link itself answers pings and the publications of push.
     fn read(&mut self) -> Result<(), ClientError> {
-        let (traffic, mut text) = (self.traffic, String::new());
+        let traffic = self.traffic;
+        let mut text = String::new();
         while self.link.next_element(&mut text)? {
             if element::name(&text) == "message" {
                 inbox::record(traffic, self.stream, &text, |_| None);

@@ -75,7 +75,9 @@ impl ResumingConnection {
     /// messages that the old stream did not acknowledge.
     pub(super) async fn log_in(&mut self, split_mix: &mut SplitMix64) -> Option<Vec<UnackedMessage>> {
         self.waits_since.get_or_insert(self.traffic.now());
-        let (was_resumable, mut limit, mut error) = (self.suspended.is_some(), LOGIN_TIMEOUT, String::new());
+        let was_resumable = self.suspended.is_some();
+        let mut limit = LOGIN_TIMEOUT;
+        let mut error = String::new();
         let (link, how) = loop {
             self.traffic.report(self.device, self.traffic.phase(), Some(format!("a login{error}")));
             self.member = (self.member + 1) % self.target.servers.len().max(1);
@@ -85,12 +87,14 @@ impl ResumingConnection {
                 Ok(Ok(served)) => break served,
                 Ok(Err(failure)) => error = format!(" ({failure})"),
                 Err(_) => {
-                    (error, limit) = (" (no answer)".to_owned(), (limit * 3 / 2).min(LOGIN_TIMEOUT_MAX))
+                    error = " (no answer)".to_owned();
+                    limit = (limit * 3 / 2).min(LOGIN_TIMEOUT_MAX);
                 }
             }
             pause(split_mix.within(50..250)).await;
         };
-        (self.link, self.last_read) = (link, self.traffic.now());
+        self.link = link;
+        self.last_read = self.traffic.now();
         self.end_wait();
         let ResumeOutcome::Rejected { unsent, .. } = how else {
             self.traffic.history.borrow_mut().resumptions += 1;

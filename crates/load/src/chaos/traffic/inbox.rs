@@ -13,7 +13,8 @@ pub(super) fn record(
     text: &str,
     occupant_session_in: impl Fn(usize) -> Option<usize>,
 ) {
-    let (at, mut history) = (traffic.now(), traffic.history.borrow_mut());
+    let at = traffic.now();
+    let mut history = traffic.history.borrow_mut();
     let copied = element::descendant(text, "message");
     let stanza = copied.unwrap_or(text);
     if element::attribute(stanza, "type") == Some("error") {
@@ -29,7 +30,8 @@ pub(super) fn record(
     }
     let Some(number) = number(traffic, stanza) else { return };
     let Some(to) = history.messages.get(number).map(|message| message.to) else { return };
-    let (device, account) = (history.device_of(stream), history.account_of(stream));
+    let device = history.device_of(stream);
+    let account = history.account_of(stream);
     let (occupant_session, archive, reader) = match to {
         MessageDestination::ChaosRoom(room) => {
             (occupant_session_in(room), traffic.topology.room_jid(room), device)

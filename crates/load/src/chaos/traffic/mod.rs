@@ -133,7 +133,9 @@ impl TrafficState {
             .iter()
             .enumerate()
             .filter(|(device, _)| (device + device / 2 + half).is_multiple_of(2));
-        chosen.for_each(|(_, status)| status.cut.set(Some(fault)));
+        for (_, status) in chosen {
+            status.cut.set(Some(fault));
+        }
     }
 
     fn now(&self) -> Millis {

@@ -27,10 +27,9 @@ impl TopicPacer {
     pub(super) fn new(topology: &TrafficTopology) -> Self {
         let mut pacing = Self { topics: HashMap::new(), positions: HashMap::new() };
         for node in 0..topology.nodes.len() {
-            topology
-                .subscribers(node)
-                .iter()
-                .for_each(|reader| pacing.join(MessageDestination::ChaosNode(node), reader.account));
+            for reader in topology.subscribers(node).iter() {
+                pacing.join(MessageDestination::ChaosNode(node), reader.account);
+            }
         }
         pacing
     }

@@ -149,9 +149,11 @@ impl TrafficPlan {
 
     /// The cast, and the role of each of its devices but the component, which is the last.
     pub(super) fn topology(&self) -> (TrafficTopology, Vec<DeviceRole>) {
-        let (mut topology, mut roles) = (TrafficTopology::default(), Vec::new());
+        let mut topology = TrafficTopology::default();
+        let mut roles = Vec::new();
         for account in 0..self.accounts {
-            let (jid, site) = (self.servers.jid(account), self.servers.site(account));
+            let jid = self.servers.jid(account);
+            let site = self.servers.site(account);
             for is_phone in [false, true] {
                 let has_web =
                     !is_phone && self.has(TrafficKind::Web) && !self.servers.at(site).web.is_empty();
@@ -221,20 +223,24 @@ impl TrafficPlan {
         site: HostingSite,
         occupants: impl Iterator<Item = &'a mut DeviceRole>,
     ) {
-        let (room, mut occupants) = (topology.rooms.len(), occupants.collect::<Vec<_>>());
+        let room = topology.rooms.len();
+        let mut occupants = occupants.collect::<Vec<_>>();
         let Some(owner) = occupants.iter_mut().find(|role| topology.account_site(role.account) == site)
         else {
             return;
         };
         owner.owned_rooms.push(room);
-        occupants.into_iter().for_each(|role| role.rooms.push(room));
+        for role in occupants {
+            role.rooms.push(room);
+        }
         let jid = format!("{}-{room}@{}", self.tag, self.servers.at(site).rooms_domain);
         topology.rooms.push(ChaosRoom { jid, site, subscribers: Vec::new() });
     }
 
     /// Adds a room to which the group's accounts at the cluster subscribe. The first laptop creates it.
     fn add_subscribed_room(&self, topology: &mut TrafficTopology, group: &mut [DeviceRole]) {
-        let (room, mut subscribers) = (topology.rooms.len(), Vec::new());
+        let room = topology.rooms.len();
+        let mut subscribers = Vec::new();
         for role in
             group.iter_mut().filter(|role| topology.account_site(role.account) == HostingSite::Cluster)
         {
@@ -252,7 +258,8 @@ impl TrafficPlan {
 
     /// Adds a node. The first laptop publishes. Each phone subscribes, for itself or for its account.
     fn add_node(&self, topology: &mut TrafficTopology, group: &mut [DeviceRole]) {
-        let (node, mut subscribers) = (topology.nodes.len(), Vec::new());
+        let node = topology.nodes.len();
+        let mut subscribers = Vec::new();
         for role in group.iter_mut().filter(|role| role.is_phone) {
             let device = role.account.is_multiple_of(2).then_some(role.device);
             let subscriber = RecipientAddress { account: role.account, device };
@@ -268,7 +275,8 @@ impl TrafficPlan {
     /// How the device of this role logs in.
     pub(super) fn target(&self, role: &DeviceRole) -> Result<LoadTarget, String> {
         let servers = &self.servers;
-        let (server, is_tcp) = (servers.at(servers.site(role.account)), role.transport == TransportKind::Tcp);
+        let server = servers.at(servers.site(role.account));
+        let is_tcp = role.transport == TransportKind::Tcp;
         let trust = servers.trusted.clone().map_or(TrustPolicy::Anyone, TrustPolicy::Certificates);
         let is_direct_tls = is_tcp && servers.is_direct_tls;
         Ok(LoadTarget {

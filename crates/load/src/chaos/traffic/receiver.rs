@@ -58,7 +58,8 @@ impl ChaosWebhookReceiver {
 
     /// Writes all events into the history, until the future is dropped.
     pub(crate) async fn run(self, traffic: Rc<TrafficState>) {
-        let (receiver, mut connections) = (Rc::new(self), JoinSet::new());
+        let receiver = Rc::new(self);
+        let mut connections = JoinSet::new();
         loop {
             match receiver.listener.accept().await {
                 Ok((socket, _)) => {
@@ -128,7 +129,9 @@ impl ChaosWebhookReceiver {
 impl WebhookPost {
     /// `None` if the connection ends first.
     async fn read(socket: &mut BufReader<TcpStream>) -> Option<Self> {
-        let (mut socket, mut request, mut length) = (socket.take(REQUEST_BYTES_MAX), Self::default(), 0);
+        let mut socket = socket.take(REQUEST_BYTES_MAX);
+        let mut request = Self::default();
+        let mut length = 0;
         loop {
             let mut line = String::new();
             socket.read_line(&mut line).await.ok()?;

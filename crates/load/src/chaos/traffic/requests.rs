@@ -58,7 +58,9 @@ impl OutstandingIqs {
     /// The client has a new stream. All requests are due again, except the one that was about the old stream.
     pub(super) fn restart(&mut self) {
         self.pending.retain(|request| request.purpose != IqPurpose::Carbons);
-        self.pending.iter_mut().for_each(|request| request.due = 0);
+        for request in self.pending.iter_mut() {
+            request.due = 0;
+        }
     }
 
     pub(super) fn is_publishing(&self) -> bool {

@@ -64,7 +64,8 @@ impl RoomSession {
             _ => return None,
         }
         self.state = JoinState::Entering { due: now + RETRY_TIMEOUT };
-        let (to, id) = (self.address(traffic), self.join_id());
+        let to = self.address(traffic);
+        let id = self.join_id();
         Some(format!(
             "<presence to='{to}' id='{id}'><x xmlns='{MUC}'><history maxstanzas='0'/></x></presence>"
         ))
@@ -90,7 +91,8 @@ impl RoomSession {
             .occupant_session()
             .and_then(|occupant_session| history.occupant_sessions.get_mut(occupant_session))
         {
-            (occupant_session.ended, occupant_session.removal) = (Some(traffic.now()), removal);
+            occupant_session.ended = Some(traffic.now());
+            occupant_session.removal = removal;
         }
         traffic.pacing.borrow_mut().leave(MessageDestination::ChaosRoom(self.room), self.device);
         self.state = JoinState::Out { until: Some(until) };
@@ -103,7 +105,8 @@ impl RoomSession {
         else {
             return;
         };
-        let (now, is_own) = (traffic.now(), nickname == traffic.topology.nickname(self.device));
+        let now = traffic.now();
+        let is_own = nickname == traffic.topology.nickname(self.device);
         let is_answer = element::attribute(text, "id") == Some(&self.join_id());
         match (element::attribute(text, "type"), self.state) {
             (Some("error"), JoinState::Entering { .. }) => {

@@ -57,7 +57,8 @@ pub(super) fn message(
         ),
         MessageDestination::ChaosNode(_) => return None,
     };
-    let (label, to) = (label(traffic, number), escape(&to));
+    let label = label(traffic, number);
+    let to = escape(&to);
     let from = from.map(|from| format!(" from='{}'", escape(from))).unwrap_or_default();
     Some(format!(
         "<message type='{kind}' id='{label}' to='{to}'{from}><body>{label}</body>{mark}\
@@ -148,7 +149,8 @@ pub(super) fn subscribe(traffic: &TrafficState, node: usize, jid: &str) -> IqTem
 
 /// The item has no id, so a repeat that the server does not recognise becomes a second item.
 pub(super) fn publication(traffic: &TrafficState, node: usize, message: usize) -> IqTemplate {
-    let (node, label) = (traffic.topology.node_name(node), label(traffic, message));
+    let node = traffic.topology.node_name(node);
+    let label = label(traffic, message);
     let command = format!(
         "<publish node='{node}'><item><body xmlns='urn:stentor:chaos'>{label}</body></item></publish>"
     );

@@ -53,7 +53,8 @@ fn check_entries<'a>(
         ArchiveOwner::ChaosRoom(room) => history.topology.room_site(room),
         ArchiveOwner::ChaosNode(_) => HostingSite::Cluster,
     };
-    let (mut ids, mut latest) = (HashMap::<usize, Vec<&str>>::new(), HashMap::new());
+    let mut ids = HashMap::<usize, Vec<&str>>::new();
+    let mut latest = HashMap::new();
     for (number, id) in &archive.entries {
         let Some(message) = history.messages.get(*number) else { continue };
         let known = ids.entry(*number).or_default();

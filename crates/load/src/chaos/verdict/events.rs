@@ -8,7 +8,8 @@ use crate::chaos::history::{HostingSite, MessageDestination, RunHistory, Tracked
 
 /// The kinds of the events that an accepted message must have, each with its account if it has one.
 fn due(history: &RunHistory, message: &TrackedMessage) -> Vec<(&'static str, Option<usize>)> {
-    let (topology, sender) = (&history.topology, history.account_of(message.stream));
+    let topology = &history.topology;
+    let sender = history.account_of(message.stream);
     let recipient = match message.to {
         MessageDestination::Chat(to) => to.account,
         MessageDestination::Occupant { device, .. } => topology.account_of(device),
@@ -52,7 +53,9 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
     let Some(events) = &history.events else { return };
     findings
         .expect(InvariantCheck::Evidence, !events.is_empty(), None, || "the webhook got no event".to_owned());
-    let (mut subjects, mut ids, mut latest) = (HashMap::new(), HashMap::new(), HashMap::new());
+    let mut subjects = HashMap::new();
+    let mut ids = HashMap::new();
+    let mut latest = HashMap::new();
     for webhook_record in events {
         let WebhookRecord { id, kind, message: number, .. } = webhook_record;
         let mut expect = |holds, what: &str| {

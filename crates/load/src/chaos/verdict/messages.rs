@@ -85,7 +85,8 @@ fn check_carbons(history: &RunHistory, findings: &mut CheckFindings) {
 
 /// Checks each arrival and each error.
 pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings) {
-    let (mut latest, mut latest_of_device) = (HashMap::new(), HashMap::new());
+    let mut latest = HashMap::new();
+    let mut latest_of_device = HashMap::new();
     for (number, message) in history.messages.iter().enumerate() {
         check_errors(history, number, message, findings);
         for (index, arrival) in message.arrivals.iter().enumerate() {

@@ -264,8 +264,8 @@ impl CheckFindings {
 }
 
 fn kind(history: &RunHistory, message: &TrackedMessage) -> &'static str {
-    let (topology, from) =
-        (&history.topology, history.topology.account_site(history.account_of(message.stream)));
+    let topology = &history.topology;
+    let from = history.topology.account_site(history.account_of(message.stream));
     match message.to {
         MessageDestination::Chat(to) => match (from, topology.account_site(to.account)) {
             (HostingSite::Component, _) => "chats from the component",

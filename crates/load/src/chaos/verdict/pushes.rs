@@ -27,7 +27,8 @@ pub(super) fn check(history: &RunHistory, findings: &mut CheckFindings) {
         });
         let holds = sleep.is_woken || missed.is_none() || !history.is_fault_free(sleep.from, sleep.until);
         findings.expect(InvariantCheck::Pushes, holds, missed.map(|(number, _)| number), || {
-            let (from, until) = (history.display_seconds(sleep.from), history.display_seconds(sleep.until));
+            let from = history.display_seconds(sleep.from);
+            let until = history.display_seconds(sleep.until);
             format!(
                 "{} slept from {from:.3} s to {until:.3} s, and got no push",
                 history.topology.device_jid(sleep.device)

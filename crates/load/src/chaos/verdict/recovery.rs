@@ -58,7 +58,8 @@ pub(super) fn check(
     }
     if let Some(most) = thresholds.recovery_max.filter(|_| history.faults.is_empty()) {
         for wait in &history.waits {
-            let (from, length) = (history.display_seconds(wait.from), wait.until - wait.from);
+            let from = history.display_seconds(wait.from);
+            let length = wait.until - wait.from;
             let what = || format!("from {from:.1} s on, a client waited for {:.1} s", seconds(length));
             findings.expect(InvariantCheck::Recovery, length <= most, None, what);
         }

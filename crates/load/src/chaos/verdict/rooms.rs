@@ -116,7 +116,8 @@ pub(super) fn check_occupants(history: &RunHistory, findings: &mut CheckFindings
         let present: BTreeSet<&str> =
             occupant_sessions.map(|occupant_session| topology.nickname(occupant_session.device)).collect();
         let seen: BTreeSet<&str> = view.nicknames.iter().map(String::as_str).collect();
-        let (jid, room) = (topology.device_jid(view.device), topology.room_jid(view.room));
+        let jid = topology.device_jid(view.device);
+        let room = topology.room_jid(view.room);
         for nickname in seen.union(&present) {
             let is_present = present.contains(nickname);
             findings.expect(InvariantCheck::Ghosts, is_present && seen.contains(nickname), None, || {

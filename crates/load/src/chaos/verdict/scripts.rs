@@ -41,7 +41,8 @@ pub(super) fn is_rejected(history: &RunHistory, number: usize, message: &Tracked
 
 /// Each other message has one count, and its sender has no more counts than messages.
 pub(super) fn check(history: &RunHistory, findings: &mut CheckFindings) {
-    let (mut counted, mut sent) = (HashMap::new(), HashMap::<usize, u64>::new());
+    let mut counted = HashMap::new();
+    let mut sent = HashMap::<usize, u64>::new();
     for (number, message) in history.messages.iter().enumerate().filter(|(_, it)| is_scripted(history, it)) {
         let mut expect = |holds, what: &str| {
             findings.expect(InvariantCheck::Scripts, holds, Some(number), || what.to_owned())

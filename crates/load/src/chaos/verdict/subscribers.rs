@@ -26,7 +26,8 @@ pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
     for room in
         (0..history.topology.rooms.len()).filter(|room| !history.topology.room_subscribers(*room).is_empty())
     {
-        let (mut latest, archived) = (HashMap::new(), in_order(history, room));
+        let mut latest = HashMap::new();
+        let archived = in_order(history, room);
         for (index, (number, message)) in archived.into_iter().enumerate() {
             for arrival in &message.arrivals {
                 let Some((order, before)) = latest.insert(arrival.stream, (arrival.order, index)) else {
@@ -69,7 +70,8 @@ pub(super) fn check_unread(history: &RunHistory, findings: &mut CheckFindings) {
                 .map(|count| if sender == *account { 0 } else { UNREAD_MAX.min(count + 1) });
         }
         for (chat, count) in expected.into_iter().filter_map(|(chat, count)| Some((chat, count?))) {
-            let (jid, shown) = (topology.account_jid(*account), listed.get(chat).copied().unwrap_or(0));
+            let jid = topology.account_jid(*account);
+            let shown = listed.get(chat).copied().unwrap_or(0);
             let what = || format!("{jid} has {count} unread messages of {chat}, and its list shows {shown}");
             findings.expect(InvariantCheck::Unread, shown == count, None, what);
         }

@@ -30,7 +30,8 @@ fn topology() -> TrafficTopology {
         [("ann", HostingSite::Cluster), ("bob", HostingSite::Cluster), ("eve", HostingSite::OtherServer)]
     {
         for resource in ["laptop", "phone"] {
-            let (jid, nickname) = (format!("{name}/{resource}"), format!("{name}-{resource}"));
+            let jid = format!("{name}/{resource}");
+            let nickname = format!("{name}-{resource}");
             topology.devices.push(ChaosDevice { jid, account: topology.accounts.len(), nickname });
         }
         topology.accounts.push(ChaosAccount { jid: name.to_owned(), site });
@@ -87,10 +88,12 @@ fn good() -> RunHistory {
     for (sender, to, readers, archives) in script.into_iter().flat_map(|line| [line; 3]) {
         let number = history.record_sent(sender, to, 10);
         history.record_ack(number, 20);
-        readers.iter().for_each(|stream| arrive(&mut history, number, *stream));
-        archives
-            .iter()
-            .for_each(|archive| history.archives[*archive].entries.push((number, format!("id{number}"))));
+        for stream in readers.iter() {
+            arrive(&mut history, number, *stream);
+        }
+        for archive in archives.iter() {
+            history.archives[*archive].entries.push((number, format!("id{number}")));
+        }
     }
     history
 }
@@ -124,7 +127,9 @@ fn lose(history: &mut RunHistory, message: usize) {
     let mut archives = history.archives.iter_mut();
     // The sender's archive keeps it.
     archives.next();
-    archives.for_each(|archive| archive.entries.retain(|(number, _)| *number != message));
+    for archive in archives {
+        archive.entries.retain(|(number, _)| *number != message);
+    }
 }
 
 /// A member dies while the messages are under way.
@@ -268,10 +273,9 @@ fn ended_stay_may_lack_only_a_later_message() {
     {
         check(expected, |history| {
             history.occupant_lists.clear();
-            history
-                .occupant_sessions
-                .iter_mut()
-                .for_each(|occupant_session| occupant_session.ended = Some(950));
+            for occupant_session in history.occupant_sessions.iter_mut() {
+                occupant_session.ended = Some(950);
+            }
             miss(history, GROUPCHAT + 2, BOB_LAPTOP);
             let message = &mut history.messages[GROUPCHAT + 2];
             message.acknowledged = None;
@@ -374,11 +378,9 @@ fn node_has_each_publication_once_and_in_order() {
 fn chat_wakes_a_sleeping_phone() {
     let sleep = SleepInterval { device: BOB_PHONE, from: 5, until: 25_000, is_woken: false };
     check(&[InvariantCheck::Pushes], |history| history.sleeps.push(sleep));
-    let (woken, short, later) = (
-        SleepInterval { is_woken: true, ..sleep },
-        SleepInterval { until: 9_000, ..sleep },
-        SleepInterval { from: 10, ..sleep },
-    );
+    let woken = SleepInterval { is_woken: true, ..sleep };
+    let short = SleepInterval { until: 9_000, ..sleep };
+    let later = SleepInterval { from: 10, ..sleep };
     check(&[], |history| {
         history.sleeps = vec![woken, short, later, SleepInterval { device: ANN_PHONE, ..sleep }]
     });
@@ -388,13 +390,12 @@ fn chat_wakes_a_sleeping_phone() {
 fn subscriber_gets_each_message_in_order() {
     let check = |expected: &[InvariantCheck], inject: fn(&mut RunHistory)| {
         check(expected, |history| {
-            (history.topology.rooms[0].subscribers, history.occupant_sessions, history.occupant_lists) =
-                (vec![ANN, BOB], vec![], vec![]);
-            history
-                .messages
-                .iter_mut()
-                .flat_map(|it| &mut it.arrivals)
-                .for_each(|it| it.occupant_session = None);
+            history.topology.rooms[0].subscribers = vec![ANN, BOB];
+            history.occupant_sessions = vec![];
+            history.occupant_lists = vec![];
+            for it in history.messages.iter_mut().flat_map(|it| &mut it.arrivals) {
+                it.occupant_session = None;
+            }
             let counts =
                 |room| [("ann".to_owned(), 3), ("eve".to_owned(), 3), ("room".to_owned(), room)].into();
             history.unread.insert(BOB, counts(3));
@@ -469,7 +470,9 @@ fn wrong_order_is_found() {
 #[test]
 fn repeat_in_a_later_stay_has_no_order() {
     check(&[InvariantCheck::Doubled], |history| {
-        history.messages[GROUPCHAT].arrivals.iter_mut().for_each(|arrival| arrival.occupant_session = None);
+        for arrival in history.messages[GROUPCHAT].arrivals.iter_mut() {
+            arrival.occupant_session = None;
+        }
         arrive(history, GROUPCHAT, BOB_LAPTOP);
     });
 }
@@ -478,7 +481,8 @@ fn repeat_in_a_later_stay_has_no_order() {
 fn repeat_for_an_earlier_stream_abroad_has_no_order() {
     for (began, is_delayed, is_wrong) in [(15, true, false), (15, false, true), (0, true, true)] {
         let mut history = good();
-        (history.streams[REMOTE_LAPTOP].began, history.streams[REMOTE_LAPTOP].ready) = (began, Some(20));
+        history.streams[REMOTE_LAPTOP].began = began;
+        history.streams[REMOTE_LAPTOP].ready = Some(20);
         history.occupant_sessions.push(OccupancyRecord {
             device: REMOTE_LAPTOP,
             room: 0,
@@ -486,9 +490,9 @@ fn repeat_for_an_earlier_stream_abroad_has_no_order() {
             ended: None,
             removal: None,
         });
-        [GROUPCHAT + 2, GROUPCHAT + 1]
-            .into_iter()
-            .for_each(|message| arrive(&mut history, message, REMOTE_LAPTOP));
+        for message in [GROUPCHAT + 2, GROUPCHAT + 1] {
+            arrive(&mut history, message, REMOTE_LAPTOP);
+        }
         history.messages[GROUPCHAT + 1].arrivals.last_mut().unwrap().is_delayed = is_delayed;
         assert_eq!(
             failed(&history, &VerdictThresholds::default()).contains(&InvariantCheck::OutOfOrder),
@@ -545,10 +549,8 @@ fn wrong_occupants_are_found() {
     });
     check(&[InvariantCheck::ThrownOut], |history| {
         history.occupant_lists.clear();
-        (
-            history.occupant_sessions[OCCUPANT_SESSION].ended,
-            history.occupant_sessions[OCCUPANT_SESSION].removal,
-        ) = (Some(50), Some("the status codes 333".to_owned()));
+        history.occupant_sessions[OCCUPANT_SESSION].ended = Some(50);
+        history.occupant_sessions[OCCUPANT_SESSION].removal = Some("the status codes 333".to_owned());
     });
 }
 

@@ -163,7 +163,8 @@ fn expired_or_client_certificate_is_refused() {
 
 #[test]
 fn any_path_to_a_trusted_authority_counts() {
-    let (root, stranger) = (authority("Root", None, |_| {}), authority("Stranger", None, |_| {}));
+    let root = authority("Root", None, |_| {});
+    let stranger = authority("Stranger", None, |_| {});
     let between = authority("Between", Some(&root), |_| {});
     let roots = trusting(&[&root]);
     let untrusted = Err("not signed by an authority");

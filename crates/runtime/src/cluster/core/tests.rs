@@ -44,7 +44,8 @@ async fn core() -> ClusterCore {
 /// A member may answer datagrams and have no link for hours. Gossip has a message for it every few seconds.
 #[actix_rt::test]
 async fn gossip_does_not_queue_for_unlinked_members() {
-    let (mut core, other) = (core().await, MemberId(2));
+    let mut core = core().await;
+    let other = MemberId(2);
     core.on_joined(MemberId(1));
     core.connect(other, info("b"));
     let swap = || GossipOutput::SendOnLink(other, PeerMessage::Membership(Bytes::from_static(b"all")));

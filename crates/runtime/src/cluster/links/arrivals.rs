@@ -58,7 +58,8 @@ impl FrameDispatcher {
             self.reported_version = newest;
             self.links_state.send_input(ClusterInput::NewerTable(newest));
         }
-        let (mut items, mut weights) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut weights = Vec::new();
         while let Some(received_frame) =
             self.held.pop_front_if(|received_frame| received_frame.table <= installed)
         {

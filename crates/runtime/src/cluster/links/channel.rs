@@ -112,7 +112,9 @@ impl LinkChannel {
     /// Returns the credit of frames that had to wait and were handed on.
     pub(crate) fn release_credit(&self, weights: Vec<CreditCost>) {
         if let Some(link) = &mut self.state.lock().link {
-            weights.into_iter().for_each(|credit_cost| link.release_credit(credit_cost));
+            for credit_cost in weights {
+                link.release_credit(credit_cost);
+            }
         }
         self.wake.notify_one();
     }
@@ -290,7 +292,9 @@ impl LinkChannel {
         let mut state = self.state.lock();
         let is_current = state.connection == connection;
         let link = state.link.as_mut()?;
-        handed_on.into_iter().for_each(|credit_cost| link.release_credit(credit_cost));
+        for credit_cost in handed_on {
+            link.release_credit(credit_cost);
+        }
         if !is_current {
             return None;
         }
@@ -382,7 +386,8 @@ mod tests {
             let name = format!("m{me}").into();
             Link::new(0, LinkSettings { cluster: 1, me: MemberId(me), name, peer: MemberId(peer) }, 1)
         };
-        let (channel, mut peer) = (LinkChannel::new(link(1, 2), WireVersion::V2), link(2, 1));
+        let channel = LinkChannel::new(link(1, 2), WireVersion::V2);
+        let mut peer = link(2, 1);
         channel.poll_disconnected(0);
         let connection = channel.on_connected(0).unwrap();
         let written = || {

@@ -118,7 +118,8 @@ impl LinkDriver {
 
     /// Reads and writes until the connection ends, or the link uses another one.
     async fn serve(&self, stream: TlsStream<MovableSocket>, connection: u64) {
-        let (mut pipe, mut deadline_timer) = (BufferedLinkStream::new(stream), DeadlineTimer::new());
+        let mut pipe = BufferedLinkStream::new(stream);
+        let mut deadline_timer = DeadlineTimer::new();
         loop {
             let mut woken = pin!(self.channel.woken());
             let result = poll_fn(|context| match self.poll_io(context, connection, &mut pipe) {
@@ -150,7 +151,8 @@ impl LinkDriver {
         connection: u64,
         stream: &mut BufferedLinkStream,
     ) -> io::Result<Option<u64>> {
-        let (mut deadline, mut bytes) = (None, 0);
+        let mut deadline = None;
+        let mut bytes = 0;
         loop {
             let read = stream.poll_read(context);
             if matches!(read, Ok(0)) && deadline.is_some() {
@@ -200,7 +202,9 @@ impl LinkDriver {
         let deadline = self.channel.poll_transmit(now_ms(), connection, handed_on, room)?;
         // One piece, because TLS copies the bytes anyway. This gives full records and few calls.
         stream.output.reserve(frames.iter().map(Bytes::len).sum());
-        frames.iter().for_each(|frame| stream.output.extend_from_slice(frame));
+        for frame in frames.iter() {
+            stream.output.extend_from_slice(frame);
+        }
         Some(deadline)
     }
 }

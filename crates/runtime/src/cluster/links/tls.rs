@@ -84,7 +84,8 @@ impl ClusterTls {
         for certificate in material.ca {
             roots.add(certificate).map_err(unusable)?;
         }
-        let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
+        let roots = Arc::new(roots);
+        let provider = Arc::new(ring::default_provider());
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
         let clients = clients.build().map_err(|error| ClusterTlsError::Unusable(error.to_string()))?;
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))

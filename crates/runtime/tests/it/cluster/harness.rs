@@ -74,7 +74,9 @@ fn keys() -> GossipKeys {
 
 impl InProcessCluster {
     pub(crate) fn new() -> Self {
-        let (is_unavailable, hides_table, failed) = (Arc::default(), Arc::default(), Arc::default());
+        let is_unavailable = Arc::default();
+        let hides_table = Arc::default();
+        let failed = Arc::default();
         let store = FlakyRegister { is_unavailable, hides_table, failed, backend: MemoryBackend::new() };
         Self { ca: Arc::new(ClusterTestCa::new()), store }
     }

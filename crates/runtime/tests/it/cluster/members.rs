@@ -68,7 +68,8 @@ async fn users_are_served_while_a_member_drains() {
         assert_eq!(c.request(&user, create()).await, Some(CommandReply::Done));
     }
     let is_over = Arc::new(AtomicBool::new(false));
-    let (administration, goes_on) = (a.runtime.handle(), Arc::clone(&is_over));
+    let administration = a.runtime.handle();
+    let goes_on = Arc::clone(&is_over);
     let asking = actix_rt::spawn(async move {
         while !goes_on.load(Ordering::SeqCst) {
             for user in users() {

@@ -124,7 +124,9 @@ pub(crate) async fn pair() -> MemberPair {
     let mut members = Vec::new();
     for me in [A, B] {
         let (sender, reports) = mpsc::unbounded_channel();
-        let (runtimes, log, dead) = (Arc::clone(&runtimes), Arc::clone(&log), Arc::clone(&dead));
+        let runtimes = Arc::clone(&runtimes);
+        let log = Arc::clone(&log);
+        let dead = Arc::clone(&dead);
         let is_full = Arc::clone(&is_full);
         let peers = Arc::new(DirectTransport { dead, me, others: runtimes, reports: sender, log, is_full });
         let membership = ClusterMembership::member(me, Arc::clone(&table), peers);

@@ -37,8 +37,8 @@ async fn pair_with_contacts() -> MemberPair {
 async fn kill_and_take_over(pair: &mut MemberPair) {
     pair.dead.store(A.0, Ordering::Relaxed);
     let slots: Arc<[Slot]> = Slot::all().collect();
-    let (mut table, moves) =
-        (RoutingTable::clone(&pair.table), slots.iter().map(|slot| (*slot, B)).collect());
+    let mut table = RoutingTable::clone(&pair.table);
+    let moves = slots.iter().map(|slot| (*slot, B)).collect();
     let change = RoutingTableChange {
         base_version: table.version(),
         removed: vec![A],

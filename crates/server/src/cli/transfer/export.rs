@@ -90,7 +90,8 @@ fn export(
     let ExportArguments { address, reader: export_format, .. } = arguments;
     let domain = DomainInput(address.domain().to_owned());
     let has_files = call(cli_session, &transfer::Describe { domain: domain.clone() })?.file_days.is_some();
-    let (ticker, unaudited_address) = (ProgressTicker::new(cli_session.output), Some(address.to_string()));
+    let ticker = ProgressTicker::new(cli_session.output);
+    let unaudited_address = Some(address.to_string());
     let mut run = ExportRun {
         terminal: cli_session,
         folder,
@@ -211,7 +212,8 @@ impl ExportRun<'_> {
         }
         create_private_folder(&self.folder.join(FILES))?;
         let name = format!("{FILES}/{slot}");
-        let (path, mut offset) = (self.folder.join(&name), 0);
+        let path = self.folder.join(&name);
+        let mut offset = 0;
         let mut file = create(&path)?;
         loop {
             let part = match request_file(self.terminal, &FileRequest::Read { slot: slot.clone(), offset })? {

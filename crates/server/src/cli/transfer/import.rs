@@ -90,7 +90,8 @@ fn import(
         domain: arguments.domain.as_ref().map(ToString::to_string),
         skips_logouts: !is_renewable,
     };
-    let (ticker, server) = (ProgressTicker::new(cli_session.output), ServerImportHistory(cli_session));
+    let ticker = ProgressTicker::new(cli_session.output);
+    let server = ServerImportHistory(cli_session);
     let import_history = is_renewable.then_some::<&dyn ImportHistory>(&server);
     let progress = |count| ticker.tick(|| format!("read {count} things"));
     let (spool, report) = stentor_import::read(sources, &options, import_history, &progress)?;
@@ -127,7 +128,8 @@ fn domains(
     cli_session: &CliSession,
     summary: &mut TransferSummary,
 ) -> Result<SourceDomains, TransferAbortError> {
-    let (mut domains, mut last) = (SourceDomains::default(), None);
+    let mut domains = SourceDomains::default();
+    let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {
         if arguments.skip.iter().any(|domain| domain == owner.domain()) {
             summary.report.record_omitted(&owner, "everything of it: --skip names its domain");
@@ -174,7 +176,9 @@ fn for_each_owner(
         };
         std::thread::scope(|scope| {
             // If the system refuses a thread, the others do its work.
-            (1..OWNERS_MAX).for_each(|_| drop(std::thread::Builder::new().spawn_scoped(scope, work)));
+            for _ in 1..OWNERS_MAX {
+                drop(std::thread::Builder::new().spawn_scoped(scope, work));
+            }
             work();
         });
     }

@@ -35,7 +35,9 @@ fn options(url: &str) -> Result<Opts, &'static str> {
     let (address, query) = url.split_once('?').unwrap_or((url, ""));
     let given = Opts::from_url(&format!("mysql://{address}")).ok().filter(|it| it.db_name().is_some());
     let given = given.ok_or("the URL must have the form mysql://USER@HOST:PORT/DATABASE")?;
-    let (mut is_tls, mut authorities, mut socket) = (None, None, None);
+    let mut is_tls = None;
+    let mut authorities = None;
+    let mut socket = None;
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         match parameter.split_once('=') {
             Some(("sslmode", mode @ ("disable" | "require"))) => is_tls = Some(mode == "require"),

@@ -5,7 +5,8 @@ use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Instant;
 
 use base64::Engine;
@@ -54,7 +55,8 @@ fn imported_contents(plan: &OwnerImportPlan<'_>, domain: &SourceDomain) -> Impor
     let lacks_archive =
         matches!(manifest.owner, TransferOwner::Account(_)) && domain.facts.archive_days.is_none();
     if lacks_archive && manifest.since > 0 {
-        (manifest.since, manifest.fingerprint) = (0, None);
+        manifest.since = 0;
+        manifest.fingerprint = None;
         manifest.digests.insert(TransferRecordKind::Messages, 0);
     }
     manifest
@@ -118,7 +120,9 @@ impl<'a> ImportRun<'a> {
                 self.send_batches(&mut plan, Some(import), domain, &mut advance)?
             }
             OwnerDiff::Unchanged => {
-                plan.credentials.iter().for_each(|credentials| domain.record_credentials(credentials));
+                if let Some(credentials) = &plan.credentials {
+                    domain.record_credentials(credentials);
+                }
                 let summary = &mut *self.summary.lock();
                 summary.imported_before += 1;
                 summary.report.count_owner(owner);
@@ -155,9 +159,11 @@ impl<'a> ImportRun<'a> {
         domain: &SourceDomain,
         advance: &mut dyn FnMut(u64),
     ) -> Result<bool, TransferAbortError> {
-        let (owner, mut progress) = (&plan.contents.owner.clone(), ImportProgress::Stored(0));
+        let owner = &plan.contents.owner.clone();
+        let mut progress = ImportProgress::Stored(0);
         let Some(mut dry_run) = DryRun::new(owner, &domain.hosts) else { return Ok(false) };
-        let (mut rehearsed, mut is_plain) = (0, false);
+        let mut rehearsed = 0;
+        let mut is_plain = false;
         // Otherwise the server has to look into a portion before its entity does.
         let has_password = plan.credentials.as_ref().is_some_and(|it| it.password.is_some());
         let is_ready = import.is_none() && !matches!(owner, TransferOwner::Group(_));
@@ -193,7 +199,8 @@ impl<'a> ImportRun<'a> {
             }
             written.complete()?;
             let mut batch = written.batch;
-            (batch.from, rehearsed) = (rehearsed, rehearsed + batch.pieces.len() as u64);
+            batch.from = rehearsed;
+            rehearsed = rehearsed + batch.pieces.len() as u64;
             // The end of a rehearsal looks at the password, which a renewal may not have.
             let has_password = matches!(batch.pieces.last(), Some(TransferRecord::Credentials(_)));
             batch.is_last &= batch.renewal.take().is_none() || has_password;
@@ -202,7 +209,9 @@ impl<'a> ImportRun<'a> {
         if !self.is_dry_run && matches!(progress, ImportProgress::Stored(_)) {
             return Err(concurrent_change_failure(owner).into());
         }
-        plan.credentials.iter().for_each(|credentials| domain.record_credentials(credentials));
+        if let Some(credentials) = &plan.credentials {
+            domain.record_credentials(credentials);
+        }
         let summary = &mut *self.summary.lock();
         match import.map(|import| import.lifts_ban) {
             None => summary.imported_before += u64::from(progress == ImportProgress::FinishedBefore),
@@ -260,16 +269,15 @@ impl<'a> ImportRun<'a> {
 
     /// Counts the pieces that come, and names the others.
     fn record_batch(&self, owner: &TransferOwner, batch: &ImportBatch, remarks: Vec<ImportWarning>) {
-        let (report, mut left_out) = (&mut self.summary.lock().report, Vec::new());
+        let report = &mut self.summary.lock().report;
+        let mut left_out = Vec::new();
         for ImportWarning { piece: at, text, is_skipped } in remarks {
             let Some(piece) = at.and_then(|at| batch.pieces.get(at)) else {
                 report.record_changed(owner, &text);
                 continue;
             };
-            let (name, reason) = (
-                MigrationReport::name(owner, piece),
-                format!("{}: {text}", MigrationReport::kind(owner, piece)),
-            );
+            let name = MigrationReport::name(owner, piece);
+            let reason = format!("{}: {text}", MigrationReport::kind(owner, piece));
             if is_skipped {
                 report.record_omitted(name, &reason);
                 left_out.extend(at);
@@ -278,7 +286,9 @@ impl<'a> ImportRun<'a> {
             }
         }
         let stored = batch.pieces.iter().enumerate().filter(|(at, _)| !left_out.contains(at));
-        stored.for_each(|(_, piece)| report.count_piece(owner, piece));
+        for (_, piece) in stored {
+            report.count_piece(owner, piece);
+        }
     }
 
     fn import_files(
@@ -287,7 +297,8 @@ impl<'a> ImportRun<'a> {
         domain: &SourceDomain,
         advance: &mut dyn FnMut(u64),
     ) -> Result<(), TransferAbortError> {
-        let (owner, mut total) = (&plan.contents.owner, 0);
+        let owner = &plan.contents.owner;
+        let mut total = 0;
         for file in plan.files() {
             let (slot, path) = file?;
             advance(1);
@@ -318,7 +329,8 @@ impl<'a> ImportRun<'a> {
             }
             file => file.map_err(failed)?,
         };
-        let (bytes, mut offset) = (file.metadata().map_err(failed)?.len(), 0);
+        let bytes = file.metadata().map_err(failed)?.len();
+        let mut offset = 0;
         let end = FileRequest::Read { slot: slot.clone(), offset: bytes };
         if plan.known.is_some() && request_file(self.terminal, &end)? != FileResponse::Missing {
             return Ok(bytes);
@@ -332,7 +344,8 @@ impl<'a> ImportRun<'a> {
         loop {
             let mut part = Vec::new();
             file.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut part).map_err(failed)?;
-            let (account, slot) = (account.clone(), slot.clone());
+            let account = account.clone();
+            let slot = slot.clone();
             let request = FileRequest::Write { account, slot, bytes, offset, part: STANDARD.encode(&part) };
             match request_file(self.terminal, &request)? {
                 FileResponse::Stored => return Ok(bytes),

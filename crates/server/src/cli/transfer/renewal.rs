@@ -68,7 +68,8 @@ pub(super) enum OwnerDiff {
 impl OwnerDiff {
     pub(super) fn from_plan(plan: &OwnerImportPlan<'_>) -> Self {
         let Some(known) = &plan.known else { return Self::New };
-        let (before, now) = (&known.contents.digests, &plan.contents.digests);
+        let before = &known.contents.digests;
+        let now = &plan.contents.digests;
         let is_account = matches!(plan.contents.owner, TransferOwner::Account(_));
         let was_removed = before.get(&TransferRecordKind::Disabled) == Some(&REMOVED);
         // Servers leave some data of a removed account behind. An account of a directory never had a password.
@@ -150,8 +151,9 @@ impl<'a> IncrementalImport<'a> {
         kinds: BTreeSet<TransferRecordKind>,
     ) -> Result<Self, CliError> {
         plan.retain_kinds(|kind| kinds.contains(&kind));
-        let (server, owner, mut waiting) =
-            (ServerImportHistory(cli_session), &plan.contents.owner, BTreeMap::new());
+        let server = ServerImportHistory(cli_session);
+        let owner = &plan.contents.owner;
+        let mut waiting = BTreeMap::new();
         let mut next = (matches!(owner, TransferOwner::Account(_))
             && kinds.contains(&TransferRecordKind::Messages))
         .then_some(0);
@@ -196,7 +198,8 @@ impl<'a> IncrementalImport<'a> {
             reimport_delta.replaced.extend(&self.kinds);
             reimport_delta.delivered.extend(self.waiting.values());
         }
-        (batch.from, batch.renewal) = (self.pieces, Some(reimport_delta));
+        batch.from = self.pieces;
+        batch.renewal = Some(reimport_delta);
         self.pieces += batch.pieces.len() as u64;
         Ok(())
     }

@@ -8,14 +8,17 @@ use stentor_testkit::client::send_iq;
 
 fn start() -> ApiFixture {
     let api = ApiFixture::start(&[]);
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
+    for jid in [JULIET, ROMEO].iter() {
+        api.server.ensure_account(jid);
+    }
     api
 }
 
 #[test]
 fn contacts_and_blocks_reach_the_client() {
     let api = start();
-    let (own, both) = (json!({ "jid": JULIET }), json!({ "jid": JULIET, "contact": ROMEO }));
+    let own = json!({ "jid": JULIET });
+    let both = json!({ "jid": JULIET, "contact": ROMEO });
     let mut juliet = api.online(JULIET);
     juliet.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
     juliet.sync();

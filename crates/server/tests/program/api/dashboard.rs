@@ -23,7 +23,9 @@ fn settings_are_those_in_force_without_secrets() {
 #[test]
 fn people_are_counted_and_deeds_are_found() {
     let api = ApiFixture::start(&[]);
-    [JULIET, ROMEO, "boss@example.net"].into_iter().for_each(|jid| api.server.ensure_account(jid));
+    for jid in [JULIET, ROMEO, "boss@example.net"] {
+        api.server.ensure_account(jid);
+    }
     api.call("user.disable", json!({ "jid": ROMEO }));
     let juliet = api.online(&format!("{JULIET}/a"));
     let count = || api.call("user.count", json!({ "host": "example.org" }));

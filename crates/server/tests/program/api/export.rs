@@ -7,7 +7,9 @@ use super::{ApiFixture, JULIET, ROMEO};
 #[test]
 fn export_has_the_data_but_no_keys() {
     let api = ApiFixture::start(&[]);
-    [JULIET, ROMEO].into_iter().for_each(|jid| api.server.ensure_account(jid));
+    for jid in [JULIET, ROMEO] {
+        api.server.ensure_account(jid);
+    }
     api.call("user.befriend", json!({ "jid": JULIET, "contact": ROMEO }));
     api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "<wherefore>" }));
     api.call("user.disable", json!({ "jid": JULIET }));

@@ -8,7 +8,9 @@ use stentor_testkit::client::{TestClient, send_iq};
 #[test]
 fn search_pages_from_the_newest_message() {
     let api = ApiFixture::start(&[]);
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
+    for jid in [JULIET, ROMEO].iter() {
+        api.server.ensure_account(jid);
+    }
     for text in ["Große Äpfel", "pears", "ÄPFEL sind grosse Früchte"] {
         api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": text }));
     }

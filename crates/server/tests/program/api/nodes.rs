@@ -9,7 +9,9 @@ use stentor_testkit::client::TestClient;
 #[test]
 fn node_lives_without_a_client() {
     let api = ApiFixture::start(&[]);
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
+    for jid in [JULIET, ROMEO].iter() {
+        api.server.ensure_account(jid);
+    }
     let status =
         |operation, jid| api.call_with_token(&api.token, operation, &json!({ "jid": jid, "node": "news" })).0;
     let create = |option| json!({ "jid": JULIET, "node": "news", "options": [option] });

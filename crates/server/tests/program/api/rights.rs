@@ -105,9 +105,11 @@ fn token_of_another_domain_reaches_nothing() {
     api.run(&format!("admin grant {ROMEO} --role read --domain example.org"));
     api.token("--domain example.org");
     let token = api.token("--role administer --domain example.net");
-    let (mut forbidden, mut named) = (BTreeSet::new(), BTreeSet::new());
+    let mut forbidden = BTreeSet::new();
+    let mut named = BTreeSet::new();
     for (entry, is_full) in OPERATIONS.iter().flat_map(|entry| [(entry, false), (entry, true)]) {
-        let (name, input) = (entry.metadata.name, input(entry, is_full));
+        let name = entry.metadata.name;
+        let input = input(entry, is_full);
         let (status, response) = api.call_with_token(&token, name, &input);
         match status {
             403 => drop(forbidden.insert(name)),
@@ -148,8 +150,8 @@ fn token_of_another_domain_reaches_nothing() {
 fn nobody_gains_rights_by_another_account_or_token() {
     let api = start();
     api.run(&format!("admin grant {ROMEO} --role administer"));
-    let (own, moderator) =
-        (api.token("--role administer --domain example.org"), api.token("--role moderate"));
+    let own = api.token("--role administer --domain example.org");
+    let moderator = api.token("--role moderate");
     let status = |token: &str, operation: &str, input: Value| api.call_with_token(token, operation, &input).0;
     for (jid, expected) in [(ROMEO, 403), (JULIET, 200)] {
         assert_eq!(status(&own, "user.passwd", json!({ "jid": jid, "password": PASSWORD })), expected);
@@ -240,8 +242,8 @@ fn every_changed_account_is_compared() {
     }
     api.run("user remove leaver@example.org");
     api.run(&format!("group create all@example.org {ROMEO}"));
-    let (own, moderator) =
-        (api.token("--role administer --domain example.org"), api.token("--role moderate"));
+    let own = api.token("--role administer --domain example.org");
+    let moderator = api.token("--role moderate");
     let status = |token: &str, operation: &str, input: Value| api.call_with_token(token, operation, &input).0;
     for (jid, expected) in [(ROMEO, 403), ("nurse@example.org", 200)] {
         assert_eq!(status(&own, "user.befriend", json!({ "jid": JULIET, "contact": jid })), expected);
@@ -276,7 +278,8 @@ fn removed_name_needs_an_administrator() {
 /// S183
 #[test]
 fn moderator_cannot_hand_an_account_over() {
-    let (api, service) = (start(), MockService::start());
+    let api = start();
+    let service = MockService::start();
     providers::configure(&api.server, &format!("provider = 'http'\nhttp.url = '{}'", service.url), "");
     assert_eq!(
         api.call("user.bulk", json!({ "file": "name\nann\nbob", "host": "example.net" }))["created"],
@@ -286,7 +289,8 @@ fn moderator_cannot_hand_an_account_over() {
         service.respond_always(200, &json!({ "allow": true, "id": id }).to_string());
         assert!(providers::plain(&api.server, "ann@example.net", PASSWORD).1.contains(expected));
     }
-    let (moderator, ann) = (api.token("--role moderate"), json!({ "jid": "ann@example.net" }));
+    let moderator = api.token("--role moderate");
+    let ann = json!({ "jid": "ann@example.net" });
     for operation in ["user.enable", "user.unban"] {
         assert_eq!(api.call_with_token(&moderator, operation, &ann).0, 403);
     }

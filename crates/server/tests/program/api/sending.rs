@@ -40,7 +40,8 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
     };
     // Several at the same time are one, too.
     let first = requests.each_ref().map(|(operation, input)| {
-        let (token, address) = (&api.token, api.address);
+        let token = &api.token;
+        let address = api.address;
         let one = || {
             super::exchange(
                 super::connect(address),

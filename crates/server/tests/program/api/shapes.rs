@@ -14,7 +14,8 @@ fn settings_of_rooms_have_types_and_keep_their_texts() {
     let names = |settings: &Value| {
         settings.as_object().unwrap().keys().filter(is_setting).cloned().collect::<Vec<_>>()
     };
-    let (before, defaults) = (show(), api.call("room.defaults", json!({})));
+    let before = show();
+    let defaults = api.call("room.defaults", json!({}));
     for shown in [&before, &defaults] {
         assert_eq!(
             names(&shown["values"]),
@@ -62,7 +63,8 @@ fn every_list_is_read_by_one_loop() {
         api.server.ensure_account(jid);
         api.call("group.create", json!({ "group": group }));
     }
-    let (one, juliet) = (json!({ "limit": 1 }), json!({ "jid": JULIET }));
+    let one = json!({ "limit": 1 });
+    let juliet = json!({ "jid": JULIET });
     for (operation, mut input, expected) in [
         ("user.list", one.clone(), 2),
         ("group.list", one.clone(), 2),

@@ -25,7 +25,9 @@ fn new_account_gets_the_welcome_of_its_domain() {
     run(&mut romeo, "example.org", "set-welcome", "welcome", &["Welcome to", "&lt;Verona&gt;"]);
     assert!(run(&mut romeo, "example.org", "set-welcome", "", &[]).contains("<value>Welcome to</value>"));
     assert_eq!(api.call_with_token(&api.token, "welcome.change", &json!({ "text": "\u{7}" })).0, 422);
-    [JULIET, "ann@example.net"].into_iter().for_each(|jid| api.server.ensure_account(jid));
+    for jid in [JULIET, "ann@example.net"] {
+        api.server.ensure_account(jid);
+    }
     assert!(run(&mut romeo, "example.org", "delete-welcome", "", &[]).contains("status='completed'"));
     api.server.ensure_account("nurse@example.org");
     drop(romeo);
@@ -44,9 +46,9 @@ fn commands_answer_at_the_domain_and_at_the_own_address() {
         ("STENTOR__FEDERATION__LISTEN", "[]"),
         ("STENTOR__FEDERATION__LISTEN_TLS", "['127.0.0.1:0']"),
     ]);
-    [JULIET, ROMEO, "nurse@example.org", "ann@example.net"]
-        .into_iter()
-        .for_each(|jid| api.server.ensure_account(jid));
+    for jid in [JULIET, ROMEO, "nurse@example.org", "ann@example.net"] {
+        api.server.ensure_account(jid);
+    }
     api.run(&format!("admin grant {ROMEO} --role administer"));
     api.run("user disable nurse@example.org");
     api.run(&format!("contact add {JULIET} ann@example.net --name Ann"));

@@ -17,9 +17,11 @@ const TENANT: &str = "--role administer --domain example.net";
 #[test]
 fn slow_bodies_stop_only_their_tenant() {
     let api = ApiFixture::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
-    let (token, other) = (api.token("--domain example.net"), api.token("--domain example.org"));
+    let token = api.token("--domain example.net");
+    let other = api.token("--domain example.org");
     let status = |token: &str| api.call_with_token(token, "whoami", &json!({})).0;
-    let (sibling, mut slow) = (api.token(TENANT), Vec::new());
+    let sibling = api.token(TENANT);
+    let mut slow = Vec::new();
     while status(&sibling) != 429 {
         assert!(slow.len() < CONCURRENT_CALLS_MAX * 3 / 4, "the tenant has more than its share");
         let mut stream = connect(api.address);
@@ -34,8 +36,11 @@ fn slow_bodies_stop_only_their_tenant() {
 
 #[test]
 fn tenant_learns_nothing_of_others() {
-    let (api, service) = (ApiFixture::start(&[]), MockService::start());
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
+    let api = ApiFixture::start(&[]);
+    let service = MockService::start();
+    for jid in [JULIET, ROMEO].iter() {
+        api.server.ensure_account(jid);
+    }
     api.run(&format!("admin grant {ROMEO} --role read"));
     providers::configure(
         &api.server,

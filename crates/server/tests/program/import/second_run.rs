@@ -168,7 +168,8 @@ fn two_runs_give_the_same_as_one() {
         let files: Vec<_> = files.filter(|(_, content)| !content.is_empty()).collect();
         run(server, "import", &[], &folder_with(server, &files))
     };
-    let (twice, once) = (CheckedServer::start(&[]), CheckedServer::start(&[]));
+    let twice = CheckedServer::start(&[]);
+    let once = CheckedServer::start(&[]);
     import(&twice, false);
     wait_until_listed(&twice, 9);
     let report = import(&twice, true);
@@ -321,7 +322,8 @@ fn other_domains_are_left_alone() {
         let _ = fs::remove_dir_all(server.folder().join("prosody"));
         run(&server, "import", options, &folder_with(&server, &names.map(|name| (name, KEYS))))
     };
-    let (juliet, romeo) = ("example%2eorg/accounts/juliet.dat", "example%2eorg/accounts/romeo.dat");
+    let juliet = "example%2eorg/accounts/juliet.dat";
+    let romeo = "example%2eorg/accounts/romeo.dat";
     import([juliet, "example%2enet/accounts/paris.dat"], &[]);
     assert_eq!(import([juliet, romeo], &[])["changed"], json!({}));
     let report = import([juliet, "example%2enet/accounts/friar.dat"], &["--skip", "example.net"]);
@@ -351,7 +353,8 @@ fn level_2_stores_nothing_for_a_second_run() {
 fn archive_comes_once_the_domain_has_one() {
     let server = CheckedServer::start(&[]);
     let file = server.folder().join("stentor.toml");
-    let (source, settings) = (prosody(&server, 300), fs::read_to_string(&file).unwrap());
+    let source = prosody(&server, 300);
+    let settings = fs::read_to_string(&file).unwrap();
     fs::write(&file, settings.replacen("\n[[host]]\n", "\n[[host]]\narchive = false\n", 1)).unwrap();
     let server = server.kill_and_restart();
     assert!(names(&run(&server, "import", &[], &source), "left_out", "has no archive").is_array());

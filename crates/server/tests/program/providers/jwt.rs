@@ -69,7 +69,9 @@ fn first_token_creates_the_account() {
 #[test]
 fn existing_account_keeps_its_data_not_its_password() {
     let server = CheckedServer::start(&[]);
-    [JULIET, "romeo@example.org"].into_iter().for_each(|jid| server.ensure_account(jid));
+    for jid in [JULIET, "romeo@example.org"] {
+        server.ensure_account(jid);
+    }
     let old_device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     let mut early = connect(&server, "example.net");
     configure(&server, BY_SECRET, "");
@@ -212,7 +214,8 @@ fn provider_waits_for_the_format_level() {
 /// RFC 7628 3.2.2
 #[test]
 fn refusal_names_the_issuer() {
-    let (server, service) = (CheckedServer::start(&[]), MockService::start());
+    let server = CheckedServer::start(&[]);
+    let service = MockService::start();
     let keys = format!(
         "jwt = {{ jwks_url = '{}', issuer = 'https://id.example/{{domain}}/', audience = 'a' }}",
         service.url

@@ -7,7 +7,8 @@ use stentor_testkit::checked::PASSWORD;
 use stentor_testkit::mock_service::MockService;
 
 fn start(settings: &str, limits: &str) -> (CheckedServer, MockService) {
-    let (server, service) = (CheckedServer::start(&[]), MockService::start());
+    let server = CheckedServer::start(&[]);
+    let service = MockService::start();
     knows_all_but(&service, &[]);
     let login =
         format!("provider = 'http'\nhttp.url = '{}'\nhttp.secret_file = 'login.secret'\n", service.url);
@@ -87,7 +88,9 @@ fn service_without_data_disables_nobody() {
     // A reload begins a round, and no earlier one is under way then.
     run(&server, "reload").unwrap();
     wait_for("the round", || server.log().concat().contains("knows none of 10 people"));
-    clients.iter_mut().for_each(|client| drop(client.sync()));
+    for client in clients.iter_mut() {
+        drop(client.sync());
+    }
     drop(clients);
     stop(server);
 }

@@ -186,7 +186,8 @@ fn one_failure_ends_the_stream(fixture: &ReloadFixture) -> bool {
 /// The server logs at the level `debug` that it cannot reach another one.
 fn logs_details(fixture: &ReloadFixture) -> bool {
     let reloads = || fixture.server.log().iter().filter(|line| line.contains("reloaded the conf")).count();
-    let (lines, before) = (fixture.server.log().len(), reloads());
+    let lines = fixture.server.log().len();
+    let before = reloads();
     fixture.server.command(&["s2s", "check", "capulet.example"]);
     // This line follows those of the attempt.
     assert!(fixture.server.command(&["reload"]).status.success());

@@ -35,17 +35,21 @@ fn has_entries(server: &CheckedServer, expected: [u64; 2]) {
 
 #[test]
 fn lists_follow_their_sources_and_spare_contacts_and_members() {
-    let (server, room) = (start(), "ball@rooms.example.org");
+    let server = start();
+    let room = "ball@rooms.example.org";
     server.ensure_account(TYBALT);
     run(&server, &format!("user befriend {ROMEO} {TYBALT}")).unwrap();
     run(&server, &format!("room create {room} --owner {ROMEO}")).unwrap();
-    let (mut juliet, mut romeo, mut tybalt) =
-        (online(&server, JULIET), online(&server, ROMEO), online(&server, TYBALT));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
+    let mut tybalt = online(&server, TYBALT);
     let form = "<x xmlns='jabber:x:data' type='submit'><field var='pubsub#max_items'><value>1000</value></field></x>";
     for node in ["hashes", "domains"] {
         to_node(&mut juliet, "", &format!("<create node='{node}'/><configure>{form}</configure>"));
     }
-    (0..600).for_each(|number| publish(&mut juliet, "domains", &format!("spam{number}.example")));
+    for number in 0..600 {
+        publish(&mut juliet, "domains", &format!("spam{number}.example"));
+    }
     let file = server.folder().join("stentor.toml");
     let before = fs::read_to_string(&file).unwrap();
     let list = |node| format!("[[block_list]]\nname = '{node}'\nservice = '{SERVICE}'\nnode = '{node}'\n");

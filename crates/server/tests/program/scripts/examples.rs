@@ -7,7 +7,8 @@ use stentor_testkit::client::send_iq;
 use stentor_testkit::mock_service::MockService;
 
 use super::*;
-use crate::providers::{self, jwt::token};
+use crate::providers::jwt::token;
+use crate::providers::{self};
 
 const BALL: &str = "ball@rooms.example.org";
 
@@ -20,7 +21,8 @@ pub(super) fn example(name: &str) -> String {
 fn words_are_masked_and_links_refused() {
     let server = start();
     install(&server, &example("words"), "options = { words = ['casino', 'лото'] }");
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     juliet.send(&chat(ROMEO, "No Casino, no ЛОТО, but casinos"));
     romeo.read_until("<body>No ***, no ***, but casinos</body>");
     juliet.send(&format!("<message to='{ROMEO}'><body>a</body><body xml:lang='de'>casino</body></message>"));
@@ -38,10 +40,13 @@ fn new_account_reaches_five_strangers() {
     run(&server, &format!("user befriend {JULIET} {ROMEO}")).unwrap();
     install(&server, &example("strangers"), "");
     let mut juliet = online(&server, JULIET);
-    (1..=5).for_each(|number| juliet.send(&chat(&format!("s{number}@example.net"), "hi")));
+    for number in 1..=5 {
+        juliet.send(&chat(&format!("s{number}@example.net"), "hi"));
+    }
     assert!(!juliet.sync().contains("many strangers"));
     let server = with_queues(server.kill_and_restart());
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     juliet
         .send(&[chat("s1@example.net", "again"), chat("s6@example.net", "hi"), chat(ROMEO, "dear")].concat());
     assert_eq!(juliet.sync().matches("many strangers").count(), 1);
@@ -51,7 +56,9 @@ fn new_account_reaches_five_strangers() {
 #[test]
 fn customers_reach_only_staff() {
     let server = start();
-    ["customer@example.net", "device-1@example.org"].into_iter().for_each(|jid| server.ensure_account(jid));
+    for jid in ["customer@example.net", "device-1@example.org"] {
+        server.ensure_account(jid);
+    }
     run(&server, &format!("group create staff@example.org {ROMEO}")).unwrap();
     install(
         &server,
@@ -59,9 +66,10 @@ fn customers_reach_only_staff() {
         &format!("options = {{ customers = 'example.net', backend = '{JULIET}' }}"),
     );
     wait_for("Romeo is staff", || run(&server, &format!("user groups {ROMEO}")).unwrap().contains("staff"));
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
-    let (mut customer, mut device) =
-        (online(&server, "customer@example.net"), online(&server, "device-1@example.org"));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
+    let mut customer = online(&server, "customer@example.net");
+    let mut device = online(&server, "device-1@example.org");
     customer.send(&(chat(JULIET, "help") + &chat(ROMEO, "help")));
     customer.read_until("only to our staff");
     customer.send(&format!("<presence to='{JULIET}' type='subscribe'/>"));
@@ -126,7 +134,8 @@ fn token_names_the_room_and_its_moderators() {
     let server = with_queues(CheckedServer::start(&[]));
     providers::configure(&server, "provider = 'jwt'\njwt.secret_file = 'login.secret'\n", "");
     install(&server, &example("tokens"), "");
-    let (ball, mut clients) = ("ball@rooms.example.net", Vec::new());
+    let ball = "ball@rooms.example.net";
+    let mut clients = Vec::new();
     for (name, claims, expected) in [
         ("tybalt", json!({ "room": "duel" }), "not for this room"),
         ("capulet", json!({ "room": "*" }), "affiliation='owner'"),
@@ -152,7 +161,8 @@ fn token_names_the_room_and_its_moderators() {
 
 #[test]
 fn backend_allows_a_room_and_gives_its_settings() {
-    let (server, backend) = (start(), MockService::start());
+    let server = start();
+    let backend = MockService::start();
     backend.respond_with(|request| {
         let settings = json!({ "settings": { "roomname": "The Ball", "membersonly": true } });
         Some((
@@ -161,7 +171,8 @@ fn backend_allows_a_room_and_gives_its_settings() {
         ))
     });
     install(&server, &example("new-rooms"), &format!("services = {{ backend = '{}' }}", backend.url));
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     assert_contains(&enter(&mut juliet, "duel@rooms.example.org", "j"), "No duels.");
     assert_contains(&enter(&mut juliet, BALL, "j"), "code='201'");
     assert_contains(&enter(&mut romeo, BALL, "r"), "<registration-required");
@@ -171,12 +182,15 @@ fn backend_allows_a_room_and_gives_its_settings() {
 
 #[test]
 fn meeting_is_slow_and_ends() {
-    let (server, room) = (start(), "meeting-1@rooms.example.org");
+    let server = start();
+    let room = "meeting-1@rooms.example.org";
     install(&server, &example("meetings"), "role = 'moderate'\noptions = { seconds = 3600 }");
     run(&server, &format!("room create {room} --owner {JULIET}")).unwrap();
     let mut romeo = online(&server, ROMEO);
     enter(&mut romeo, room, "r");
-    ["one", "two"].into_iter().for_each(|text| send_groupchat(&mut romeo, room, text));
+    for text in ["one", "two"] {
+        send_groupchat(&mut romeo, room, text);
+    }
     assert!(!romeo.read_until("slow mode").contains("<body>two</body><"));
 
     install(&server, &example("meetings"), "role = 'moderate'\noptions = { seconds = 2 }");

@@ -21,13 +21,17 @@ const MUC: &str = "http://jabber.org/protocol/muc";
 /// A server with Juliet and Romeo.
 fn start() -> CheckedServer {
     let server = CheckedServer::start(&[]);
-    [JULIET, ROMEO].into_iter().for_each(|jid| server.ensure_account(jid));
+    for jid in [JULIET, ROMEO] {
+        server.ensure_account(jid);
+    }
     with_queues(server)
 }
 
 /// The queues of a script stay loaded, like the rooms of a test.
 fn with_queues(server: CheckedServer) -> CheckedServer {
-    (0..2 * QUEUE_COUNT + 8).for_each(|number| server.allow_loaded(&number.to_string()));
+    for number in 0..2 * QUEUE_COUNT + 8 {
+        server.allow_loaded(&number.to_string());
+    }
     server
 }
 
@@ -85,7 +89,8 @@ fn refusal_is_one_error_that_the_trace_names() {
         "function sent(m) if m.body == 'no' then tally('seen') return refuse('Not that.') end end",
         "",
     );
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     juliet.enable_sm();
     // The second one is a repeat.
     juliet.send(&[chat(ROMEO, "no"), chat(ROMEO, "no"), chat(ROMEO, "yes")].concat());
@@ -107,7 +112,8 @@ fn refusal_is_one_error_that_the_trace_names() {
 #[test]
 fn bad_script_ends_in_the_verdict_of_the_settings() {
     let server = start();
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     let text = "function sent(m)
         if m.body:find('loop') then while true do end end
         if m.body:find('bomb') then local s = 'x' while true do s ..= s end end
@@ -163,9 +169,11 @@ fn trial_prints_the_verdict_and_the_effects() {
     );
     let command = r#"script try rule sent hello --answer {"word":"you"} --values {"n":4}"#;
     let run_json = run(&server, command).unwrap();
-    ["\nallows\n", "<body>hello you 5</body>", "keeps n = 5", "sends to juliet@example.org: Noted."]
+    for it in ["\nallows\n", "<body>hello you 5</body>", "keeps n = 5", "sends to juliet@example.org: Noted."]
         .iter()
-        .for_each(|it| assert_contains(&run_json, it));
+    {
+        assert_contains(&run_json, it);
+    }
     assert_contains(
         &run(&server, &format!(r#"{command} --with {{"is_contact":true}}"#)).unwrap_err(),
         "rule.luau:4: oh",
@@ -195,7 +203,8 @@ fn script_stays_within_its_domains_and_its_role() {
     server.ensure_account("tybalt@example.net");
     let text = "function sent(m) call(m.body, { jid = 'tybalt@example.net' }) end";
     install(&server, text, "domains = ['example.org']\nrole = 'moderate'");
-    let (mut tybalt, mut juliet) = (online(&server, "tybalt@example.net"), online(&server, JULIET));
+    let mut tybalt = online(&server, "tybalt@example.net");
+    let mut juliet = online(&server, JULIET);
     tybalt.send(&chat(JULIET, "user.disable"));
     juliet.read_until("<body>user.disable");
     for (count, (operation, reason)) in
@@ -220,7 +229,8 @@ fn next_holder_of_a_name_inherits_no_value() {
         function sent(m) return refuse(`number {count('n')}.`) end";
     install(&server, text, "");
     for _ in 0..2 {
-        let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+        let mut juliet = online(&server, JULIET);
+        let mut romeo = online(&server, ROMEO);
         juliet.send(&chat(ROMEO, "x"));
         juliet.read_until("number 1.");
         run(&server, &format!("user remove {JULIET}")).unwrap();

@@ -27,9 +27,11 @@ fn bodies(text: &str) -> Vec<&str> {
 
 #[test]
 fn service_judges_each_message_in_order() {
-    let (server, service) = (start(), service());
+    let server = start();
+    let service = service();
     install(&server, &example("moderation"), &settings(&service, ""));
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     let texts: Vec<_> = (0..150).map(|number| number.to_string()).collect();
     juliet.send(&texts.iter().map(|text| chat(ROMEO, text)).collect::<String>());
     juliet.send(&(chat(ROMEO, "spam") + &chat(ROMEO, "rude")));
@@ -40,9 +42,11 @@ fn service_judges_each_message_in_order() {
 
 #[test]
 fn only_the_sender_waits_and_nothing_is_acknowledged() {
-    let (server, service) = (start(), service());
+    let server = start();
+    let service = service();
     install(&server, &example("moderation"), &settings(&service, "answer_seconds_max = 30"));
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     let stream = juliet.enable_sm();
     juliet.send(&[chat(ROMEO, "first"), chat(ROMEO, "hang"), chat(ROMEO, "last")].concat());
     wait_for("the service is asked", || service.requests().len() == 2);
@@ -63,8 +67,10 @@ fn only_the_sender_waits_and_nothing_is_acknowledged() {
 
 #[test]
 fn time_out_has_the_verdict_of_the_settings() {
-    let (server, service) = (start(), service());
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let server = start();
+    let service = service();
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     install(&server, &example("moderation"), &settings(&service, "answer_seconds_max = 1"));
     juliet.send(&chat(ROMEO, "hang 1"));
     juliet.read_until("A rule could not be checked.");
@@ -82,7 +88,9 @@ fn time_out_has_the_verdict_of_the_settings() {
 
 #[test]
 fn each_hook_that_decides_can_ask() {
-    let (server, service, room) = (start(), service(), "ball@rooms.example.org");
+    let server = start();
+    let service = service();
+    let room = "ball@rooms.example.org";
     let text = "namespaces = { 'urn:x' }
         local function judge(text)
             count('asked')
@@ -94,7 +102,8 @@ fn each_hook_that_decides_can_ask() {
         function room_message(m) return judge(m.body) end
         function request(iq) return judge(iq.payload.text) end";
     install(&server, text, &settings(&service, ""));
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     juliet.send(&["1", "spam", "2"].map(|text| chat(ROMEO, text)).concat());
     assert_eq!(bodies(&romeo.read_until("<body>2<")), ["1", "2"]);
     juliet.read_until("spam 3.");
@@ -103,7 +112,9 @@ fn each_hook_that_decides_can_ask() {
         "spam 2.",
     );
     enter(&mut juliet, room, "j");
-    ["1", "spam", "2"].into_iter().for_each(|text| send_groupchat(&mut juliet, room, text));
+    for text in ["1", "spam", "2"] {
+        send_groupchat(&mut juliet, room, text);
+    }
     let got = juliet.read_until("<body>2<") + &juliet.sync();
     assert!(got.contains("<body>1<") && got.contains("spam 3."), "{got}");
     assert_contains(&enter(&mut romeo, room, "spam"), "spam 5.");
@@ -112,10 +123,12 @@ fn each_hook_that_decides_can_ask() {
 #[test]
 fn room_goes_on_while_a_private_message_waits() {
     const ROOM: &str = "den@rooms.example.org";
-    let (server, service) = (start(), service());
+    let server = start();
+    let service = service();
     let script = example("moderation").replace("function sent", "function received");
     install(&server, &script, &settings(&service, "answer_seconds_max = 30"));
-    let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
     enter(&mut juliet, ROOM, "juliet");
     let accept = format!("<query xmlns='{MUC}#owner'><x xmlns='jabber:x:data' type='submit'/></query>");
     stentor_testkit::client::send_iq(&mut juliet, ROOM, "set", &accept);

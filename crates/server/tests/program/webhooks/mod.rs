@@ -34,7 +34,9 @@ fn start(receiver: &MockWebhookReceiver, settings: &str) -> CheckedServer {
 }
 
 fn with_queues(server: CheckedServer) -> CheckedServer {
-    (0..ENTITIES).for_each(|number| server.allow_loaded(&number.to_string()));
+    for number in 0..ENTITIES {
+        server.allow_loaded(&number.to_string());
+    }
     server
 }
 
@@ -98,8 +100,9 @@ fn each_kind_of_event_arrives_signed() {
     let mut juliet = juliet(&server);
     send_messages(&mut juliet, [1]);
     receiver.wait_for_event("1");
-    let (room, muc, pubsub) =
-        ("ball@rooms.example.org", "http://jabber.org/protocol/muc", "http://jabber.org/protocol/pubsub");
+    let room = "ball@rooms.example.org";
+    let muc = "http://jabber.org/protocol/muc";
+    let pubsub = "http://jabber.org/protocol/pubsub";
     let publish = format!(
         "<pubsub xmlns='{pubsub}'><publish node='n'><item><x xmlns='urn:x'/></item></publish></pubsub>"
     );
@@ -143,14 +146,17 @@ fn each_kind_of_event_arrives_signed() {
     });
     assert!(listed(&server)["delivered"].is_string() && metric(&server, "delivered_total") > 0.0);
     // The service of nodes has further entities.
-    (100..164).for_each(|number| server.allow_loaded(&number.to_string()));
+    for number in 100..164 {
+        server.allow_loaded(&number.to_string());
+    }
 }
 
 #[test]
 fn room_lists_no_disabled_member() {
     let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let server = start(&receiver, "events = ['room.message.offline']");
-    let (room, muc) = ("ball@rooms.example.org", "http://jabber.org/protocol/muc");
+    let room = "ball@rooms.example.org";
+    let muc = "http://jabber.org/protocol/muc";
     let mut juliet = juliet(&server);
     juliet.send(&format!("<presence to='{room}/j'><x xmlns='{muc}'/></presence>"));
     juliet.read_until("<subject");
@@ -259,7 +265,8 @@ fn refused_request_is_repeated_after_its_pause() {
 
 #[test]
 fn long_answer_counts_by_its_status() {
-    let (server, service) = (CheckedServer::start(&[]), stentor_testkit::mock_service::MockService::start());
+    let server = CheckedServer::start(&[]);
+    let service = stentor_testkit::mock_service::MockService::start();
     service.respond_always(200, &"a".repeat(2 << 20));
     write_secrets(&server, "secret", &[KEY]);
     reload(

@@ -65,7 +65,8 @@ impl MockWebhookReceiver {
         let shared = Arc::clone(&receiver.shared);
         std::thread::spawn(move || {
             for socket in listener.incoming().flatten() {
-                let (shared, tls) = (Arc::clone(&shared), tls.clone());
+                let shared = Arc::clone(&shared);
+                let tls = tls.clone();
                 std::thread::spawn(move || {
                     match tls.map(|tls| rustls::ServerConnection::new(tls).unwrap()) {
                         Some(connection) => serve(rustls::StreamOwned::new(connection, socket), &shared),

@@ -12,10 +12,8 @@ fn send_test_event(server: &CheckedServer, name: &str) -> Result<(), String> {
 
 #[test]
 fn reload_changes_what_is_sent() {
-    let (old, new) = (
-        MockWebhookReceiver::start(ReceiverBehavior::Hangs, None),
-        MockWebhookReceiver::start(ReceiverBehavior::Accepts, None),
-    );
+    let old = MockWebhookReceiver::start(ReceiverBehavior::Hangs, None);
+    let new = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let server = start(&old, "answer_seconds_max = 1");
     let mut juliet = juliet(&server);
     send_messages(&mut juliet, 0..5);
@@ -39,7 +37,8 @@ fn reload_changes_what_is_sent() {
 #[test]
 fn secrets_change_without_a_gap() {
     let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
-    let (server, new) = (start(&receiver, "events = ['room.created']"), &[9; 24][..]);
+    let server = start(&receiver, "events = ['room.created']");
+    let new = &[9; 24][..];
     let signers = |name| {
         send_test_event(&server, name).unwrap();
         let request = receiver.requests().pop().unwrap();

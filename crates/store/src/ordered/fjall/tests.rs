@@ -53,7 +53,9 @@ fn with_table() -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let mut store = open(folder.path());
     for id in 1..=ENTRIES {
-        ["a", "b", "c"].iter().for_each(|name| append(&mut store, name, id));
+        for name in ["a", "b", "c"].iter() {
+            append(&mut store, name, id);
+        }
     }
     flush(&store.table);
     let table = salvage::tables(&folder.path().join("rows")).unwrap().remove(0);
@@ -76,7 +78,9 @@ fn position(bytes: &[u8], text: &[u8]) -> usize {
 
 /// The ids of an owner's entries, found by their contact.
 fn ids(store: &OrderedBackend<FjallTable>, name: &str) -> Vec<u64> {
-    let (contact, after, before) = (Some("nurse".into()), LogId(0), LogId(99));
+    let contact = Some("nurse".into());
+    let after = LogId(0);
+    let before = LogId(99);
     let query = StoreQuery::LogBetween { contact, after, before, is_backward: false, limit: 99 };
     match store.query(&user(name), &[query]).remove(0) {
         QueryResult::Log(query_result) => query_result.iter().map(|row| row.id.0).collect(),
@@ -88,7 +92,8 @@ fn ids(store: &OrderedBackend<FjallTable>, name: &str) -> Vec<u64> {
 fn read_of_a_damaged_block_costs_its_rows() {
     let (folder, table) = with_table();
     flip(&table, |bytes| position(bytes, b"b-3-x"));
-    let (damaged, mut store) = (fs::read(&table).unwrap(), open(folder.path()));
+    let damaged = fs::read(&table).unwrap();
+    let mut store = open(folder.path());
     assert_eq!(ids(&store, "b"), [1, 2, 4, 5]);
     append(&mut store, "b", 6);
     drop(store);
@@ -120,7 +125,8 @@ fn rows_can_be_exported_after_a_repair() {
     let (folder, table) = with_table();
     flip(&table, |bytes| position(bytes, b"a-2-x"));
     flip(&table, |bytes| position(bytes, b"c-4-x"));
-    let (store, mut rows) = (open(folder.path()), Vec::new());
+    let store = open(folder.path());
+    let mut rows = Vec::new();
     assert_eq!(store.repair().unwrap().len(), 1);
     let mut take = |row| {
         rows.push(row);
@@ -168,7 +174,9 @@ fn merged_tables_are_compressed_from_level_3_on() {
         let folder = tempfile::tempdir().unwrap();
         StoreDirectory::open(folder.path(), "fjall").unwrap().format().set_level(level).unwrap();
         let mut store = open(folder.path());
-        (1..=ENTRIES).for_each(|id| append(&mut store, "b", id));
+        for id in 1..=ENTRIES {
+            append(&mut store, "b", id);
+        }
         flush(&store.table);
         store.table.opened().as_ref().unwrap().rows.major_compact().unwrap();
         drop(store);

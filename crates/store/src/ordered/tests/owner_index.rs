@@ -10,7 +10,8 @@ use crate::owner_index::{OwnerList, PreloadReason};
 use crate::row::{OwnedRow, RowOwner, StoredRow};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use stentor_engine::{LogId, Precondition, QueryResult, Slot, StoreQuery, StoreWrite, WriteBatch};
 
 /// A table that counts its searches and the rows that they visit, and the rows that are written.
@@ -131,7 +132,8 @@ fn ordinary_message_writes_no_mark() {
 #[test]
 fn records_of_a_new_owner_need_no_search() {
     let read = |records: usize| {
-        let (table, mut batch) = (filled(1), batch(&["new@a.org"], 1));
+        let table = filled(1);
+        let mut batch = batch(&["new@a.org"], 1);
         let put = |key: usize| StoreWrite::Put {
             collection: COLLECTION,
             key: key.to_string().into(),

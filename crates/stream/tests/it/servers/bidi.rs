@@ -50,7 +50,8 @@ fn check(feature: &str, sent: &str, expected: &[&str]) -> String {
         "{HEADER}<stream:features>{MECHANISMS}{feature}</stream:features><success xmlns='urn:ietf:params:xml:ns:xmpp-sasl'/>\
          {HEADER}<stream:features/>{sent}"
     );
-    let (mut input, mut said) = (input.as_bytes(), Vec::new());
+    let mut input = input.as_bytes();
+    let mut said = Vec::new();
     while let PeerStreamProgress::Action(action) = stream.receive(&mut input, &mut out) {
         said.push(match action {
             InitiatingAction::Stanza(stanza) => format!("{} came", stanza.id().unwrap_or("?")),

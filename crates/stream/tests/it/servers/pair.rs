@@ -46,7 +46,9 @@ pub(crate) fn entropy() -> stentor_stream::EntropySource {
 
 /// Feeds bytes to the receiving end. Returns the text that it wrote, and its actions.
 pub(crate) fn receive(stream: &mut ReceivingStream, input: &str) -> (String, Vec<String>) {
-    let (mut input, mut out, mut asked) = (input.as_bytes(), Vec::new(), Vec::new());
+    let mut input = input.as_bytes();
+    let mut out = Vec::new();
+    let mut asked = Vec::new();
     loop {
         match stream.receive(&mut input, &mut out) {
             PeerStreamProgress::More => break,

@@ -13,7 +13,8 @@ const READY: InitiatingAction = InitiatingAction::Ready {
 /// S074 of docs/security.md.
 #[test]
 fn rule_decides_how_a_domain_is_proved() {
-    let (own, other) = (Some(INITIATING), Some("another.example"));
+    let own = Some(INITIATING);
+    let other = Some("another.example");
     let by_certificate = ["StartTls", "Proved capulet.example", "Enabled"];
     let by_dialback = [
         "StartTls",

@@ -143,7 +143,9 @@ fn each_invalid_input_has_its_stream_error() {
             let mut stream_harness = StreamHarness::begin(given);
             // The client continues as if there had been no error.
             let all = input.clone() + HEADER + "<presence/>";
-            all.as_bytes().chunks(piece.max(1)).for_each(|bytes| stream_harness.feed(bytes));
+            for bytes in all.as_bytes().chunks(piece.max(1)) {
+                stream_harness.feed(bytes);
+            }
             let shown = all.chars().take(200).collect::<String>();
             let [.., failed, TranscriptEvent::Ended] = stream_harness.events.as_slice() else {
                 panic!("{section} {given:?} {shown}: {:#?}", stream_harness.events)

@@ -3,10 +3,10 @@
 use std::sync::{Arc, LazyLock};
 
 use rcgen::{CertificateParams, KeyPair, OtherNameValue, SanType};
+use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{
     AuthBackendError, ChannelBindings, ClientIdentities, Credential, CredentialLookup, Iterations,
     KnownClient, MechanismFamily, PasswordCheck, Salts, ServerSecret, TokenRecord,
-    limits::TOKEN_TTL_MILLISECONDS,
 };
 use stentor_stream::{
     ClientStream, ClientStreamAction, ClientStreamProgress, ClientStreamSettings, ConnectionKind,
@@ -135,7 +135,9 @@ impl StreamHarness {
         for (state, input, answers) in script {
             if order.iter().take(reached).any(|reached| reached == state) {
                 session.feed(input.as_bytes());
-                answers.iter().for_each(|answer| session.respond(answer));
+                for answer in answers.iter() {
+                    session.respond(answer);
+                }
             }
         }
         if initial_state == InitialState::Registration {

@@ -43,7 +43,9 @@ fn each_stage_has_its_deadline() {
             stream_harness.feed(HEADER.as_bytes());
         }
         stream_harness.feed(input.as_bytes());
-        answers.iter().for_each(|answer| stream_harness.respond(answer));
+        for answer in answers.iter() {
+            stream_harness.respond(answer);
+        }
         assert_eq!(stream_harness.stream.deadline(), expected, "{initial_state:?} {input} {answers:?}");
     }
 }
@@ -93,8 +95,11 @@ fn answers_without_a_question_are_ignored() {
         InitialState::Bound,
     ] {
         let mut stream_harness = StreamHarness::begin(initial_state);
-        let (deadline, account) = (stream_harness.stream.deadline(), stream_harness.stream.account());
-        answers.iter().for_each(|answer| stream_harness.respond(answer));
+        let deadline = stream_harness.stream.deadline();
+        let account = stream_harness.stream.account();
+        for answer in answers.iter() {
+            stream_harness.respond(answer);
+        }
         assert_eq!(stream_harness.events, [], "{initial_state:?}");
         assert_eq!(
             (stream_harness.stream.deadline(), stream_harness.stream.account()),

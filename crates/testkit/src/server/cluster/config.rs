@@ -17,10 +17,12 @@ impl TestCluster {
     fn configuration(&self, name: &str, host_settings: &str) -> String {
         let TestMember { listeners: ClientPorts { starttls, direct }, http, web, database: proxy, .. } =
             self.member(name);
-        let (chain, key) = (&self.files.chain, &self.files.key);
+        let chain = &self.files.chain;
+        let key = &self.files.key;
         let TestDatabase { engine, user, name: database, .. } = &self.database;
         let (engine, scheme) = engine.names();
-        let (place, federation) = (proxy.address(), &self.federation);
+        let place = proxy.address();
+        let federation = &self.federation;
         format!(
             r#"
 [[host]]

@@ -9,7 +9,8 @@ const DOCUMENTS: u64 = 8_000;
 /// Checks that this parser reads accepted documents in the same way as we do, and also the text that we write of
 /// them.
 fn agrees(parser: &str) {
-    let (mut documents, mut expected) = (Vec::new(), Vec::new());
+    let mut documents = Vec::new();
+    let mut expected = Vec::new();
     for seed in 0..DOCUMENTS {
         let mut seeded_rng = SeededRng::new(seed);
         let mut fragment = stanza(&mut seeded_rng, seed % 2 == 0).into_bytes();

@@ -83,7 +83,9 @@ impl RemoteOccupants {
     pub(super) fn end_checks(&mut self, client: &str, address: &str) {
         let pending_leaves =
             self.pending_leaves.iter_mut().filter(|pending_leaves| pending_leaves.matches(client, address));
-        pending_leaves.for_each(|pending_leaves| pending_leaves.checks = CHECK_DELAYS.len());
+        for pending_leaves in pending_leaves {
+            pending_leaves.checks = CHECK_DELAYS.len();
+        }
     }
 }
 
@@ -99,11 +101,9 @@ impl User {
     pub(crate) fn resume_leaving(&mut self, now: Now, effects: &mut Effects) {
         if self.rooms.remote_occupants.pending_leaves.iter().any(|pending_leaves| pending_leaves.at.is_none())
         {
-            self.rooms
-                .remote_occupants
-                .pending_leaves
-                .iter_mut()
-                .for_each(|pending_leaves| pending_leaves.at = pending_leaves.at.or(Some(now.monotonic)));
+            for pending_leaves in self.rooms.remote_occupants.pending_leaves.iter_mut() {
+                pending_leaves.at = pending_leaves.at.or(Some(now.monotonic));
+            }
             self.schedule_self_pings(now, effects);
         }
     }
@@ -165,9 +165,9 @@ impl User {
         if let Some((address, client)) = stanza.from().zip(stanza.to()) {
             let is_confirmed = stanza.presence_type() != PresenceType::Available;
             let pending_leaves = self.rooms.remote_occupants.pending_leaves.iter_mut();
-            pending_leaves
-                .filter(|it| it.matches(client.as_str(), address.as_str()))
-                .for_each(|it| it.is_confirmed = is_confirmed);
+            for it in pending_leaves.filter(|it| it.matches(client.as_str(), address.as_str())) {
+                it.is_confirmed = is_confirmed;
+            }
         }
     }
 
@@ -195,7 +195,8 @@ impl User {
 
     /// Does the checks that are due. A client that has entered the room again is left alone.
     pub(super) fn retry_leaves(&mut self, now: Now, effects: &mut Effects) {
-        let (mut repeats, mut has_checked) = (Vec::new(), false);
+        let mut repeats = Vec::new();
+        let mut has_checked = false;
         let is_due =
             |pending_leave: &&mut PendingLeave| pending_leave.due().is_some_and(|due| due <= now.monotonic);
         for pending_leave in self.rooms.remote_occupants.pending_leaves.iter_mut().filter(is_due) {
@@ -209,7 +210,9 @@ impl User {
                 repeats.push(presence.with_to(&pending_leave.address));
             }
         }
-        repeats.into_iter().for_each(|presence| self.route(presence, effects));
+        for presence in repeats {
+            self.route(presence, effects);
+        }
         if has_checked {
             self.record_leaving(effects);
         }

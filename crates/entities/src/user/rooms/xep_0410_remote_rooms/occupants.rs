@@ -71,7 +71,9 @@ impl RemoteOccupants {
         }
         // If another process had this user, only that one knew the state of the connection.
         let next_ping = now.monotonic + if is_joined { RECONNECT_PING_DELAY } else { SELF_PING_INTERVAL };
-        let (client, address, (others, unseen)) = (client.clone(), address.clone(), Default::default());
+        let client = client.clone();
+        let address = address.clone();
+        let (others, unseen) = Default::default();
         self.occupants.push(RemoteOccupant {
             client,
             address,
@@ -128,12 +130,12 @@ mod tests {
     #[test]
     fn limit_of_nicknames_is_named_once() {
         let jid = |text| FullJid::parse(text).expect("an address");
-        let (client, mut occupants) = (jid("a@a.example/x"), RemoteOccupants::default());
+        let client = jid("a@a.example/x");
+        let mut occupants = RemoteOccupants::default();
         occupants.add(Now::default(), &client, &jid("den@b.example/ann"), true);
-        occupants
-            .occupants
-            .iter_mut()
-            .for_each(|seat| seat.others.extend((1..NICKS_MAX).map(|it| it.to_string().into())));
+        for seat in occupants.occupants.iter_mut() {
+            seat.others.extend((1..NICKS_MAX).map(|it| it.to_string().into()));
+        }
         let others = ["den@b.example/x", "den@b.example/y", "den@b.example/z"];
         let notices =
             others.map(|other| occupants.on_presence(&client, &jid(other).to_jid(), PresenceType::Available));

@@ -4,7 +4,8 @@
 //! room's server is lost before the acknowledgement. Without the proof a message would be sent again, and arrive twice
 //! or come back as an error.
 
-use crate::protocol::{InternalElement, remote::ReflectionNotice};
+use crate::protocol::InternalElement;
+use crate::protocol::remote::ReflectionNotice;
 use crate::user::User;
 use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, Now};
 use stentor_xmpp::{FullJid, MessageType, Stanza, StanzaKind};

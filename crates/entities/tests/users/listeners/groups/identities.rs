@@ -8,7 +8,9 @@ fn affiliates(scenario: &mut Scenario, client: &str, affiliation: &str) {
 
 /// The directory's entry with this id becomes the group `sales`, with one member.
 fn lists(scenario: &mut Scenario, entry: &str, client: &str) {
-    let (name, members, entry) = ("Sales".into(), people(scenario, &[client]), Some(entry.into()));
+    let name = "Sales".into();
+    let members = people(scenario, &[client]);
+    let entry = Some(entry.into());
     let edit = GroupEdit::Put { name, has_room: true, members, is_new: false, imported: None, entry };
     assert_eq!(asks(scenario, "sales", true, edit), GroupChangeOutcome::Stored(1));
 }
