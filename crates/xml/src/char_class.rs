@@ -1,4 +1,4 @@
-//! The characters and names of XML 1.0. A table of ASCII bytes answers most questions.
+//! The characters and names of XML 1.0. Most checks use a lookup table of ASCII bytes.
 
 /// Allowed as the first character of a name. `:` is excluded, because names are split at it (Namespaces in XML 1.0,
 /// 4).
@@ -9,10 +9,10 @@ pub(crate) const NAME: u8 = 1 << 1;
 pub(crate) const BLANK: u8 = 1 << 2;
 /// Plain text that needs no check: all but `<`, `&`, `>`, carriage return, control characters, and bytes above ASCII.
 pub(crate) const TEXT: u8 = 1 << 3;
-/// The same in an attribute value: all but `<`, `&`, quotes, control characters, and bytes above ASCII. Tabs and line
-/// ends are control characters here, because they are read as spaces.
+/// Needs no check in an attribute value: all but `<`, `&`, quotes, control characters, and bytes above ASCII. Tabs and
+/// line ends are control characters here, because they are read as spaces.
 pub(crate) const VALUE: u8 = 1 << 4;
-/// The same in a CDATA section: all but `]`, control characters, and bytes above ASCII.
+/// Needs no check in a CDATA section: all but `]`, control characters, and bytes above ASCII.
 pub(crate) const CDATA: u8 = 1 << 5;
 
 static CLASSES: [u8; 256] = classes();
@@ -91,13 +91,13 @@ const fn zero_bytes(word: u64) -> u64 {
     word.wrapping_sub(LOW_BITS) & !word & HIGH_BITS
 }
 
-/// Marks the bytes that equal `byte`, in the way of `zeros`.
+/// Marks the bytes that equal `byte`, as `zero_bytes` marks zeros.
 #[inline]
 const fn bytes_equal_to(word: u64, byte: u8) -> u64 {
     zero_bytes(word ^ (LOW_BITS * byte as u64))
 }
 
-/// Marks control characters, in the way of `zeros`, and bytes above ASCII.
+/// Marks control characters, as `zero_bytes` marks zeros, and bytes above ASCII.
 #[inline]
 const fn special_bytes(word: u64) -> u64 {
     let controls = word.wrapping_sub(LOW_BITS * 0x20) & !word;
@@ -110,18 +110,18 @@ const fn special_bytes(word: u64) -> u64 {
 #[inline]
 fn word_run(bytes: &[u8], class: u8, others: impl Fn(u64) -> u64) -> usize {
     let mut rest = bytes;
-    while let Some((chunk, behind)) = rest.split_first_chunk::<8>() {
+    while let Some((chunk, tail)) = rest.split_first_chunk::<8>() {
         let word = u64::from_le_bytes(*chunk);
-        let marks = special_bytes(word) | others(word);
-        if marks == 0 {
-            rest = behind;
+        let mask = special_bytes(word) | others(word);
+        if mask == 0 {
+            rest = tail;
             continue;
         }
-        let place = (marks.trailing_zeros() / 8) as usize;
-        if !chunk.get(place).is_some_and(|&byte| has_class(byte, class)) {
-            return bytes.len() - rest.len() + place;
+        let offset = (mask.trailing_zeros() / 8) as usize;
+        if !chunk.get(offset).is_some_and(|&byte| has_class(byte, class)) {
+            return bytes.len() - rest.len() + offset;
         }
-        rest = rest.get(place + 1..).unwrap_or_default();
+        rest = rest.get(offset + 1..).unwrap_or_default();
     }
     bytes.len() - rest.len() + run(rest, class)
 }
@@ -132,7 +132,7 @@ pub(crate) enum DecodedChar {
     Char(char, usize),
     /// The bytes end before the character does.
     Partial,
-    /// The bytes are no valid UTF-8.
+    /// The bytes are not valid UTF-8.
     Invalid,
 }
 
@@ -162,7 +162,7 @@ pub(crate) fn decode(bytes: &[u8]) -> DecodedChar {
 }
 
 /// The length of the common characters above ASCII at the beginning, in bytes. These are the characters of two and
-/// three bytes that XML surely allows. They include most of the world's scripts.
+/// three bytes that XML always allows. They include most of the world's scripts.
 #[inline]
 pub(crate) fn common_chars_run(bytes: &[u8]) -> usize {
     let mut length = 0;
@@ -208,11 +208,11 @@ mod tests {
     fn text_runs_end_at_special_characters() {
         let filler: Vec<u8> = (0..40_u8).map(|n| b'a' + n % 26).collect();
         for special in 0..=255_u8 {
-            for place in 0..filler.len() {
+            for offset in 0..filler.len() {
                 for next in [b'a', b'<', b'\t', 0x80, 0x1F] {
                     let mut bytes = filler.clone();
-                    bytes[place] = special;
-                    bytes.insert(place + 1, next);
+                    bytes[offset] = special;
+                    bytes.insert(offset + 1, next);
                     assert_eq!(text_run(&bytes), run(&bytes, TEXT), "{bytes:?}");
                     assert_eq!(value_run(&bytes), run(&bytes, VALUE), "{bytes:?}");
                 }

@@ -84,7 +84,7 @@ impl Element {
     /// namespace around the element.
     ///
     /// # Errors
-    /// The fault in the text, or in what follows the element. The limits are [`XmlLimits::STORED`].
+    /// The text is malformed, or something follows the element. The limits are [`XmlLimits::STORED`].
     pub fn parse(xml: &str, default_ns: &str) -> Result<Self, XmlError> {
         let mut framer = Framer::fragments(XmlLimits::STORED, default_ns);
         let mut input = xml.as_bytes();
@@ -126,18 +126,18 @@ impl Element {
         self.root().attribute(name)
     }
 
-    /// The elements directly inside it.
+    /// The direct child elements.
     pub fn children(&self) -> impl Iterator<Item = ElementRef<'_>> {
         self.root().children()
     }
 
-    /// The first element directly inside it with this name.
+    /// The first direct child element with this name.
     #[must_use]
     pub fn child(&self, name: &str, namespace: &str) -> Option<ElementRef<'_>> {
         self.root().child(name, namespace)
     }
 
-    /// The text directly inside it, as one string.
+    /// The element's own text, without that of its children, as one string.
     #[must_use]
     pub fn text(&self) -> String {
         self.root().text()
@@ -220,20 +220,23 @@ impl<'a> ElementRef<'a> {
         })
     }
 
-    /// The nodes directly inside it, with their indexes.
+    /// The direct child nodes, with their indexes.
     fn nodes(self) -> impl Iterator<Item = (usize, &'a NodeData)> + use<'a> {
         let element = self.element;
         let end = self.data().end as usize;
         let mut next = self.index + 1;
         std::iter::from_fn(move || {
             let index = next;
-            let node = (index < end).then(|| element.node(index))?;
+            if index >= end {
+                return None;
+            }
+            let node = element.node(index);
             next = (node.end as usize).max(index + 1);
             Some((index, node))
         })
     }
 
-    /// The content directly inside it, in order.
+    /// The direct child elements and text, in order.
     pub fn content(self) -> impl Iterator<Item = ElementContent<'a>> + use<'a> {
         let element = self.element;
         self.nodes().map(move |(index, node)| match node.is_text {
@@ -242,19 +245,19 @@ impl<'a> ElementRef<'a> {
         })
     }
 
-    /// The elements directly inside it.
+    /// The direct child elements.
     pub fn children(self) -> impl Iterator<Item = Self> + use<'a> {
         let element = self.element;
         self.nodes().filter(|(_, node)| !node.is_text).map(move |(index, _)| Self { element, index })
     }
 
-    /// The first element directly inside it with this name.
+    /// The first direct child element with this name.
     #[must_use]
     pub fn child(self, name: &str, namespace: &str) -> Option<Self> {
         self.children().find(|child| child.is(name, namespace))
     }
 
-    /// The text directly inside it, as one string.
+    /// The element's own text, without that of its children, as one string.
     #[must_use]
     pub fn text(self) -> String {
         let mut text = String::new();

@@ -1,6 +1,6 @@
-//! The faults in a stream's bytes.
+//! Errors in the XML of a stream.
 
-/// Why a stream's bytes were refused. The bytes after the fault were not read.
+/// Why a stream's bytes were refused. The bytes after the error were not read.
 ///
 /// Positions count from the first byte after the last [`restart`](crate::Framer::restart).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

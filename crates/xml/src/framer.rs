@@ -10,30 +10,30 @@ use crate::{XmlError, XmlLimitKind, XmlLimits};
 use declaration::XmlDeclarationScan;
 use pool::ScratchBuffer;
 
-/// Bytes that are copied to an incomplete frame before it is scanned again. Bytes after the frame's end are copied in
-/// vain.
+/// Bytes that are appended to an incomplete frame before it is scanned again. Bytes after the frame's end are copied
+/// needlessly.
 const STEP_BYTES: usize = 4096;
 
 /// Frames an endless stream: a header, first-level elements, the end. Any split of the input gives the same frames.
 ///
-/// Between frames it holds no more than the declarations of the stream header; what a frame needs besides is
-/// taken from a pool of the thread when the frame begins, and given back when [`next`](Self::next) finds no other.
+/// Between frames it holds only the declarations of the stream header. It takes a scratch buffer from a thread-local
+/// pool when a frame begins, and returns it when [`next`](Self::next) finds no further frame.
 ///
 /// ```
-/// use stentor_xml::{Frame, Framer, Limits};
-/// let mut framer = Framer::new(Limits::CLIENT);
+/// use stentor_xml::{Framer, XmlFrame, XmlLimits};
+/// let mut framer = Framer::new(XmlLimits::CLIENT);
 /// let mut read: &[u8] = b"<stream xmlns='jabber:client' to='example.net'><presence/><mess";
 /// let mut seen = Vec::new();
 /// while let Some(frame) = framer.next(&mut read)? {
 ///     match frame {
-///         Frame::Header(raw) => seen.push(raw.attribute("to").unwrap_or_default().into_owned()),
-///         Frame::Element(raw) => seen.push(raw.name().to_owned()),
-///         Frame::End => break,
+///         XmlFrame::Header(raw) => seen.push(raw.attribute("to").unwrap_or_default().into_owned()),
+///         XmlFrame::Element(raw) => seen.push(raw.name().to_owned()),
+///         XmlFrame::End => break,
 ///     }
 /// }
 /// assert_eq!(seen, ["example.net", "presence"]);
 /// assert!(framer.is_partial());
-/// # Ok::<(), stentor_xml::Error>(())
+/// # Ok::<(), stentor_xml::XmlError>(())
 /// ```
 #[derive(Debug)]
 pub struct Framer {
@@ -46,14 +46,14 @@ pub struct Framer {
     stage: FramerStage,
     /// True if a frame is incomplete.
     is_partial: bool,
-    /// True if the last frame's bytes are in the scratch.
+    /// True if the last frame's bytes are in the scratch buffer.
     is_lent: bool,
     scratch: Option<Box<ScratchBuffer>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FramerStage {
-    /// Like `Start`, but white space is allowed first. It belongs to the last stream (`</auth>` and a line feed).
+    /// Like `Start`, but allows leading white space from the previous stream (`</auth>` and a line feed).
     Restarted,
     /// At the stream's first byte, where an XML declaration is allowed.
     Start,
@@ -64,7 +64,7 @@ enum FramerStage {
     Ended,
 }
 
-/// A complete frame, if there is one, and its bytes, unless they are in the scratch.
+/// A complete frame, if there is one, and its bytes, unless they are in the scratch buffer.
 type FrameMatch<'i, T> = Option<(T, Option<&'i [u8]>)>;
 
 /// A part of a stream.
@@ -108,7 +108,7 @@ impl Framer {
         self.limits = limits;
     }
 
-    /// Forgets the stream, and all input that is no complete frame yet. A header must follow (after TLS, after SASL).
+    /// Discards the stream state and any incomplete frame. A header must follow (after TLS, after SASL).
     pub fn restart(&mut self) {
         *self = Self::new(self.limits);
         self.stage = FramerStage::Restarted;
@@ -124,7 +124,7 @@ impl Framer {
     /// stanzas is skipped, because it is a keep-alive.
     ///
     /// # Errors
-    /// The fault in the bytes. After that, the framer can only be used again after [`restart`](Self::restart).
+    /// The bytes are invalid. The framer can then only be used again after [`restart`](Self::restart).
     pub fn next<'a, 'i: 'a>(&'a mut self, input: &mut &'i [u8]) -> Result<Option<XmlFrame<'a>>, XmlError> {
         if std::mem::take(&mut self.is_lent)
             && let Some(scratch) = &mut self.scratch
@@ -269,9 +269,9 @@ impl Framer {
     ) -> Result<Option<Option<ScanTarget>>, XmlError> {
         let bytes_max = scratch.scanner.limits.stanza_bytes_max as usize;
         while !input.is_empty() {
-            let room = bytes_max.saturating_sub(scratch.buffer.len());
-            let step = input.get(..room.min(STEP_BYTES)).unwrap_or(input);
-            let kept = scratch.buffer.len();
+            let available = bytes_max.saturating_sub(scratch.buffer.len());
+            let step = input.get(..available.min(STEP_BYTES)).unwrap_or(input);
+            let previous_len = scratch.buffer.len();
             scratch.buffer.extend_from_slice(step);
             let buffer = std::mem::take(&mut scratch.buffer);
             let found = self.scan(scratch, &buffer);
@@ -279,7 +279,7 @@ impl Framer {
             if let Some(target) = found? {
                 let end = scratch.scanner.position;
                 scratch.buffer.truncate(end);
-                *input = input.get(end.saturating_sub(kept)..).unwrap_or_default();
+                *input = input.get(end.saturating_sub(previous_len)..).unwrap_or_default();
                 return Ok(Some(target));
             }
             if scratch.buffer.len() >= bytes_max {

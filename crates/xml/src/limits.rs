@@ -9,7 +9,7 @@ pub struct XmlLimits {
     pub depth_max: u16,
     /// Attributes of one element. Namespace declarations do not count.
     pub attributes_max: u16,
-    /// Namespace declarations that are valid at the same time. The stream header has the same limit of its own.
+    /// Namespace declarations that are in scope at the same time. The limit applies separately to the stream header.
     pub namespaces_max: u16,
     /// Elements in one stanza, including itself. A fortieth of them may be first-level children, or 200 if that is
     /// more.
@@ -72,9 +72,9 @@ impl Default for XmlLimits {
 pub(crate) const REFERENCE_BYTES_MAX: usize = 16;
 /// Bytes of an XML declaration. Common ones have less than 60.
 pub(crate) const DECLARATION_BYTES_MAX: usize = 256;
-/// Scratches in the pool of a thread.
+/// Scratch buffers in the pool of a thread.
 pub(crate) const POOL_MAX: usize = 16;
-/// The largest buffer in a pooled scratch, in bytes. Larger ones are freed.
+/// The largest scratch buffer that is pooled, in bytes. Larger ones are freed.
 pub(crate) const POOLED_BYTES_MAX: usize = 16 * 1024;
 
 const _: () = assert!(XmlLimits::SERVER.stanza_bytes_max < XmlLimits::STORED.stanza_bytes_max);

@@ -1,4 +1,4 @@
-//! The scanner's notes on an element: its start tag and its first-level children.
+//! The outline that the scanner records for an element: its start tag and its first-level children.
 
 use crate::element::Element;
 use crate::{XML_NS, unescape};
@@ -75,7 +75,7 @@ pub(crate) struct AttributeSpans {
     pub(crate) is_plain: bool,
 }
 
-/// A valid namespace declaration.
+/// A namespace declaration that is in scope.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NamespaceBinding {
     pub(crate) prefix: OutlineSpan,
@@ -120,7 +120,7 @@ pub struct ElementOutline {
 pub struct RawElement<'a> {
     /// From `<` to `>`. For a stream header, only the start tag.
     pub bytes: &'a str,
-    /// The scanner's notes.
+    /// The positions that the scanner has recorded.
     pub outline: &'a ElementOutline,
 }
 
@@ -376,7 +376,7 @@ impl<'a> RawElement<'a> {
         self.declarations().skip(self.outline.inherited)
     }
 
-    /// All declarations that are valid inside the element. An empty prefix stands for the default namespace.
+    /// All declarations that are in scope inside the element. An empty prefix stands for the default namespace.
     fn declarations(&self) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
         let element = *self;
         let bindings = self.outline.bindings.iter();

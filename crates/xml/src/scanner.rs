@@ -13,7 +13,7 @@ mod text;
 use crate::outline::{AttributeSpans, ChildSpans, ElementOutline, NamespaceBinding, OutlineSpan, QName};
 use crate::{XmlError, XmlLimitKind, XmlLimits};
 
-/// The place of the next byte in the syntax.
+/// The position of the next byte in the XML grammar.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum ScannerState {
     /// At a `<`.
@@ -56,7 +56,7 @@ pub(crate) enum ScanProgress {
     Done,
 }
 
-/// The result of a state.
+/// The result of running one scanner state.
 enum ScanStep {
     Next,
     More,
@@ -102,7 +102,7 @@ pub(crate) struct XmlScanner {
     open: Vec<OpenElement>,
     /// The name of the element around the target. Empty if there is none.
     parent: OutlineSpan,
-    /// Its local name and its namespace.
+    /// The local name and the namespace of `parent`.
     parent_local: OutlineSpan,
     parent_namespace: OutlineSpan,
     inherited_default: u32,
@@ -190,7 +190,7 @@ impl XmlScanner {
         }
     }
 
-    /// The approximate memory of its vectors in bytes.
+    /// The approximate memory of the scanner's vectors, in bytes.
     pub(crate) fn held_bytes(&self) -> usize {
         let outline = &self.outline;
         outline.text.capacity()

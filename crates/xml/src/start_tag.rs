@@ -3,8 +3,8 @@
 use memchr::memchr;
 
 /// The names and values of the attributes of the tag at the beginning of `text`. Values keep their escapes, and names
-/// their prefixes. So this suits tags that the program has written itself, where each message would otherwise pay for
-/// an [`Element`](crate::Element). On text that is not well-formed, the list ends early.
+/// their prefixes. This is meant for tags that the program has written itself, and avoids building an
+/// [`Element`](crate::Element) for each message. On text that is not well-formed, the list ends early.
 pub fn raw_attributes(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -12,8 +12,8 @@ pub fn raw_attributes(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
         let (before, quoted) =
             rest.split_at_checked(rest.iter().position(|byte| matches!(byte, b'\'' | b'"' | b'>'))?)?;
         let (quote, quoted) = quoted.split_first().filter(|(quote, _)| **quote != b'>')?;
-        let (value, behind) = quoted.split_at_checked(memchr(*quote, quoted)?)?;
-        rest = behind.get(1..)?;
+        let (value, tail) = quoted.split_at_checked(memchr(*quote, quoted)?)?;
+        rest = tail.get(1..)?;
         let name = before.strip_suffix(b"=")?;
         Some((name.get(name.iter().rposition(|byte| *byte == b' ')? + 1..)?, value))
     })

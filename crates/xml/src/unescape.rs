@@ -13,7 +13,7 @@ pub(crate) enum CharReference {
     Partial,
     /// A reference to an entity that is not one of XML's five.
     OtherEntity,
-    /// It is no reference, or stands for a character that XML does not allow.
+    /// Not a reference, or a reference to a character that XML does not allow.
     Invalid,
 }
 
@@ -53,7 +53,10 @@ fn character(number: &str) -> Option<char> {
     // from_str_radix would also accept a sign.
     let (digits, radix) = number.strip_prefix('x').map_or((number, 10), |hex| (hex, 16));
     let is_number = digits.bytes().all(|b| b.is_ascii_hexdigit());
-    let code = is_number.then(|| u32::from_str_radix(digits, radix).ok())??;
+    if !is_number {
+        return None;
+    }
+    let code = u32::from_str_radix(digits, radix).ok()?;
     char::from_u32(code).filter(|&c| char_class::is_xml_char(c))
 }
 
@@ -135,7 +138,7 @@ mod tests {
     fn reads_references() {
         let check = |input: &str, expected: Option<char>| {
             let found = match reference(input.as_bytes()) {
-                CharReference::Char(c, length) => Some(c).filter(|_| length == input.len()),
+                CharReference::Char(c, length) if length == input.len() => Some(c),
                 _ => None,
             };
             assert_eq!(found, expected, "{input}");

@@ -16,7 +16,7 @@ pub fn escape_attribute(value: &str, out: &mut String) {
     escape(value, (char_class::value_run, |_: &[u8]| 0), in_attribute, |part| out.push_str(part));
 }
 
-/// Like [`escape_attribute`], to bytes.
+/// Appends an attribute value to a byte buffer, escaped as by [`escape_attribute`].
 #[inline]
 pub fn escape_attribute_to(value: &str, out: &mut Vec<u8>) {
     escape(value, (char_class::value_run, |_: &[u8]| 0), in_attribute, |part| {
@@ -51,18 +51,18 @@ fn in_attribute(byte: u8) -> Option<&'static str> {
     }
 }
 
-/// Passes the escaped text to `push`. `plain` returns the number of bytes at the beginning that need no check,
-/// and `again` those behind a replacement.
+/// Passes the escaped text to `push`. `initial_run` returns the number of bytes at the beginning that need no check,
+/// and `next_run` the number of such bytes after a replacement.
 #[inline]
 fn escape(
     text: &str,
-    (plain, again): (impl Fn(&[u8]) -> usize, impl Fn(&[u8]) -> usize),
+    (initial_run, next_run): (impl Fn(&[u8]) -> usize, impl Fn(&[u8]) -> usize),
     replacement: impl Fn(u8) -> Option<&'static str>,
     mut push: impl FnMut(&str),
 ) {
     let bytes = text.as_bytes();
     let mut copied = 0;
-    let mut position = plain(bytes);
+    let mut position = initial_run(bytes);
     while let Some(&byte) = bytes.get(position) {
         // U+FFFE and U+FFFF are EF BF BE and EF BF BF.
         let (replacement, length) = match replacement(byte) {
@@ -77,7 +77,7 @@ fn escape(
         push(replacement);
         position += length;
         copied = position;
-        position += again(bytes.get(position..).unwrap_or_default());
+        position += next_run(bytes.get(position..).unwrap_or_default());
     }
     push(text.get(copied..).unwrap_or_default());
 }

@@ -16,7 +16,7 @@ fn count(bytes: isize) {
     // A thread that is ending is no longer counted.
     let _ = HELD.try_with(|held| {
         held.set(held.get() + bytes);
-        let _ = PEAK.try_with(|most| most.set(most.get().max(held.get())));
+        let _ = PEAK.try_with(|peak| peak.set(peak.get().max(held.get())));
     });
 }
 
@@ -42,7 +42,7 @@ static ALLOCATOR: PeakMemoryAllocator = PeakMemoryAllocator;
 const HEADER: &str = "<stream:stream xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'>";
 
 /// Sends `start` and then `unit` repeatedly, in pieces, until the framer refuses it or a million bytes are sent.
-/// Returns the number of bytes sent, and the most bytes held at a time.
+/// Returns the number of bytes sent, and the peak number of bytes held.
 fn flood(start: &str, unit: &str, piece_bytes: usize) -> (usize, usize) {
     let document = format!("{HEADER}{start}{}", unit.repeat(1_000_000 / unit.len()));
     let before = HELD.get();
@@ -84,17 +84,17 @@ fn s021_memory_is_at_most_eight_times_the_input() {
     ];
     for (start, unit) in floods {
         for piece_bytes in [1, 1000, 100_000] {
-            let (sent, most) = flood(start, unit, piece_bytes);
-            assert!(most <= 8 * sent + FLOOR_BYTES, "S021: {start}{unit}: {sent} bytes sent, {most} held");
+            let (sent, peak) = flood(start, unit, piece_bytes);
+            assert!(peak <= 8 * sent + FLOOR_BYTES, "S021: {start}{unit}: {sent} bytes sent, {peak} held");
         }
     }
 }
 
 #[test]
 fn s017_a_stanza_is_held_once() {
-    let (sent, most) = flood("<a>", "x", 1);
+    let (sent, peak) = flood("<a>", "x", 1);
     assert!(sent <= XmlLimits::CLIENT.stanza_bytes_max as usize + HEADER.len(), "S017: {sent}");
-    assert!(most < 1024 * 1024, "S017: {most}");
+    assert!(peak < 1024 * 1024, "S017: {peak}");
 }
 
 #[test]
@@ -120,9 +120,9 @@ fn s020_an_idle_stream_holds_its_declarations_only() {
 /// Memory, beyond eight times its bytes, for the tree of a stanza with the maximum number of elements.
 const TREE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// The tree in which the server looks at a request. It does not belong to a connection. An arbiter has at most one,
-/// and drops it after the answer. Small elements need up to 32 times their bytes, but the limit on their number
-/// bounds the total.
+/// The server parses a request into a tree, which does not belong to a connection. An arbiter has at most one, and
+/// drops it after the response. Small elements need up to 32 times their bytes, but the limit on their number bounds
+/// the total.
 #[test]
 fn s021_a_tree_is_bounded_by_its_bytes() {
     for unit in
@@ -138,13 +138,13 @@ fn s021_a_tree_is_bounded_by_its_bytes() {
         let before = HELD.get();
         PEAK.set(before);
         let element = raw.to_element();
-        let most = usize::try_from(PEAK.get() - before).expect("more than before");
+        let peak = usize::try_from(PEAK.get() - before).expect("more than before");
         drop(element);
         assert_eq!(HELD.get(), before, "S021: {unit}: gone with the tree");
-        println!("S021: {unit}: {:.1} for each byte", most as f64 / document.len() as f64);
+        println!("S021: {unit}: {:.1} for each byte", peak as f64 / document.len() as f64);
         assert!(
-            most <= 8 * document.len() + TREE_BYTES_MAX,
-            "S021: {unit}: {} bytes, {most} held",
+            peak <= 8 * document.len() + TREE_BYTES_MAX,
+            "S021: {unit}: {} bytes, {peak} held",
             document.len()
         );
     }

@@ -22,8 +22,8 @@ use std::iter;
 /// assert_eq!(out, "<query xmlns='jabber:iq:roster' ver='3'><item jid='romeo@example.net'/></query>");
 /// ```
 ///
-/// Names are given by the program and must be names; characters in values and text that XML cannot carry are written
-/// as U+FFFD.
+/// Names come from the program and must be valid XML names. Characters in values and text that XML cannot represent
+/// are written as U+FFFD.
 #[derive(Debug)]
 pub struct ElementBuilder {
     builder: TreeBuilder,
@@ -103,7 +103,7 @@ impl Default for TreeBuilder {
     }
 }
 
-/// An index. Limits keep received elements below 2^31 bytes, and the program's own are far smaller.
+/// Converts a length to an index. Limits keep received elements below 2^31 bytes, and generated ones are far smaller.
 fn index(length: usize) -> u32 {
     u32::try_from(length).unwrap_or(u32::MAX)
 }
@@ -115,10 +115,10 @@ impl TreeBuilder {
         TextRange { start, end: index(self.element.text.len()) }
     }
 
-    /// Stores a namespace. Mostly it is that of the surrounding element, which is stored already.
+    /// Stores a namespace. Usually it is that of the parent element, which is already stored.
     fn store_namespace(&mut self, namespace: &str) -> TextRange {
-        let around = self.open.last().map(|&parent| self.element.node(parent).namespace);
-        match around {
+        let parent_namespace = self.open.last().map(|&parent| self.element.node(parent).namespace);
+        match parent_namespace {
             Some(range) if self.element.str(range) == namespace => range,
             _ => self.store_text(namespace),
         }
@@ -197,21 +197,22 @@ impl TreeBuilder {
             return;
         }
         if range.end as usize == self.element.attributes.len() {
-            return self.add_attribute(namespace, name, value);
+            self.add_attribute(namespace, name, value);
+            return;
         }
         let namespace = if namespace.is_empty() { TextRange::default() } else { self.store_text(namespace) };
         let data = AttributeData { namespace, name: self.store_text(name), value: self.store_text(value) };
         self.is_in_text = false;
         self.element.attributes.insert(range.end as usize, data);
-        for (position, element_ref) in self.element.nodes.iter_mut().enumerate().skip(opened) {
-            element_ref.attributes.end += u32::from(!element_ref.is_text);
-            element_ref.attributes.start += u32::from(!element_ref.is_text && position != opened);
+        for (position, node) in self.element.nodes.iter_mut().enumerate().skip(opened) {
+            node.attributes.end += u32::from(!node.is_text);
+            node.attributes.start += u32::from(!node.is_text && position != opened);
         }
     }
 
     /// Appends a copy of an element with its content.
     pub(super) fn copy(&mut self, source: ElementRef<'_>) {
-        let around = self.open.len();
+        let outer_depth = self.open.len();
         let mut ends = Vec::new();
         let element = source.element;
         for position in source.index..source.data().end as usize {
@@ -230,7 +231,7 @@ impl TreeBuilder {
             }
             ends.push(element_ref.data().end as usize);
         }
-        while self.open.len() > around {
+        while self.open.len() > outer_depth {
             self.close();
         }
     }
@@ -245,11 +246,11 @@ impl TreeBuilder {
 }
 
 impl Element {
-    /// Builds an element from text that a framer has validated, without checking it again. `around` has the
+    /// Builds an element from text that a framer has validated, without checking it again. `outer` has the
     /// surrounding declarations, as prefix and namespace. An empty prefix stands for the default namespace. For any
     /// other text, the result is an arbitrary or empty element.
-    pub fn from_validated<'a>(xml: &str, around: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        Self::from_validated_in(xml, iter::once(("xml", XML_NS)).chain(around))
+    pub fn from_validated<'a>(xml: &str, outer: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        Self::from_validated_in(xml, iter::once(("xml", XML_NS)).chain(outer))
     }
 
     /// Builds the first element of a text that the scanner has validated. A start tag is enough. `outer` has the

@@ -14,21 +14,21 @@ struct PendingEndTag<'a> {
 }
 
 impl Element {
-    /// Appends the element as XML. `default_ns` must be the default namespace at this place. No prefixes need to be
-    /// declared.
+    /// Appends the element as XML. `default_ns` must be the default namespace at the insertion point. No prefixes need
+    /// to be declared.
     pub fn write_to(&self, default_ns: &str, out: &mut String) {
         self.root().write_to(default_ns, out);
     }
 }
 
 impl ElementRef<'_> {
-    /// Appends the element as XML. `default_ns` must be the default namespace at this place. No prefixes need to be
-    /// declared.
+    /// Appends the element as XML. `default_ns` must be the default namespace at the insertion point. No prefixes need
+    /// to be declared.
     pub fn write_to(self, default_ns: &str, out: &mut String) {
         let element = self.element;
-        let mut tag: Vec<PendingEndTag<'_>> = Vec::new();
+        let mut open_tags: Vec<PendingEndTag<'_>> = Vec::new();
         for index in self.index..self.data().end as usize {
-            while let Some(last) = tag.pop_if(|last| last.end <= index) {
+            while let Some(last) = open_tags.pop_if(|last| last.end <= index) {
                 write_end(&last, out);
             }
             let element_ref = ElementRef { element, index };
@@ -36,19 +36,19 @@ impl ElementRef<'_> {
                 escape_text(element_ref.name(), out);
                 continue;
             }
-            let around = tag.last().map_or(default_ns, |last| last.default);
+            let outer_namespace = open_tags.last().map_or(default_ns, |last| last.default);
             let is_xml = element_ref.namespace() == XML_NS;
-            element_ref.write_start(around, is_xml, out);
+            element_ref.write_start(outer_namespace, is_xml, out);
             let end = element_ref.data().end as usize;
             if end == index + 1 {
                 out.push_str("/>");
                 continue;
             }
             out.push('>');
-            let default = if is_xml { around } else { element_ref.namespace() };
-            tag.push(PendingEndTag { end, name: element_ref.name(), is_xml, default });
+            let default = if is_xml { outer_namespace } else { element_ref.namespace() };
+            open_tags.push(PendingEndTag { end, name: element_ref.name(), is_xml, default });
         }
-        while let Some(last) = tag.pop() {
+        while let Some(last) = open_tags.pop() {
             write_end(&last, out);
         }
     }

@@ -18,20 +18,20 @@ thread_local! {
     static POOL: RefCell<Vec<Box<ScratchBuffer>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A scratch without data of any stream.
+/// Returns a scratch buffer that holds no data of any stream.
 pub(super) fn acquire() -> Box<ScratchBuffer> {
-    // If the pool is not available, because the thread is ending, another scratch is created.
+    // If the pool is not available, because the thread is ending, a new scratch buffer is created.
     POOL.try_with(|pool| pool.borrow_mut().pop()).ok().flatten().unwrap_or_default()
 }
 
-/// Returns a scratch to the pool, for the next frame of any stream.
+/// Returns a scratch buffer to the pool, for the next frame of any stream.
 pub(super) fn release(mut scratch: Box<ScratchBuffer>) {
     scratch.buffer.clear();
     scratch.has_inherited = false;
     if scratch.buffer.capacity() > POOLED_BYTES_MAX || scratch.scanner.held_bytes() > POOLED_BYTES_MAX {
         return;
     }
-    // If the pool is not available, the scratch is dropped.
+    // If the pool is not available, the scratch buffer is dropped.
     let _ = POOL.try_with(|pool| {
         let mut pool = pool.borrow_mut();
         if pool.len() < POOL_MAX {

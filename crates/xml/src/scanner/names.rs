@@ -44,8 +44,8 @@ impl XmlScanner {
         } else {
             self.has_prefixed_attributes = true;
         }
-        let mine = self.outline.attributes.get(self.attributes..).unwrap_or_default();
-        if mine.len() >= usize::from(self.limits.attributes_max) {
+        let tag_attributes = self.outline.attributes.get(self.attributes..).unwrap_or_default();
+        if tag_attributes.len() >= usize::from(self.limits.attributes_max) {
             return Err(XmlError::XmlLimitKind(XmlLimitKind::Attributes));
         }
         // XML 1.0 3.1: attribute names are unique. Names that differ only in the prefix are compared at the end of
@@ -57,7 +57,7 @@ impl XmlScanner {
             let end = other.name.local.end();
             end - start == length && bytes.get(start..end) == whole
         };
-        if mine.iter().any(is_same) {
+        if tag_attributes.iter().any(is_same) {
             return Err(self.malformed());
         }
         self.outline.attributes.push(AttributeSpans {
@@ -83,8 +83,8 @@ impl XmlScanner {
         if uri.is_empty() && !name.is_empty() {
             return Err(self.bad_prefix());
         }
-        let mine = self.outline.bindings.get(self.bindings..).unwrap_or_default();
-        if mine.iter().any(|other| other.prefix.slice(bytes, text) == name) {
+        let tag_bindings = self.outline.bindings.get(self.bindings..).unwrap_or_default();
+        if tag_bindings.iter().any(|other| other.prefix.slice(bytes, text) == name) {
             return Err(self.malformed());
         }
         if self.outline.bindings.len() - self.outline.inherited >= usize::from(self.limits.namespaces_max) {
@@ -97,7 +97,7 @@ impl XmlScanner {
         Ok(())
     }
 
-    /// The namespace in a declaration. Mostly it is the value itself, without escapes.
+    /// The namespace in a declaration. Usually it is the value itself, without escapes.
     fn namespace_name(&mut self, bytes: &[u8], value: OutlineSpan) -> Result<OutlineSpan, XmlError> {
         if self.is_plain {
             return Ok(value);
@@ -158,11 +158,11 @@ impl XmlScanner {
             let text = &self.outline.text;
             let earlier = self.outline.attributes.get(self.attributes..position).unwrap_or_default();
             // Namespaces in XML 1.0, 6.3: attributes are unique by namespace and local name.
-            let is_repeated = earlier.iter().any(|other| {
+            let is_duplicate = earlier.iter().any(|other| {
                 other.name.local.slice(bytes, text) == attribute.name.local.slice(bytes, text)
                     && other.namespace.slice(bytes, text) == namespace.slice(bytes, text)
             });
-            if is_repeated {
+            if is_duplicate {
                 return Err(self.malformed());
             }
             if let Some(attribute) = self.outline.attributes.get_mut(position) {

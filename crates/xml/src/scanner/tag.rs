@@ -91,7 +91,7 @@ impl XmlScanner {
     }
 
     /// Reads a common attribute in one step: it is complete, and has no colon in its name, no white space around its
-    /// `=`, and no escapes. Returns false for others, which the states read.
+    /// `=`, and no escapes. Returns false for other attributes, which the state machine reads.
     #[inline]
     fn try_simple_attribute(&mut self, bytes: &[u8]) -> Result<bool, XmlError> {
         let rest = bytes.get(self.position..).unwrap_or_default();
@@ -307,7 +307,7 @@ impl XmlScanner {
         }
     }
 
-    /// The last name.
+    /// The name that was read last.
     pub(super) fn qname(&self) -> QName {
         let end = self.position;
         if self.colon == 0 {

@@ -131,9 +131,9 @@ impl XmlScanner {
         if rest.first().is_some_and(u8::is_ascii) {
             return Err(self.malformed());
         }
-        let usual = char_class::common_chars_run(rest);
-        if usual > 0 {
-            return Ok(Some(usual));
+        let common_length = char_class::common_chars_run(rest);
+        if common_length > 0 {
+            return Ok(Some(common_length));
         }
         match char_class::decode(rest) {
             DecodedChar::Char(c, length) if char_class::is_xml_char(c) => Ok(Some(length)),

@@ -1,5 +1,5 @@
-//! Other parsers read everything that the framer accepts in the same way. The same holds for the text that an element
-//! writes of it.
+//! Checks that other parsers read everything that the framer accepts as the framer does, both in its original form
+//! and after it was written again.
 
 mod clients;
 
@@ -94,8 +94,8 @@ fn elements_accepted_by_others_are_accepted() {
         // Text beside the element is an error on a stream, but not for a parser.
         let is_one_element =
             matches!(by_rxml.get(1), Some(ParserEvent::Start(..))) && fragment.ends_with('>');
-        let is_stream = |events: &ParserEvent| {
-            matches!(events, ParserEvent::Start(namespace, name, _)
+        let is_stream = |event: &ParserEvent| {
+            matches!(event, ParserEvent::Start(namespace, name, _)
                 if namespace == "http://etherx.jabber.org/streams" && name == "stream")
         };
         if is_one_element {

@@ -1,4 +1,4 @@
-//! The framer against other parsers, and with hostile input. `memory.rs` is a program of its own.
+//! Tests the framer against other parsers, and with hostile input. `memory.rs` is a separate test binary.
 
 #[path = "../support/by_rxml.rs"]
 mod by_rxml;

@@ -7,23 +7,23 @@ use rxml::Parse;
 pub(crate) fn rxml(document: &str) -> Option<Vec<ParserEvent>> {
     let mut parser = rxml::Parser::new();
     let mut input = document.as_bytes();
-    let mut parser_event = Vec::new();
+    let mut events = Vec::new();
     loop {
         match parser.parse(&mut input, true) {
             Ok(Some(rxml::Event::StartElement(_, (namespace, name), attributes))) => {
                 let attributes = attributes.iter().map(|((namespace, name), value)| {
                     (namespace.as_str().to_owned(), name.to_string(), value.clone())
                 });
-                parser_event.push(ParserEvent::Start(
+                events.push(ParserEvent::Start(
                     namespace.as_str().to_owned(),
                     name.to_string(),
                     attributes.collect(),
                 ));
             }
-            Ok(Some(rxml::Event::EndElement(_))) => parser_event.push(ParserEvent::End),
-            Ok(Some(rxml::Event::Text(_, text))) => push_text(&mut parser_event, &text),
+            Ok(Some(rxml::Event::EndElement(_))) => events.push(ParserEvent::End),
+            Ok(Some(rxml::Event::Text(_, text))) => push_text(&mut events, &text),
             Ok(Some(rxml::Event::XmlDeclaration(..))) => {}
-            Ok(None) => return Some(parser_event),
+            Ok(None) => return Some(events),
             Err(_) => return None,
         }
     }

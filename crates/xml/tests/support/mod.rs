@@ -163,16 +163,16 @@ fn end(seeded_rng: &mut SeededRng, hostile: bool, open: &mut Vec<&str>, out: &mu
 /// Changes a few bytes.
 pub(crate) fn damage(seeded_rng: &mut SeededRng, bytes: &mut Vec<u8>) {
     for _ in 0..1 + seeded_rng.below(3) {
-        let place = seeded_rng.below(bytes.len().max(1));
+        let offset = seeded_rng.below(bytes.len().max(1));
         match seeded_rng.below(4) {
             0 => {
-                for byte in bytes.iter_mut().skip(place).take(1) {
+                if let Some(byte) = bytes.get_mut(offset) {
                     *byte = seeded_rng.next() as u8;
                 }
             }
-            1 if place < bytes.len() => drop(bytes.remove(place)),
-            2 => bytes.insert(place, seeded_rng.pick(b"<>&;'\"/=: ]!?\0\xC3\xFF\xED\xA0a")),
-            _ => bytes.truncate(place),
+            1 if offset < bytes.len() => drop(bytes.remove(offset)),
+            2 => bytes.insert(offset, seeded_rng.pick(b"<>&;'\"/=: ]!?\0\xC3\xFF\xED\xA0a")),
+            _ => bytes.truncate(offset),
         }
     }
 }

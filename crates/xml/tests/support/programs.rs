@@ -11,8 +11,8 @@ pub(crate) const PARSERS: [&str; 3] = ["expat", "libxml2", "stax"];
 
 /// The Python that the scripts have installed, or else any other.
 fn python() -> PathBuf {
-    let made = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("oracles").join("bin/python");
-    if made.exists() { made } else { PathBuf::from("python3") }
+    let installed = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("oracles").join("bin/python");
+    if installed.exists() { installed } else { PathBuf::from("python3") }
 }
 
 fn program(parser: &str) -> Command {
@@ -56,8 +56,8 @@ pub(crate) fn read(parser: &str, documents: &[String]) -> Vec<String> {
 }
 
 /// The events in the format of `read.py` and `Read.java`.
-pub(crate) fn line_of(parser_event: &[ParserEvent]) -> String {
-    let events = parser_event.iter().map(|event| match event {
+pub(crate) fn line_of(parser_events: &[ParserEvent]) -> String {
+    let events = parser_events.iter().map(|event| match event {
         ParserEvent::Start(namespace, name, attributes) => {
             let attributes = attributes.iter().flat_map(|(namespace, name, value)| [namespace, name, value]);
             let fields = [namespace, name].into_iter().chain(attributes).map(String::as_str);
@@ -81,8 +81,8 @@ fn declares_uris(text: &str) -> bool {
         let quote = rest.find(['\'', '"'])?;
         rest.get(quote + 1..)?.split(rest.get(quote..=quote)?).next()
     });
-    let is_of_uris = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?#@!$&()*+,;=".contains(&byte);
+    let is_uri_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?#@!$&()*+,;=".contains(&byte);
     let has_scheme =
         |value: &str| ["urn:", "http://", "jabber:"].iter().any(|scheme| value.starts_with(scheme));
-    values.into_iter().all(|value| has_scheme(value) && value.bytes().all(is_of_uris))
+    values.into_iter().all(|value| has_scheme(value) && value.bytes().all(is_uri_byte))
 }

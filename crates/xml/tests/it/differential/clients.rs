@@ -6,8 +6,8 @@ use crate::support::{HEADER, SeededRng, damage, stanza};
 
 const DOCUMENTS: u64 = 8_000;
 
-/// Checks that this parser reads accepted documents in the same way as we do, and also the text that we write of
-/// them.
+/// Checks that this parser reads accepted documents as we do, both in their original form and after we have written
+/// them again.
 fn agrees(parser: &str) {
     let mut documents = Vec::new();
     let mut expected = Vec::new();
@@ -20,13 +20,13 @@ fn agrees(parser: &str) {
         let Some((element, text)) = framed(&fragment).filter(|(_, text)| takes(parser, text)) else {
             continue;
         };
-        let mut said = Vec::new();
-        ours(element.root(), &mut said);
+        let mut events = Vec::new();
+        ours(element.root(), &mut events);
         let mut written = String::new();
         element.write_to("", &mut written);
-        let line = line_of(&said);
-        // The text as it arrived, inside its stream. The first and the last event are the start and the end of that
-        // stream.
+        let line = line_of(&events);
+        // The text as it was received, inside its stream. The first and the last event are the start and the end of
+        // that stream.
         documents.push(format!("{HEADER}{text}</stream:stream>"));
         expected.push(line.clone());
         documents.push(written);
@@ -45,5 +45,7 @@ fn agrees(parser: &str) {
 #[test]
 #[ignore = "needs Java, lxml"]
 fn s010_clients_read_the_same() {
-    crate::programs::PARSERS.into_iter().for_each(agrees);
+    for parser in crate::programs::PARSERS {
+        agrees(parser);
+    }
 }
