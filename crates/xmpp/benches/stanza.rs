@@ -1,8 +1,8 @@
 //! Measures the handling of typical chat stanzas, and compares it with other parsers.
 //!
 //! For Stentor, it measures everything: framing, all checks, reading the addresses, setting `from`, and writing. The
-//! other parsers only read the same bytes. The ratios at the end compare the best of many short runs, which take
-//! turns in one process.
+//! other parsers only read the same bytes. The ratios at the end compare the best of many short runs, which
+//! alternate in one process.
 
 use criterion::{Criterion, Throughput};
 use quick_xml::events::Event;

@@ -1,7 +1,7 @@
-//! Addresses (RFC 7622). An address is prepared once, when it enters, and then only compared byte by byte.
+//! Addresses (RFC 7622). An address is prepared once, when it is parsed, and then only compared byte by byte.
 //! A part that RFC 7622 refuses is still accepted if the older RFC 6122 allows it, as other servers do.
 //!
-//! All copies of an address share one allocation, in any of the three types. Cloning only counts a reference. The
+//! All copies of an address share one allocation, in any of the three types. Cloning only increments a count. The
 //! bare address of a full one is a shorter view of the same text.
 
 mod address;
@@ -30,7 +30,7 @@ pub use prepare::{
 #[derive(Clone)]
 pub struct Jid(JidRepr);
 
-/// An address without a resource. If it is made of a `Jid` or `FullJid`, it shares their allocation.
+/// An address without a resource. If it is derived from a `Jid` or `FullJid`, it shares their allocation.
 #[derive(Clone)]
 pub struct BareJid(JidRepr);
 
@@ -98,7 +98,7 @@ impl Jid {
         self.0.resource().is_none()
     }
 
-    /// True if the JID surely needs no escapes in an attribute.
+    /// True if the JID is known to need no escapes in an attribute.
     pub(crate) fn is_plain(&self) -> bool {
         self.0.is_plain()
     }
@@ -160,7 +160,7 @@ impl BareJid {
         Self(self.0.to_domain())
     }
 
-    /// The same address as a `Jid`. It shares the allocation, unless that also has a resourcepart.
+    /// Converts the address to a `Jid`. It shares the allocation, unless the allocation also holds a resourcepart.
     pub fn to_jid(&self) -> Jid {
         Jid(self.0.to_bare())
     }
@@ -219,7 +219,7 @@ impl FullJid {
         BareJid(self.0.clone())
     }
 
-    /// The same address as a `Jid`. It shares the allocation.
+    /// Converts the address to a `Jid`. It shares the allocation.
     pub fn to_jid(&self) -> Jid {
         Jid(self.0.clone())
     }

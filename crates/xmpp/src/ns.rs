@@ -28,9 +28,10 @@ pub const BIND2: &str = "urn:xmpp:bind:0";
 pub const FAST: &str = "urn:xmpp:fast:0";
 /// Tokens of invitations (XEP-0379).
 pub const PARS: &str = "urn:xmpp:pars:0";
-/// The stream feature of registration with such a token (XEP-0445).
+/// The stream feature of registration with an invitation token (XEP-0445).
 pub const INVITED_REGISTRATION: &str = "urn:xmpp:ibr-token:0";
-/// The same feature under the name that Conversations looks for. Prosody also announces both.
+/// The stream feature of registration by invitation, under the name that Conversations looks for. Prosody also
+/// announces both names.
 pub const INVITED_REGISTRATION_LEGACY: &str = "urn:xmpp:invite";
 /// XEP-0050: ad-hoc commands.
 pub const COMMANDS: &str = "http://jabber.org/protocol/commands";

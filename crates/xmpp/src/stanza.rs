@@ -1,4 +1,4 @@
-//! Stanzas (RFC 6120 8). The header is parsed once, and the payload stays the validated bytes that arrived.
+//! Stanzas (RFC 6120 8). The header is parsed once, and the payload is kept as the validated bytes that were received.
 //!
 //! A stanza is cheap to move and to clone, because its addresses and its content are shared. The content is the text
 //! from the framer, with an index of the first-level children. So routing needs no parsing. Another address, id or
@@ -32,11 +32,11 @@ pub enum StanzaKind {
 pub enum MessageType {
     /// A message of a one-to-one conversation.
     Chat,
-    /// An error that answers a message.
+    /// An error in response to a message.
     Error,
     /// A message of a room.
     Groupchat,
-    /// A message that expects no answer.
+    /// A message that expects no reply.
     Headline,
     /// Any other message. This is the default.
     Normal,
@@ -47,11 +47,11 @@ pub enum MessageType {
 pub enum PresenceType {
     /// No `type`: available for communication.
     Available,
-    /// Answers a presence stanza.
+    /// An error in response to a presence stanza.
     Error,
-    /// Asks for the current presence.
+    /// Requests the current presence.
     Probe,
-    /// Asks for a subscription.
+    /// Requests a subscription.
     Subscribe,
     /// Grants a subscription.
     Subscribed,
@@ -66,11 +66,11 @@ pub enum PresenceType {
 /// The type of an iq (RFC 6120 8.2.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum IqType {
-    /// Answers a request that failed.
+    /// The response to a request that failed.
     Error,
-    /// Asks for something.
+    /// Requests information.
     Get,
-    /// Answers a request.
+    /// The response to a request that succeeded.
     Result,
     /// Changes something.
     Set,

@@ -5,7 +5,7 @@ use crate::BareJid;
 
 /// The beginning of a guest's localpart.
 const PREFIX: &str = "guest-";
-/// Separates a stream from the digits of a guest's address.
+/// Separates the stream's secret from the digits of a guest's address in a resumption id.
 const STREAM_SEPARATOR: char = '-';
 /// Random bytes in an address.
 const BYTES: usize = 16;
@@ -27,20 +27,22 @@ fn digits(address: &BareJid) -> Option<&str> {
     digits.filter(|digits| digits.len() == 2 * BYTES && digits.bytes().all(is_digit))
 }
 
-/// The id by which a client resumes its stream (XEP-0198 5). A guest gets another address with each login, so the id also
-/// says which address the stream has. `stream` is a secret that only this client knows.
+/// The id by which a client resumes its stream (XEP-0198 5). A guest gets a new address with each login, so the id also
+/// encodes the stream's address. `stream` is a secret that only this client knows.
 pub fn resumption_id(account: &BareJid, stream: &str) -> String {
     digits(account).map_or_else(|| stream.to_owned(), |digits| format!("{stream}{STREAM_SEPARATOR}{digits}"))
 }
 
-/// The account of the stream that a client wants to resume, and the stream. `account` is the one that the client has
-/// logged in to.
+/// Splits a resumption id into the account that owns the stream, and the stream's secret. `account` is the one that
+/// the client has logged in to.
 pub fn parse_resumption_id(account: BareJid, id: &str) -> (BareJid, &str) {
-    let earlier =
-        id.split_once(STREAM_SEPARATOR).filter(|_| is_guest(&account)).and_then(|(stream, digits)| {
-            let earlier = BareJid::new(Some(&format!("{PREFIX}{digits}")), account.domain()).ok()?;
-            is_guest(&earlier).then_some((earlier, stream))
-        });
+    if !is_guest(&account) {
+        return (account, id);
+    }
+    let earlier = id.split_once(STREAM_SEPARATOR).and_then(|(stream, digits)| {
+        let earlier = BareJid::new(Some(&format!("{PREFIX}{digits}")), account.domain()).ok()?;
+        is_guest(&earlier).then_some((earlier, stream))
+    });
     earlier.unwrap_or((account, id))
 }
 
@@ -65,7 +67,7 @@ mod tests {
         let id = resumption_id(&earlier, "5ec7e7");
         assert_eq!(parse_resumption_id(now.clone(), &id), (earlier, "5ec7e7"));
         assert_eq!(resumption_id(&person, "5ec7e7"), "5ec7e7");
-        // Only guests can have had another address, and only as guests.
+        // Only a guest can have had another address, and that address must also be a guest's.
         for (account, id) in [(&person, &*id), (&now, "5ec7e7"), (&now, "5ec7e7-juliet")] {
             assert_eq!(parse_resumption_id(account.clone(), id), (account.clone(), id));
         }

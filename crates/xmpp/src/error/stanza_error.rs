@@ -1,4 +1,4 @@
-//! Errors that answer a stanza (RFC 6120 8.3).
+//! Errors that are returned in response to a stanza (RFC 6120 8.3).
 
 use super::{trimmed_text, write_condition, write_text};
 use crate::ns;
@@ -30,9 +30,9 @@ pub enum StanzaCondition {
     FeatureNotImplemented,
     /// RFC 6120 8.3.3.4. The sender lacks the permission.
     Forbidden,
-    /// RFC 6120 8.3.3.5. The recipient is no longer at this address. `uri` may contain the next one.
+    /// RFC 6120 8.3.3.5. The recipient is no longer at this address. `uri` may contain the new one.
     Gone,
-    /// RFC 6120 8.3.3.6. The server has a fault.
+    /// RFC 6120 8.3.3.6. The server has an internal error.
     InternalServerError,
     /// RFC 6120 8.3.3.7. The address or item does not exist.
     ItemNotFound,
@@ -95,16 +95,16 @@ const CONDITIONS: [(StanzaCondition, &str, StanzaErrorType); 22] = [
     (StanzaCondition::UnexpectedRequest, "unexpected-request", StanzaErrorType::Wait),
 ];
 
-/// An error that answers a stanza.
+/// An error that is returned in response to a stanza.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StanzaError {
     /// The condition.
     pub condition: StanzaCondition,
     /// The type, which says what the sender can do.
     pub kind: StanzaErrorType,
-    /// A text for people.
+    /// A human-readable description.
     pub text: Option<String>,
-    /// The next address as a URI, for [`StanzaCondition::Gone`] and [`StanzaCondition::Redirect`].
+    /// The new address as a URI, for [`StanzaCondition::Gone`] and [`StanzaCondition::Redirect`].
     pub uri: Option<Box<str>>,
     /// An application-specific element as XML.
     pub application: Option<Box<str>>,
@@ -169,12 +169,12 @@ impl StanzaError {
         Self { kind, ..self }
     }
 
-    /// Adds a text for people, in English.
+    /// Adds a human-readable description, in English.
     pub fn with_text(self, text: impl Into<String>) -> Self {
         Self { text: Some(text.into()), ..self }
     }
 
-    /// Adds the next address. Only [`StanzaCondition::Gone`] and [`StanzaCondition::Redirect`] write it.
+    /// Adds the new address. Only [`StanzaCondition::Gone`] and [`StanzaCondition::Redirect`] write it.
     pub fn with_uri(self, uri: impl Into<Box<str>>) -> Self {
         Self { uri: Some(uri.into()), ..self }
     }
@@ -193,7 +193,7 @@ impl StanzaError {
             out.push_str("' code='404");
         }
         out.push_str("'>");
-        let uri = self.uri.as_deref().filter(|_| self.condition.has_uri());
+        let uri = if self.condition.has_uri() { self.uri.as_deref() } else { None };
         write_condition(self.condition.name(), ns::STANZAS, uri, out);
         if let Some(text) = &self.text {
             write_text(text, ns::STANZAS, out);
@@ -205,31 +205,30 @@ impl StanzaError {
     }
 
     /// Reads an `<error/>` element. `None` if it has another name, or no condition. A condition that RFC 6120 does
-    /// not define is read as [`StanzaCondition::UndefinedCondition`] (8.3.1). An unknown type becomes the condition's own.
+    /// not define is read as [`StanzaCondition::UndefinedCondition`] (8.3.1). An unknown type becomes the condition's
+    /// default type.
     pub fn parse(error: ElementRef<'_>) -> Option<Self> {
         if error.name() != "error" {
             return None;
         }
-        let defined = |element_ref: &ElementRef<'_>| {
-            element_ref.namespace() == ns::STANZAS && element_ref.name() != "text"
-        };
-        let element_ref = error.children().find(defined)?;
-        let condition =
-            StanzaCondition::from_name(element_ref.name()).unwrap_or(StanzaCondition::UndefinedCondition);
+        let is_condition =
+            |child: &ElementRef<'_>| child.namespace() == ns::STANZAS && child.name() != "text";
+        let condition_element = error.children().find(is_condition)?;
+        let condition = StanzaCondition::from_name(condition_element.name())
+            .unwrap_or(StanzaCondition::UndefinedCondition);
+        let uri = if condition.has_uri() { trimmed_text(condition_element) } else { None };
         let kind = error.attribute("type").and_then(StanzaErrorType::from_name);
-        let application = error
-            .children()
-            .find(|element_ref| !matches!(element_ref.namespace(), "" | ns::STANZAS))
-            .map(|element_ref| {
+        let application =
+            error.children().find(|child| !matches!(child.namespace(), "" | ns::STANZAS)).map(|child| {
                 let mut element = String::new();
-                element_ref.write_to("", &mut element);
+                child.write_to("", &mut element);
                 element.into_boxed_str()
             });
         Some(Self {
             condition,
             kind: kind.unwrap_or(condition.default_type()),
             text: error.child("text", ns::STANZAS).and_then(trimmed_text),
-            uri: trimmed_text(element_ref).filter(|_| condition.has_uri()).map(String::into_boxed_str),
+            uri: uri.map(String::into_boxed_str),
             application,
         })
     }

@@ -19,9 +19,9 @@ pub enum StreamCondition {
     HostGone,
     /// RFC 6120 4.9.3.6. The host in `to` does not exist here.
     HostUnknown,
-    /// RFC 6120 4.9.3.7. `to` or `from` is missing or is no valid address.
+    /// RFC 6120 4.9.3.7. `to` or `from` is missing or is not a valid address.
     ImproperAddressing,
-    /// RFC 6120 4.9.3.8. The server has a fault.
+    /// RFC 6120 4.9.3.8. The server has an internal error.
     InternalServerError,
     /// RFC 6120 4.9.3.9. `from` is not the authenticated address.
     InvalidFrom,
@@ -64,7 +64,7 @@ pub enum StreamCondition {
 pub struct StreamError {
     /// The condition.
     pub condition: StreamCondition,
-    /// A text for people.
+    /// A human-readable description.
     pub text: Option<String>,
     /// An application-specific element as XML.
     pub application: Option<String>,
@@ -145,7 +145,7 @@ impl StreamError {
         Self { condition, text: None, application: None }
     }
 
-    /// Adds a text for people, in English.
+    /// Adds a human-readable description, in English.
     pub fn with_text(self, text: impl Into<String>) -> Self {
         Self { text: Some(text.into()), ..self }
     }
@@ -178,24 +178,21 @@ impl StreamError {
         if !error.is("error", ns::STREAM) {
             return None;
         }
-        let defined = |element_ref: &ElementRef<'_>| {
-            element_ref.namespace() == ns::STREAMS && element_ref.name() != "text"
+        let is_condition =
+            |child: &ElementRef<'_>| child.namespace() == ns::STREAMS && child.name() != "text";
+        let condition_element = error.children().find(is_condition);
+        let condition = match condition_element.and_then(|element| StreamCondition::from_name(element.name()))
+        {
+            Some(StreamCondition::SeeOtherHost(_)) => {
+                StreamCondition::SeeOtherHost(condition_element.and_then(trimmed_text).unwrap_or_default())
+            }
+            Some(condition) => condition,
+            None => StreamCondition::UndefinedCondition,
         };
-        let element_ref = error.children().find(defined);
-        let condition =
-            match element_ref.and_then(|element_ref| StreamCondition::from_name(element_ref.name())) {
-                Some(StreamCondition::SeeOtherHost(_)) => {
-                    StreamCondition::SeeOtherHost(element_ref.and_then(trimmed_text).unwrap_or_default())
-                }
-                Some(condition) => condition,
-                None => StreamCondition::UndefinedCondition,
-            };
-        let application = error
-            .children()
-            .find(|element_ref| !matches!(element_ref.namespace(), "" | ns::STREAMS))
-            .map(|element_ref| {
+        let application =
+            error.children().find(|child| !matches!(child.namespace(), "" | ns::STREAMS)).map(|child| {
                 let mut element = String::new();
-                element_ref.write_to("", &mut element);
+                child.write_to("", &mut element);
                 element
             });
         Some(Self { condition, text: error.child("text", ns::STREAMS).and_then(trimmed_text), application })
@@ -217,8 +214,8 @@ impl From<stentor_xml::XmlError> for StreamError {
             XmlError::Restricted(_) => StreamCondition::RestrictedXml.into(),
             XmlError::Nested(_) => StreamCondition::InvalidXml.into(),
             XmlError::UnsupportedEncoding => StreamCondition::UnsupportedEncoding.into(),
-            // XEP-0205 4.1 defines this element for stanza errors. A stanza that was not read to its end cannot be
-            // answered, so the stream error has it.
+            // XEP-0205 4.1 defines this element for stanza errors. A stanza that was not read to its end cannot get
+            // a stanza error, so the stream error carries the element.
             XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes) => Self::new(StreamCondition::PolicyViolation)
                 .with_text("too many bytes in one stanza")
                 .with_application("<stanza-too-big xmlns='urn:xmpp:errors'/>"),

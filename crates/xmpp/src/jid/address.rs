@@ -13,7 +13,7 @@ pub(super) struct JidRepr {
     local_len: u16,
     /// Bytes before the resourcepart's `/`, or of the whole text.
     bare_len: u16,
-    /// True if the address surely needs no escapes in XML.
+    /// True if the address is known to need no escapes in XML.
     is_plain: bool,
 }
 
@@ -82,7 +82,7 @@ impl JidRepr {
         Self { text, local_len, bare_len, is_plain: split.is_plain }
     }
 
-    /// True if the address surely needs no escapes in an attribute.
+    /// True if the address is known to need no escapes in an attribute.
     pub(super) fn is_plain(&self) -> bool {
         self.is_plain
     }

@@ -59,33 +59,34 @@ fn class_of(byte: u8) -> u8 {
 
 /// The number of bytes at the beginning that belong to a class, and all classes that any of them has.
 #[inline]
-fn run(bytes: &[u8], of: u8) -> (usize, u8) {
+fn run(bytes: &[u8], wanted: u8) -> (usize, u8) {
     let mut length = 0;
-    let mut any = 0;
+    let mut seen_classes = 0;
     for &byte in bytes {
         let class = class_of(byte);
-        if class & of == 0 {
+        if class & wanted == 0 {
             break;
         }
-        any |= class;
+        seen_classes |= class;
         length += 1;
     }
-    (length, any)
+    (length, seen_classes)
 }
 
-/// The same for a domain. Its labels have letters, digits and single hyphens inside. The last label begins with a
-/// letter, so it cannot belong to an IP address. A-labels have two hyphens, and are not recognized.
+/// The length of the domain at the beginning, and all classes that any of its bytes has. Its labels have letters,
+/// digits and single hyphens inside. The last label begins with a letter, so it cannot belong to an IP address.
+/// A-labels have two hyphens, and are not recognized.
 #[inline]
 fn domain(bytes: &[u8]) -> Option<(usize, u8)> {
     let mut length = 0;
-    let mut any = 0;
+    let mut seen_classes = 0;
     let mut first_of_label = class_of(*bytes.first()?);
     loop {
-        let (part, of_part) = run(bytes.get(length..)?, DOMAIN);
+        let (part, part_classes) = run(bytes.get(length..)?, DOMAIN);
         if part == 0 {
             return None;
         }
-        any |= of_part;
+        seen_classes |= part_classes;
         length += part;
         match bytes.get(length..) {
             Some([b'.', first, ..]) => first_of_label = class_of(*first),
@@ -94,35 +95,35 @@ fn domain(bytes: &[u8]) -> Option<(usize, u8)> {
         }
         length += 1;
     }
-    (first_of_label & ALPHABETIC != 0 && length <= PART_BYTES_MAX).then_some((length, any))
+    (first_of_label & ALPHABETIC != 0 && length <= PART_BYTES_MAX).then_some((length, seen_classes))
 }
 
 /// Splits `text` if it is a common address.
 pub(super) fn scan(text: &str) -> Option<JidOffsets> {
     let part = 1..=PART_BYTES_MAX;
     let bytes = text.as_bytes();
-    let (local, mut any) = run(bytes, LOCAL);
+    let (local, mut seen_classes) = run(bytes, LOCAL);
     let (local_len, bare_len) = match bytes.get(local..)? {
         [b'@', rest @ ..] if part.contains(&local) => {
-            let (length, more) = domain(rest)?;
-            any |= more;
+            let (length, domain_classes) = domain(rest)?;
+            seen_classes |= domain_classes;
             (local, local + 1 + length)
         }
         _ => {
-            let (length, more) = domain(bytes)?;
-            any = more;
+            let (length, domain_classes) = domain(bytes)?;
+            seen_classes = domain_classes;
             (0, length)
         }
     };
     let in_resource = match bytes.get(bare_len..)? {
         [] => 0,
         [b'/', resource @ ..] if part.contains(&resource.len()) => {
-            let (length, any) = run(resource, RESOURCE);
-            (length == resource.len()).then_some(any)?
+            let (length, seen_classes) = run(resource, RESOURCE);
+            (length == resource.len()).then_some(seen_classes)?
         }
         _ => return None,
     };
-    let has_upper_case = any & UPPER_CASE != 0;
+    let has_upper_case = seen_classes & UPPER_CASE != 0;
     let is_plain = in_resource & ESCAPED == 0;
     Some(JidOffsets { local_len, bare_len, has_upper_case, is_plain })
 }

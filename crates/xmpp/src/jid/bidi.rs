@@ -31,12 +31,12 @@ pub(super) fn is_satisfied(text: &str) -> bool {
             let both_numbers =
                 classes().any(|c| c == Bidi::EuropeanNumber) && classes().any(|c| c == Bidi::ArabicNumber);
             // 3
-            let ends_well = matches!(
+            let has_valid_end = matches!(
                 last,
                 Some(Bidi::RightToLeft | Bidi::ArabicLetter | Bidi::EuropeanNumber | Bidi::ArabicNumber)
             );
             // 4 is the condition about the two kinds of numbers.
-            classes().all(is_right_to_left) && ends_well && !both_numbers
+            classes().all(is_right_to_left) && has_valid_end && !both_numbers
         }
         // 5 and 6 are for labels without right-to-left characters. A label with one must begin right to left.
         _ => false,

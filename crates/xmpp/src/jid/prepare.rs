@@ -28,13 +28,13 @@ pub(super) fn prepare_any_localpart(local: &str) -> Result<Cow<'_, str>, JidErro
     localpart(local, |text| prepare_with_fallback(text, precis::username_case_mapped, stringprep::nodeprep))
 }
 
-/// The spelling into which servers that follow RFC 6122 turn a prepared localpart, if it is another one: `strasse` for
-/// `straße`. Their users cannot reach an account with such a name.
+/// The spelling that RFC 6122 servers give a prepared localpart, if it differs: `strasse` for `straße`. Their users
+/// cannot reach an account with such a name.
 pub fn legacy_localpart(local: &str) -> Option<String> {
     stringprep::nodeprep(local).filter(|other| other != local)
 }
 
-/// The profile of PRECIS, or the older one where PRECIS refuses. The result stays the same when it is prepared again.
+/// Applies the PRECIS profile, or the older one if PRECIS refuses the text. Preparing the result again changes nothing.
 fn prepare_with_fallback(
     text: &str,
     precis: PreparationProfile,

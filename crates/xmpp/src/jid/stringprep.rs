@@ -2,8 +2,8 @@
 //! use. They allow much that PRECIS refuses: symbols in a localpart, a middle dot in a nickname, and the invisible
 //! characters with which phones write emoji.
 //!
-//! Characters that came after Unicode 3.2 are allowed, as in the queries of RFC 3454 7. The rule for right-to-left text
-//! is left out: it only refuses, and such an address exists at its server whether we like it or not.
+//! Characters added after Unicode 3.2 are allowed, as in the queries of RFC 3454 7. The rule for right-to-left text
+//! is omitted: it only rejects addresses, and such an address exists at its own server regardless.
 
 use icu_normalizer::ComposingNormalizerBorrowed;
 use stringprep::tables;
@@ -13,7 +13,7 @@ pub(super) fn nodeprep(text: &str) -> Option<String> {
     prepare(text.chars().flat_map(tables::case_fold_for_nfkc)).filter(|prepared| !prepared.contains(' '))
 }
 
-/// A text without differences of case and of Unicode's forms, to compare it with another.
+/// Folds the case of a text and normalizes it (NFKC), for comparison with another text.
 pub fn folded(text: &str) -> String {
     if text.is_ascii() {
         return text.to_ascii_lowercase();

@@ -75,7 +75,7 @@ pub(super) struct StanzaContent {
     attributes: Option<ContentSpan>,
     /// The prefixes that attributes and payload use, with their namespaces.
     declarations: Vec<(ContentSpan, ContentSpan)>,
-    /// The result of [`StanzaContent::without_last`].
+    /// The cached result of [`StanzaContent::without_last`].
     shorter: OnceLock<Arc<Self>>,
 }
 
@@ -85,14 +85,14 @@ fn position(length: usize) -> u32 {
 }
 
 impl StanzaContent {
-    /// The content of one stanza, which is copied if others share it.
+    /// Returns the content for modification, after copying it if other stanzas share it.
     pub(super) fn make_mut(shared: &mut Arc<Self>) -> &mut Self {
         let content = Arc::make_mut(shared);
         content.shorter.take();
         content
     }
 
-    /// The same content without its last child. It is made once.
+    /// Returns this content without its last child. The result is computed once and cached.
     pub(super) fn without_last(&self) -> Arc<Self> {
         let make = || {
             let count = self.children.len();
@@ -220,8 +220,8 @@ impl StanzaContent {
 
     /// The first child with this name.
     pub(super) fn find(&self, name: &str, namespace: &str) -> Option<RawChild<'_>> {
-        let similar = self.children.iter().filter(|child| self.has_text(child.name, name));
-        similar.map(|child| self.resolved(child)).find(|child| child.namespace == namespace)
+        let same_name = self.children.iter().filter(|child| self.has_text(child.name, name));
+        same_name.map(|child| self.resolved(child)).find(|child| child.namespace == namespace)
     }
 
     /// The first child in this namespace, with its index.
@@ -233,7 +233,7 @@ impl StanzaContent {
         Some((at, self.resolved(child)))
     }
 
-    /// Most spans differ already in their length, which needs no text.
+    /// True if the span holds `text`. Lengths are compared first: most spans differ in them, so no text is read.
     fn has_text(&self, span: ContentSpan, text: &str) -> bool {
         span.range().len() == text.len() && self.bytes(span) == text.as_bytes()
     }
@@ -260,21 +260,21 @@ impl StanzaContent {
         self.payload.push(bytes);
     }
 
-    /// Removes the marked children. The marks are in the order of the children.
-    pub(super) fn remove(&mut self, marks: &[bool]) {
-        let mut marks = marks.iter();
+    /// Removes the children whose flag is true. The flags are in the order of the children.
+    pub(super) fn remove(&mut self, flags: &[bool]) {
+        let mut flags = flags.iter();
         let mut cut = SmallVec::<[ContentSpan; 4]>::new();
         self.children.retain(|child| {
-            let is_cut = marks.next().is_some_and(|&mark| mark);
+            let is_cut = flags.next().is_some_and(|&flag| flag);
             if is_cut {
                 cut.push(child.bytes);
             }
             !is_cut
         });
         for hole in cut {
-            let Some(place) = self.payload.iter().position(|span| span.contains(hole)) else { continue };
-            let around = self.payload.remove(place);
-            self.payload.insert_many(place, around.without(hole).collect::<SmallVec<[ContentSpan; 2]>>());
+            let Some(index) = self.payload.iter().position(|span| span.contains(hole)) else { continue };
+            let enclosing = self.payload.remove(index);
+            self.payload.insert_many(index, enclosing.without(hole).collect::<SmallVec<[ContentSpan; 2]>>());
         }
         if self.children.is_empty() && self.attributes.is_none() {
             self.declarations.clear();

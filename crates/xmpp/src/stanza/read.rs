@@ -1,4 +1,4 @@
-//! Creates stanzas from the framer's elements, and finds their faults.
+//! Creates stanzas from the framer's elements, and validates them.
 
 use super::content::{ContentSpan, StanzaContent};
 use super::{IqType, MessageType, PresenceType, Stanza, StanzaKind, StanzaType};
@@ -8,14 +8,14 @@ use stentor_xml::{
     ElementBuilder, Framer, RawAttribute, RawElement, XML_NS, XmlError, XmlFrame, XmlLimits, escape_attribute,
 };
 
-/// Why an element is no valid stanza.
+/// Why an element is not a valid stanza.
 #[derive(Clone, Debug)]
 pub enum InvalidStanzaError {
     /// The stream must end with this error.
     Stream(StreamError),
     /// The stanza must get this reply, which is complete.
     Stanza(Box<Stanza>),
-    /// The stanza is malformed, but must not be answered, because it is an error or the result of an iq.
+    /// The stanza is malformed, but must not get a reply, because it is an error or the result of an iq.
     Drop,
 }
 
@@ -29,16 +29,16 @@ impl Stanza {
     /// Creates a stanza from the framer's element. `content_ns` is the stream's content namespace (RFC 6120 4.8.2).
     ///
     /// # Errors
-    /// - The element is no message, presence or iq: the stream ends with `unsupported-stanza-type` (RFC 6120
+    /// - The element is not a message, presence or iq: the stream ends with `unsupported-stanza-type` (RFC 6120
     ///   4.9.3.24).
     /// - It has another namespace: the stream ends with `invalid-namespace` (4.9.3.10).
-    /// - `from` is no valid address: the stream ends with `invalid-from` (4.9.3.9).
-    /// - `to` is no valid address: the answer is `jid-malformed` (8.3.3.8).
-    /// - An iq has no `id`, or a missing or unknown `type`: the answer is `bad-request`. So it is for a get or set
-    ///   without exactly one child, a result with more than one child (8.2.3), and a presence stanza of unknown type
-    ///   (RFC 6121 4.7.1).
+    /// - `from` is not a valid address: the stream ends with `invalid-from` (4.9.3.9).
+    /// - `to` is not a valid address: the reply is `jid-malformed` (8.3.3.8).
+    /// - An iq has no `id`, or a missing or unknown `type`: the reply is `bad-request`. This also applies to a get or
+    ///   set without exactly one child, a result with more than one child (8.2.3), and a presence stanza of unknown
+    ///   type (RFC 6121 4.7.1).
     ///
-    /// If the stanza is itself an error or a result, it is dropped instead of answered.
+    /// If the stanza is itself an error or a result, it is dropped without a reply.
     pub fn from_raw(raw: &RawElement<'_>, content_ns: &str) -> Result<Self, InvalidStanzaError> {
         let Some(kind) = StanzaKind::from_name(raw.name()) else {
             return Err(StreamCondition::UnsupportedStanzaType.into());
@@ -51,14 +51,14 @@ impl Stanza {
                 .unwrap_or_else(|| Err(StreamCondition::InternalServerError.into()));
         }
         let header = StanzaHeader::read(raw, kind);
-        let fault = header.error_condition(raw);
+        let error_condition = header.error_condition(raw);
         let Ok(from) = header.from.transpose() else { return Err(StreamCondition::InvalidFrom.into()) };
         let is_resource_invalid = matches!(header.to, Some(Err(JidError::Resource)));
         let to = if is_resource_invalid { bare_recipient(raw) } else { header.to.and_then(Result::ok) };
-        // An unknown type is only needed to answer the stanza.
+        // A stanza of unknown type is only needed to build the error reply.
         let stanza_type = header.stanza_type.unwrap_or(kind.default_type());
         let stanza = Self { content: header.content, to, from, stanza_type };
-        match fault {
+        match error_condition {
             None if stanza_type == StanzaType::Presence(PresenceType::Available) => {
                 Ok(with_changed_nickname(stanza, raw))
             }
@@ -75,7 +75,7 @@ impl Stanza {
         }
     }
 
-    /// Reads what `to_bytes` returned. `None` if it is no stanza.
+    /// Parses the output of `to_bytes`. `None` if it is not a stanza.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         Self::parse(std::str::from_utf8(bytes).ok()?).ok()
     }
@@ -83,7 +83,7 @@ impl Stanza {
     /// Parses the output of `write_to`, from the store or a link: one stanza in `jabber:client`.
     ///
     /// # Errors
-    /// The fault in the text. Text that is no stanza, or has an invalid `to`, `from` or `type`, counts as not
+    /// The text is invalid. Text that is not a stanza, or has an invalid `to`, `from` or `type`, counts as not
     /// well-formed.
     pub fn parse(xml: &str) -> Result<Self, XmlError> {
         let mut framer = Framer::fragments(XmlLimits::STORED, ns::CLIENT);
@@ -93,11 +93,14 @@ impl Stanza {
             _ => None,
         };
         let is_alone = framer.next(&mut input)?.is_none() && !framer.is_partial();
-        stanza.filter(|_| is_alone).ok_or(XmlError::NotWellFormed(0))
+        if !is_alone {
+            return Err(XmlError::NotWellFormed(0));
+        }
+        stanza.ok_or(XmlError::NotWellFormed(0))
     }
 
-    /// Creates a stanza from this server's own output. It may contain a client's mistakes in an iq, and nothing is
-    /// answered.
+    /// Creates a stanza from this server's own output. It may contain a client's errors in an iq, and no error reply is
+    /// generated.
     fn from_trusted(raw: &RawElement<'_>) -> Option<Self> {
         let kind = StanzaKind::from_name(raw.name())?;
         if raw.is_prefixed() || !raw.is_in(ns::CLIENT) {
@@ -114,7 +117,7 @@ impl Stanza {
 /// sees both spellings, and the room may be on another member. Rooms remove the element.
 fn with_changed_nickname(mut presence: Stanza, raw: &RawElement<'_>) -> Stanza {
     let Some(prepared) = presence.to().and_then(Jid::resource) else { return presence };
-    if raw.attribute("to").is_some_and(|to| to.split_once('/').is_some_and(|(_, it)| it != prepared)) {
+    if raw.attribute("to").is_some_and(|to| to.split_once('/').is_some_and(|(_, given)| given != prepared)) {
         let x = ElementBuilder::new("x", ns::MUC_USER).open("status", ns::MUC_USER);
         presence.remove(|child| child.is("x", ns::MUC_USER));
         presence.push(&x.attr("code", "210").build());
@@ -136,7 +139,7 @@ fn can_reuse_payload(raw: &RawElement<'_>, content_ns: &str) -> bool {
 }
 
 /// Writes the element again so that the stream's content namespace has no prefix, and parses the result. `None` if
-/// that fails, which would be a fault of the server.
+/// that fails, which would be a bug in the server.
 fn canonical(raw: &RawElement<'_>, content_ns: &str) -> Option<Result<Stanza, InvalidStanzaError>> {
     let mut text = String::with_capacity(raw.bytes.len());
     raw.to_element().with_namespace(content_ns, ns::CLIENT).write_to(ns::CLIENT, &mut text);
@@ -159,7 +162,7 @@ struct StanzaHeader {
 impl StanzaHeader {
     #[inline]
     fn read(raw: &RawElement<'_>, kind: StanzaKind) -> Self {
-        // Created in its final place, because it is large.
+        // The content is built directly on the heap, because it is large.
         let mut shared = Arc::<StanzaContent>::default();
         let content = Arc::make_mut(&mut shared);
         content.copy_from_raw(raw);
@@ -190,7 +193,7 @@ impl StanzaHeader {
         Self { to, from, stanza_type, content: shared }
     }
 
-    /// The error with which the stanza must be answered, if it is malformed.
+    /// The condition for the error reply, if the stanza is malformed.
     fn error_condition(&self, raw: &RawElement<'_>) -> Option<StanzaCondition> {
         let children = raw.children().len();
         let is_malformed = match self.stanza_type {

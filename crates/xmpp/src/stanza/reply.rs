@@ -1,4 +1,4 @@
-//! Answers to stanzas.
+//! Replies to stanzas.
 
 use super::{IqType, MessageType, PresenceType, Stanza, StanzaType};
 use crate::{StanzaError, ns};
@@ -6,7 +6,7 @@ use stentor_xml::Element;
 
 impl Stanza {
     /// The error reply to this stanza, with `to` and `from` swapped and the same id. `None` for an error or a result,
-    /// which must never be answered (RFC 6120 8.3.1).
+    /// which must never get a reply (RFC 6120 8.3.1).
     #[must_use]
     pub fn error_reply(&self, error: StanzaError) -> Option<Self> {
         let stanza_type = match self.stanza_type {

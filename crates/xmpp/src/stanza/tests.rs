@@ -203,8 +203,8 @@ fn replies() {
 
 #[test]
 fn condition_of_a_wrong_root_is_a_stream_error() {
-    let fault = read("<r xmlns='urn:xmpp:sm:3'/>").expect_err("no stanza");
+    let invalid = read("<r xmlns='urn:xmpp:sm:3'/>").expect_err("no stanza");
     assert!(
-        matches!(fault, InvalidStanzaError::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType)
+        matches!(invalid, InvalidStanzaError::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType)
     );
 }

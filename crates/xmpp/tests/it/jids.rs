@@ -44,12 +44,12 @@ fn golden_rows() -> impl Iterator<Item = &'static str> {
     include_str!("jids.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
-/// True if RFC 7622 refuses a part of this text, and another implementation of RFC 6122 has nothing against the result.
+/// True if RFC 7622 refuses a part of this text, and another implementation of RFC 6122 agrees with our result.
 fn is_only_of_rfc_6122(given: &str, jid: &Jid) -> bool {
     let agrees = |given: &str,
                   ours: Option<&str>,
                   profile: fn(&str) -> Result<Cow<'_, str>, stringprep::Error>| {
-        // It knows only Unicode 3.2, and has the rule for right-to-left text.
+        // The other implementation knows only Unicode 3.2, and applies the rule for right-to-left text.
         let is_beyond = given.contains(tables::unassigned_code_point) || given.contains(tables::bidi_r_or_al);
         is_beyond || profile(given).ok().as_deref() == ours
     };
@@ -178,7 +178,7 @@ fn equal_bare_addresses_are_equal_keys() {
     assert!(set.contains("romeo@montague.example"));
 }
 
-/// RFC 8266 2.4: nicknames with the same form belong together.
+/// RFC 8266 2.4: nicknames with the same comparison key are equivalent.
 #[test]
 fn nicknames_are_compared() {
     for (given, expected) in [
@@ -222,7 +222,7 @@ proptest! {
     }
 
     #[test]
-    fn what_looks_like_an_address(
+    fn address_like_text(
         text in "(\\PC{0,4}@)?([a-z]{1,3}|xn--[a-z0-9-]{1,6}|\\p{L}\\p{M}?){1,2}[.。]?\\p{L}{0,3}[.。]?(/\\PC{1,4})?",
     ) {
         fuzz::address(text.as_bytes());

@@ -1,4 +1,4 @@
-//! Addresses, stanzas and errors. The tests that count allocations are programs of their own.
+//! Addresses, stanzas and errors. The tests that count allocations are separate test binaries.
 
 #[path = "../../../xml/tests/support/by_rxml.rs"]
 mod by_rxml;

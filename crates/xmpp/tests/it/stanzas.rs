@@ -1,5 +1,5 @@
-//! Stanzas from random and hostile streams. A stanza that is sent on is complete in itself. Other parsers read it in
-//! the same way as the one that arrived.
+//! Stanzas from random and hostile streams. A forwarded stanza is self-contained, and other parsers read it in the
+//! same way as the received one.
 
 #[path = "fuzz/stanza.rs"]
 mod fuzz;
@@ -49,10 +49,10 @@ fn document(random: &mut SeededRng, hostile: bool) -> (&'static str, String) {
 }
 
 /// The only stanza of a stream as a parser reads it: namespace and name, attributes, content.
-fn stanza_of(parser: &str, said: Option<Vec<ParserEvent>>, document: &str) -> Vec<ParserEvent> {
-    let mut said = said.unwrap_or_else(|| panic!("{parser} refuses {document}"));
+fn stanza_of(parser: &str, events: Option<Vec<ParserEvent>>, document: &str) -> Vec<ParserEvent> {
+    let mut events = events.unwrap_or_else(|| panic!("{parser} refuses {document}"));
     // Leaves out the stream around the stanza.
-    said.drain(1..said.len() - 1).collect()
+    events.drain(1..events.len() - 1).collect()
 }
 
 /// The stanza that our framer reads from a stream. `None` if it refuses the stream.
@@ -81,29 +81,29 @@ fn forwarded_stanza_keeps_its_meaning() {
         } else {
             "</stream:stream>"
         };
-        let came_in = format!("{header}{stanza}{end}");
-        let Some(stanza) = accepted(&came_in) else { continue };
+        let received = format!("{header}{stanza}{end}");
+        let Some(stanza) = accepted(&received) else { continue };
         count += 1;
         let written = String::from_utf8(stanza.to_bytes().to_vec()).expect("UTF-8");
         // The receiving stream declares only the content namespace.
-        let sent_on = format!("<s:stream xmlns:s='urn:s' xmlns='jabber:client'>{written}</s:stream>");
-        let mut expected = stanza_of("rxml", rxml(&came_in), &came_in);
+        let forwarded = format!("<s:stream xmlns:s='urn:s' xmlns='jabber:client'>{written}</s:stream>");
+        let mut expected = stanza_of("rxml", rxml(&received), &received);
         if let Some(ParserEvent::Start(_, _, attributes)) = expected.first_mut() {
             // An unknown type of a message counts as no type (RFC 6121 5.2.2).
             let is_unknown = stanza.kind() == StanzaKind::Message;
             attributes.retain(|(_, name, value)| name != "type" || value != "result" || !is_unknown);
         }
         assert_eq!(
-            stanza_of("rxml", rxml(&sent_on), &sent_on),
+            stanza_of("rxml", rxml(&forwarded), &forwarded),
             expected,
-            "seed {seed}: {came_in} became {written}"
+            "seed {seed}: {received} became {written}"
         );
         // roxmltree accepts the prefix `xml` only for attributes.
-        if !came_in.contains("<xml:") {
+        if !received.contains("<xml:") {
             assert_eq!(
-                stanza_of("roxmltree", roxmltree(&sent_on), &sent_on),
+                stanza_of("roxmltree", roxmltree(&forwarded), &forwarded),
                 expected,
-                "seed {seed}: {came_in} became {written}"
+                "seed {seed}: {received} became {written}"
             );
         }
     }

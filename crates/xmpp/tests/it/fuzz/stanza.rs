@@ -7,7 +7,7 @@ use stentor_xmpp::{InvalidStanzaError, Stanza, StanzaCondition, ns};
 ///
 /// - an accepted stanza and its children stay the same when it is written and read again,
 /// - a change to the stanza changes nothing else,
-/// - the answer to a refused stanza is a valid stanza.
+/// - the reply to a refused stanza is a valid stanza.
 pub(crate) fn stanza(data: &[u8]) {
     let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input = data;
