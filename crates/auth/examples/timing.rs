@@ -1,6 +1,6 @@
-//! Measures whether an attacker can tell from response times if an account exists (`./scripts/timing`). It runs
-//! 10,000 failing exchanges with an existing account and 10,000 without, in turns. If Welch's t is above some 5, the
-//! two can be distinguished. The difference of the medians shows how much they differ.
+//! Measures whether an attacker can tell from response times if an account exists (`./scripts/timing`). It alternates
+//! 10,000 failing exchanges with an existing account and 10,000 without. If Welch's t is above about 5, the two can
+//! be distinguished. The difference of the medians shows how much they differ.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a program for the developer")]
 
 use std::time::Instant;
@@ -26,22 +26,22 @@ fn main() {
         let mut last = [const { Vec::new() }; 2];
         for turn in 0..2 * EXCHANGES {
             let exists = turn % 2;
-            let began = Instant::now();
+            let started_at = Instant::now();
             let lookup = match exists {
                 0 => CredentialLookup::not_found(),
                 _ => CredentialLookup::Account(Credential::from_json(&stored).unwrap()),
             };
-            read[exists].push(began.elapsed().as_nanos() as f64);
+            read[exists].push(started_at.elapsed().as_nanos() as f64);
             let nonce = ServerNonce::from_random([2; 18]);
             let mut exchange = SaslExchange::start(&offer, mechanism, nonce, &secret).unwrap();
             exchange.on_response(b"n,,n=user,r=abc");
-            let began = Instant::now();
+            let started_at = Instant::now();
             let challenge = exchange.on_credentials(Ok(lookup));
-            first[exists].push(began.elapsed().as_nanos() as f64);
+            first[exists].push(started_at.elapsed().as_nanos() as f64);
             assert!(matches!(challenge, SaslStep::Challenge(_)));
-            let began = Instant::now();
+            let started_at = Instant::now();
             let failure = exchange.on_response(b"c=biws,r=abcAgICAgICAgICAgICAgICAgIC,p=AAAA");
-            last[exists].push(began.elapsed().as_nanos() as f64);
+            last[exists].push(started_at.elapsed().as_nanos() as f64);
             assert!(matches!(failure, SaslStep::Failure(_)));
         }
         report(mechanism, "reading", read);

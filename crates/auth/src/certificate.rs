@@ -9,7 +9,7 @@ use x509_parser::prelude::FromDer;
 use crate::limits::CERTIFICATE_ADDRESSES_MAX;
 
 /// The users in a client's certificate: the `id-on-xmppAddr` entries of its subjectAltName that are bare JIDs with a
-/// localpart. All other kinds of names are ignored, except a common name where a host asks for it.
+/// localpart. All other kinds of names are ignored, except the common name for hosts that enable it.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct ClientIdentities(Vec<BareJid>);
 
@@ -17,11 +17,11 @@ impl ClientIdentities {
     /// Reads a certificate (DER). **The caller must have verified** its chain, validity and purpose (clientAuth).
     /// Malformed entries are ignored.
     ///
-    /// A certificate without any `id-on-xmppAddr` and with exactly one common name names the account with that name at
-    /// each of `common_name_domains`. A common name that is a whole address counts only at its own domain.
+    /// A certificate without any `id-on-xmppAddr` and with exactly one common name identifies the account of that name
+    /// at each of `common_name_domains`. A common name that is a whole address applies only to its own domain.
     ///
     /// # Errors
-    /// It is no certificate, or it names more than [`CERTIFICATE_ADDRESSES_MAX`] users.
+    /// The input is not a certificate, or it names more than [`CERTIFICATE_ADDRESSES_MAX`] users.
     pub fn from_certificate<'d>(
         der: &[u8],
         common_name_domains: impl IntoIterator<Item = &'d str>,
@@ -56,7 +56,7 @@ impl ClientIdentities {
         Ok(Self(identities))
     }
 
-    /// Keeps only the users of wanted domains.
+    /// Keeps only the users whose domain `is_wanted` accepts.
     #[must_use]
     pub fn retain_domains(mut self, is_wanted: impl Fn(&str) -> bool) -> Self {
         self.0.retain(|jid| is_wanted(jid.domain()));
@@ -95,10 +95,10 @@ fn xmpp_address(value: &[u8]) -> Option<BareJid> {
 /// Why a certificate cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
-    /// It is no X.509 certificate in DER, has bytes after its end, or has two subjectAltNames.
+    /// The input is not an X.509 certificate in DER, has trailing bytes, or has two subjectAltNames.
     #[error("not a certificate")]
     Malformed,
-    /// It names too many users.
+    /// The certificate names too many users.
     #[error("the certificate names more than {CERTIFICATE_ADDRESSES_MAX} users")]
     TooMany,
 }

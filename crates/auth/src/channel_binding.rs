@@ -24,7 +24,7 @@ impl ChannelBindingType {
     /// Both types, the stronger first.
     pub const ALL: [Self; 2] = [Self::TlsExporter, Self::TlsServerEndPoint];
 
-    /// Its registered name.
+    /// The registered name of the type.
     pub fn name(self) -> &'static str {
         match self {
             Self::TlsExporter => "tls-exporter",
@@ -68,9 +68,9 @@ impl fmt::Debug for ChannelBindings {
     }
 }
 
-/// The `tls-server-end-point` channel binding of a server's certificate (DER). It is the certificate's hash, by the
-/// hash function of its signature. SHA-256 replaces MD5 and SHA-1 (RFC 5929 4.1). `None` if it is no certificate, or
-/// if the signature has no separate hash function (Ed25519), for which RFC 5929 defines no binding.
+/// The `tls-server-end-point` channel binding of a server's certificate (DER): the certificate hashed with the hash
+/// function of its signature. SHA-256 replaces MD5 and SHA-1 (RFC 5929 4.1). `None` if the input is not a certificate,
+/// or if the signature has no separate hash function (Ed25519), for which RFC 5929 defines no binding.
 pub fn tls_server_end_point(certificate: &[u8]) -> Option<Vec<u8>> {
     let (rest, parsed) = X509Certificate::from_der(certificate).ok()?;
     if !rest.is_empty() {
@@ -84,7 +84,7 @@ pub fn tls_server_end_point(certificate: &[u8]) -> Option<Vec<u8>> {
     })
 }
 
-/// The hash functions of signatures. MD5 and SHA-1 are replaced.
+/// The hash function of a certificate's signature. MD5 and SHA-1 are mapped to SHA-256.
 enum SignatureHash {
     Sha256,
     Sha384,
@@ -93,8 +93,8 @@ enum SignatureHash {
 
 fn signature_hash(algorithm: &AlgorithmIdentifier<'_>) -> Option<SignatureHash> {
     let oid = &algorithm.algorithm;
-    let is = |known: &[oids::Oid<'_>]| known.contains(oid);
-    if is(&[
+    let is_one_of = |known: &[oids::Oid<'_>]| known.contains(oid);
+    if is_one_of(&[
         oids::OID_PKCS1_MD5WITHRSAENC,
         oids::OID_PKCS1_SHA1WITHRSA,
         oids::OID_PKCS1_SHA256WITHRSA,
@@ -102,13 +102,13 @@ fn signature_hash(algorithm: &AlgorithmIdentifier<'_>) -> Option<SignatureHash> 
     ]) {
         return Some(SignatureHash::Sha256);
     }
-    if is(&[oids::OID_PKCS1_SHA384WITHRSA, oids::OID_SIG_ECDSA_WITH_SHA384]) {
+    if is_one_of(&[oids::OID_PKCS1_SHA384WITHRSA, oids::OID_SIG_ECDSA_WITH_SHA384]) {
         return Some(SignatureHash::Sha384);
     }
-    if is(&[oids::OID_PKCS1_SHA512WITHRSA, oids::OID_SIG_ECDSA_WITH_SHA512]) {
+    if is_one_of(&[oids::OID_PKCS1_SHA512WITHRSA, oids::OID_SIG_ECDSA_WITH_SHA512]) {
         return Some(SignatureHash::Sha512);
     }
-    if !is(&[oids::OID_PKCS1_RSASSAPSS]) {
+    if !is_one_of(&[oids::OID_PKCS1_RSASSAPSS]) {
         return None;
     }
     let parameters = RsaSsaPssParams::try_from(algorithm.parameters.as_ref()?).ok()?;

@@ -1,4 +1,4 @@
-//! XEP-0114 1.6, Jabber Component Protocol: by its handshake, a component proves that it knows a secret.
+//! XEP-0114 1.6, Jabber Component Protocol: a component proves with its handshake that it knows a secret.
 
 use std::fmt;
 
@@ -16,17 +16,17 @@ impl ComponentSecret {
         Self(vec![Zeroizing::new(secret.to_owned())])
     }
 
-    /// Also accepts another reading of the secret's file.
+    /// Also accepts an alternative interpretation of the secret file's content.
     #[must_use]
     pub fn with_alternative(mut self, other: Option<&[u8]>) -> Self {
         self.0.extend(other.map(|other| Zeroizing::new(other.to_owned())));
         self
     }
 
-    /// Checks the handshake for a stream (3). The time does not depend on the difference.
+    /// Checks the handshake for a stream (XEP-0114 3). The comparison takes constant time.
     pub fn verify_handshake(&self, handshake: &str, stream_id: &str) -> bool {
-        self.0.iter().any(|reading| {
-            let text = Zeroizing::new([stream_id.as_bytes(), reading].concat());
+        self.0.iter().any(|secret| {
+            let text = Zeroizing::new([stream_id.as_bytes(), secret].concat());
             let expected = data_encoding::HEXLOWER.encode(HashAlgorithm::Sha1.digest(&text).as_bytes());
             SecretKey::new(expected.into_bytes()).constant_time_eq(handshake.trim().as_bytes())
         })

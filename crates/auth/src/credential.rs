@@ -47,7 +47,7 @@ impl Default for Iterations {
 pub struct Salts([[u8; SALT_BYTES]; 3]);
 
 impl Salts {
-    /// From bytes of the system's random number generator.
+    /// Creates the salts from bytes of the system's random number generator.
     pub fn from_random(random: [[u8; SALT_BYTES]; 3]) -> Self {
         Self(random)
     }
@@ -68,7 +68,7 @@ pub(crate) struct ScramKeys {
     pub(crate) iterations: Iterations,
     pub(crate) stored_key: SecretKey,
     pub(crate) server_key: SecretKey,
-    /// The keys of the same password in the form of SASLprep, if that differs. Some clients use SASLprep (RFC 5802
+    /// The keys for the SASLprep form of the password, if that form differs. Some clients use SASLprep (RFC 5802
     /// 2.2), others RFC 8265, and others neither.
     pub(crate) sasl_prepared: Option<ScramKeyPair>,
 }
@@ -81,7 +81,7 @@ pub(crate) struct ScramKeyPair {
 }
 
 impl Credential {
-    /// Computes the keys of a password. This is **blocking work** of some 10 milliseconds: three times PBKDF2, or six
+    /// Computes the keys of a password. This is **blocking work** of about 10 milliseconds: three times PBKDF2, or six
     /// times if SASLprep gives another form. Never call it on an arbiter.
     ///
     /// # Errors
@@ -90,7 +90,7 @@ impl Credential {
         let password = Zeroizing::new(prepare_password(password)?.into_owned());
         let other = Zeroizing::new(sasl_prepare(&password));
         let is_same: bool = other.as_bytes().ct_eq(password.as_bytes()).into();
-        let other = Some(other).filter(|_| !is_same);
+        let other = (!is_same).then_some(other);
         let [sha_1, sha_256, sha_512] = salts.0;
         let keys = |hash, salt: [u8; SALT_BYTES]| {
             let derive =
@@ -105,7 +105,7 @@ impl Credential {
         })
     }
 
-    /// A credential of full size that fits no password.
+    /// A full-size credential that matches no password.
     pub(crate) fn zeros() -> Self {
         let keys = |hash: HashAlgorithm| {
             let key = || SecretKey::new(vec![0; hash.output_bytes()]);
@@ -127,7 +127,7 @@ impl Credential {
     /// Reads the output of [`Credential::to_json`].
     ///
     /// # Errors
-    /// The reason. It counts as a fault of the store.
+    /// The JSON is not a valid credential. This is treated as a store error.
     pub fn from_json(json: &str) -> Result<Self, CredentialError> {
         if json.len() > CREDENTIAL_BYTES_MAX {
             return Err(CredentialError::TooLong);
@@ -193,8 +193,8 @@ impl ScramKeys {
         ScramKeyPair { stored_key: self.stored_key, server_key: self.server_key }
     }
 
-    /// The server key for the stored key that `proves` accepts. It is always called twice, so that the time reveals
-    /// nothing about the password.
+    /// Returns the server key for the stored key that `proves` accepts. `proves` is always called twice, so that the
+    /// timing reveals nothing about the password.
     pub(crate) fn verify_proof(&self, proves: impl Fn(&SecretKey) -> bool) -> Option<&SecretKey> {
         let own = (&self.stored_key, &self.server_key);
         let other = self.sasl_prepared.as_ref().map_or(own, |pair| (&pair.stored_key, &pair.server_key));
@@ -218,13 +218,13 @@ fn sasl_prepare(prepared: &str) -> String {
     ComposingNormalizerBorrowed::new_nfkc().normalize(prepared).into_owned()
 }
 
-/// A secret of the server, which is the same on all members. It gives accounts that do not exist a constant salt, so
-/// that nobody can tell them from existing ones.
+/// A server secret that all cluster members share. It gives nonexistent accounts a constant salt, so that they cannot
+/// be distinguished from existing ones.
 #[derive(Clone)]
 pub struct ServerSecret(SecretKey);
 
 impl ServerSecret {
-    /// From 32 bytes of the system's random number generator. They must be stored, and never change.
+    /// Creates the secret from 32 bytes of the system's random number generator. They must be stored and never change.
     pub fn new(random: [u8; 32]) -> Self {
         Self(SecretKey::new(random.to_vec()))
     }
@@ -240,7 +240,7 @@ impl ServerSecret {
         DialbackSecret::new(&self.derive("dialback"))
     }
 
-    /// Keys for an account that does not exist, or that has none for this hash function. No proof fits them.
+    /// Fake keys for an account that does not exist, or that has none for this hash function. No proof matches them.
     pub(crate) fn fake_keys(
         &self,
         hash: HashAlgorithm,
@@ -272,16 +272,16 @@ impl fmt::Debug for ServerSecret {
 /// Why a stored credential cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialError {
-    /// It is too long.
+    /// The JSON is too long.
     #[error("longer than any credential")]
     TooLong,
-    /// It is no JSON, or has the wrong structure.
+    /// The text is not JSON, or has the wrong structure.
     #[error("not the JSON of a credential: {0}")]
     Json(#[from] serde_json::Error),
     /// A later version of this program wrote it.
     #[error("version {0} is not known")]
     Version(u32),
-    /// A key or salt is no valid base64, or has the wrong length.
+    /// A key or salt is not valid base64, or has the wrong length.
     #[error("{} keys are malformed", .0.name())]
     Keys(HashAlgorithm),
     /// The number of iterations is out of bounds.
@@ -289,7 +289,7 @@ pub enum CredentialError {
     Iterations {
         /// The hash function.
         hash: HashAlgorithm,
-        /// The number.
+        /// The number of iterations.
         count: u32,
     },
 }

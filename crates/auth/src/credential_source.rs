@@ -9,15 +9,15 @@ use stentor_xmpp::BareJid;
 
 use crate::{AuthBackendError, Credential, KnownClient};
 
-/// The future result of a look-up.
+/// A future that resolves to the result of a credential lookup.
 pub type CredentialFuture = Pin<Box<dyn Future<Output = Result<CredentialLookup, AuthBackendError>> + Send>>;
 
-/// The same for the installation of a client.
+/// A future that resolves to the stored data of a client installation, if there is any.
 pub type KnownClientFuture =
     Pin<Box<dyn Future<Output = Result<Option<KnownClient>, AuthBackendError>> + Send>>;
 
-/// The result of a look-up. Both variants take the same work, and the exchange continues in the same way. So the time
-/// does not reveal whether an account exists.
+/// The result of a credential lookup. All variants take the same work, and the exchange continues in the same way, so
+/// the timing does not reveal whether an account exists.
 #[derive(Clone)]
 pub enum CredentialLookup {
     /// The account's credential.
@@ -29,15 +29,15 @@ pub enum CredentialLookup {
     NotFound(DecoyCredential),
 }
 
-/// Replaces the credential of an account that does not exist. No password fits it.
+/// Stands in for the credential of an account that does not exist. No password matches it.
 #[derive(Clone)]
 pub struct DecoyCredential(Credential);
 
-/// The text from which a decoy is read. It is as long as a credential.
+/// The JSON from which a decoy is parsed. It has the length of a real credential.
 static DECOY: LazyLock<String> = LazyLock::new(|| Credential::zeros().to_json());
 
 impl CredentialLookup {
-    /// No account. This does the same work as [`Credential::from_json`].
+    /// The result for an account that does not exist. This does the same work as [`Credential::from_json`].
     pub fn not_found() -> Self {
         Self::NotFound(DecoyCredential(Credential::from_json(&DECOY).expect("it was written here")))
     }
@@ -79,14 +79,14 @@ impl fmt::Debug for CredentialLookup {
 ///
 /// [`SaslExchange::on_credentials`]: crate::SaslExchange::on_credentials
 pub trait CredentialSource: Send + Sync {
-    /// The credential of an account. With [`CredentialLookup::NotFound`], the account does not exist, and the exchange continues
-    /// as if it did.
+    /// Looks up the credential of an account. With [`CredentialLookup::NotFound`], the account does not exist, and the
+    /// exchange continues as if it did.
     ///
     /// The future must own everything that it needs, because it can outlive the borrow of `self`. An error means a
-    /// fault of the server, and never a missing account.
+    /// server failure, never a missing account.
     fn credential(&self, account: &BareJid) -> CredentialFuture;
 
-    /// The stored data of a client's installation. The default is none.
+    /// Looks up the stored data of a client installation. The default implementation finds none.
     fn client(&self, _account: &BareJid, _id: &str) -> KnownClientFuture {
         Box::pin(async { Ok(None) })
     }

@@ -7,13 +7,12 @@ use data_encoding::HEXLOWER;
 
 use crate::hash::{HashAlgorithm, SecretKey};
 
-/// The secret for dialback keys. It is the same on all members of a cluster, so each of them can check the keys of
-/// all.
+/// The secret for dialback keys. All cluster members share it, so each can verify the keys of the others.
 #[derive(Clone)]
 pub struct DialbackSecret(SecretKey);
 
 impl DialbackSecret {
-    /// From a secret of any length.
+    /// Creates the dialback secret from bytes of any length.
     pub fn new(secret: &[u8]) -> Self {
         // XEP-0185 2: the key of the HMAC is the hash of the secret in hexadecimal.
         Self(SecretKey::new(HEXLOWER.encode(HashAlgorithm::Sha256.digest(secret).as_bytes()).into_bytes()))
@@ -25,7 +24,7 @@ impl DialbackSecret {
         HEXLOWER.encode(self.mac(receiving, originating, stream_id).as_bytes())
     }
 
-    /// Checks whether `key` is the one for this stream. The time does not depend on the difference.
+    /// Checks whether `key` is the one for this stream. The comparison takes constant time.
     pub fn verify_key(&self, key: &str, receiving: &str, originating: &str, stream_id: &str) -> bool {
         SecretKey::new(self.key(receiving, originating, stream_id).into_bytes())
             .constant_time_eq(key.as_bytes())

@@ -1,5 +1,5 @@
-//! One authentication as a state machine, from `<auth/>` to `<success/>` or `<failure/>`. Messages and results of
-//! look-ups go in, and the next step comes out.
+//! One authentication as a state machine, from `<auth/>` to `<success/>` or `<failure/>`. It takes messages and
+//! lookup results, and returns the next step.
 
 use std::{fmt, mem};
 
@@ -13,18 +13,19 @@ use crate::{
 
 /// The next step. Debug output does not show the data.
 pub enum SaslStep {
-    /// Send this in a `<challenge/>`, and pass the answer to [`SaslExchange::on_response`].
+    /// Send this in a `<challenge/>`, and pass the response to [`SaslExchange::on_response`].
     Challenge(Vec<u8>),
-    /// Look up the credential of an account, and pass the result to [`SaslExchange::on_credentials`]. Read nothing from the
-    /// client meanwhile.
+    /// Look up the credential of an account, and pass the result to [`SaslExchange::on_credentials`]. Read nothing from
+    /// the client meanwhile.
     NeedCredentials {
         /// The account.
         identity: BareJid,
     },
-    /// Run this check on a thread for blocking work, and pass the result to [`SaslExchange::on_password_verdict`]. Read nothing from
-    /// the client meanwhile.
+    /// Run this check on a thread for blocking work, and pass the result to [`SaslExchange::on_password_verdict`]. Read
+    /// nothing from the client meanwhile.
     Verify(PasswordCheck),
-    /// Ask the domain's provider, and pass the result to [`SaslExchange::on_provider_verdict`]. Read nothing from the client meanwhile.
+    /// Send the login to the domain's provider, and pass the result to [`SaslExchange::on_provider_verdict`]. Read
+    /// nothing from the client meanwhile.
     CheckWithProvider(ProviderLogin),
     /// The client has authenticated. The exchange has ended.
     Success {
@@ -55,7 +56,7 @@ pub(crate) enum ExchangeState {
     External(external::ExternalStart),
     /// Any message. The value is the guest's account.
     Anonymous(BareJid),
-    /// The account's credential, for the same mechanisms.
+    /// The account's credential, for SCRAM, PLAIN and EXTERNAL.
     ScramLookup(Box<scram::ScramLookup>),
     PlainLookup(plain::PlainLookup),
     ExternalLookup(BareJid),
@@ -65,9 +66,9 @@ pub(crate) enum ExchangeState {
     PlainCheck(BareJid),
     /// The client's first message, for the provider of this domain.
     Provider(String, provider::ErrorChallenge),
-    /// The provider's answer.
+    /// The provider's response.
     ProviderPending(provider::ErrorChallenge),
-    /// OAUTHBEARER: the client's answer to the error.
+    /// OAUTHBEARER: the client's response to the error challenge.
     BearerRejected,
     /// Nothing: the exchange has ended.
     Done,
@@ -77,15 +78,15 @@ impl ExchangeState {
     /// The account that is being looked up, if a user has typed its name.
     fn typed_identity(&mut self) -> Option<&mut BareJid> {
         match self {
-            Self::ScramLookup(look_up) => Some(&mut look_up.identity),
-            Self::PlainLookup(look_up) => Some(&mut look_up.identity),
+            Self::ScramLookup(state) => Some(&mut state.identity),
+            Self::PlainLookup(state) => Some(&mut state.identity),
             _ => None,
         }
     }
 }
 
 impl SaslExchange {
-    /// Begins an exchange by the mechanism in `<auth/>`. `nonce` must never be used twice. `secret` is the server's.
+    /// Starts an exchange with the mechanism in `<auth/>`. `nonce` must never be used twice. `secret` is the server's.
     ///
     /// # Errors
     /// The mechanism is not offered: `encryption-required` before TLS, otherwise `invalid-mechanism`.
@@ -161,8 +162,8 @@ impl SaslExchange {
             ExchangeState::ScramChallenged(challenged) => challenged.on_client_final(message),
             ExchangeState::Plain(start) => start.on_message(message),
             ExchangeState::External(start) => start.on_message(message),
-            ExchangeState::Provider(domain, refusal) => {
-                provider::message(self.mechanism, domain, refusal, message)
+            ExchangeState::Provider(domain, error_challenge) => {
+                provider::message(self.mechanism, domain, error_challenge, message)
             }
             ExchangeState::BearerRejected => Err(SaslFailure::NotAuthorized),
             // XEP-0175 2: a guest may send trace information, which is ignored.
@@ -174,8 +175,8 @@ impl SaslExchange {
         self.advance(next)
     }
 
-    /// Handles the result of the look-up. For an account that does not exist, the exchange continues like any other,
-    /// and fails at the end.
+    /// Handles the result of the credential lookup. For an account that does not exist, the exchange continues like any
+    /// other, and fails at the end.
     pub fn on_credentials(&mut self, lookup: Result<CredentialLookup, AuthBackendError>) -> SaslStep {
         let Ok(lookup) = lookup else { return self.fail(SaslFailure::TemporaryAuthFailure) };
         if let (CredentialLookup::NotFound(_), Some(identity)) = (&lookup, self.state.typed_identity())
@@ -186,8 +187,8 @@ impl SaslExchange {
         }
         self.is_disabled = matches!(lookup, CredentialLookup::Disabled(_));
         let next = match mem::replace(&mut self.state, ExchangeState::Done) {
-            ExchangeState::ScramLookup(look_up) => Ok(look_up.on_credentials(lookup)),
-            ExchangeState::PlainLookup(look_up) => Ok(look_up.on_credentials(lookup)),
+            ExchangeState::ScramLookup(state) => Ok(state.on_credentials(lookup)),
+            ExchangeState::PlainLookup(state) => Ok(state.on_credentials(lookup)),
             ExchangeState::ExternalLookup(identity) => external::on_credentials(identity, lookup),
             _ => Err(SaslFailure::TemporaryAuthFailure),
         };
@@ -203,10 +204,10 @@ impl SaslExchange {
         self.advance(next)
     }
 
-    /// Handles the answer of the provider that this exchange has asked.
+    /// Handles the provider's response to the login that this exchange has submitted.
     pub fn on_provider_verdict(&mut self, verdict: ProviderVerdict) -> SaslStep {
         let next = match mem::replace(&mut self.state, ExchangeState::Done) {
-            ExchangeState::ProviderPending(refusal) => provider::verdict(refusal, verdict),
+            ExchangeState::ProviderPending(error_challenge) => provider::verdict(error_challenge, verdict),
             _ => Err(SaslFailure::TemporaryAuthFailure),
         };
         self.advance(next)
@@ -261,7 +262,7 @@ impl fmt::Debug for SaslExchange {
 /// an imported account may type either, so a login tries this one if the first has no account.
 pub fn legacy_spelling(account: &BareJid) -> Option<BareJid> {
     let local = legacy_localpart(account.local().filter(|local| !local.is_ascii())?)?;
-    // A name that changes again would be looked up without end.
+    // A name that changes again would cause an endless series of lookups.
     let other = BareJid::new(Some(&local), account.domain()).ok()?;
     other.local().and_then(legacy_localpart).is_none().then_some(other)
 }

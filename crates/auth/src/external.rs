@@ -28,7 +28,7 @@ impl ExternalStart {
     }
 }
 
-/// The certificate has proved the address. This checks whether the account exists.
+/// Checks whether the account exists. The certificate has already proved the address.
 pub(crate) fn on_credentials(
     identity: BareJid,
     lookup: CredentialLookup,

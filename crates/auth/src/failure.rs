@@ -30,7 +30,7 @@ pub enum SaslFailure {
     MechanismTooWeak,
     /// 6.5.10: wrong credentials, or a reason that is kept secret.
     NotAuthorized,
-    /// 6.5.11: a temporary fault of the server.
+    /// 6.5.11: a temporary server error.
     TemporaryAuthFailure,
 }
 
@@ -50,7 +50,7 @@ impl SaslFailure {
         Self::TemporaryAuthFailure,
     ];
 
-    /// The name of its element.
+    /// The name of the condition's XML element.
     pub fn name(self) -> &'static str {
         match self {
             Self::Aborted => "aborted",
@@ -75,8 +75,8 @@ impl SaslFailure {
     }
 }
 
-/// Why credentials could not be looked up: the store, or another source of credentials, has failed. It is logged, and
-/// answered by `temporary-auth-failure`.
+/// A credential lookup failed because the store, or another source of credentials, has failed. The error is logged,
+/// and the client receives `temporary-auth-failure`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("credentials could not be looked up: {reason}")]
 pub struct AuthBackendError {
@@ -84,7 +84,7 @@ pub struct AuthBackendError {
 }
 
 impl AuthBackendError {
-    /// A fault with its reason, for the log.
+    /// Creates the error with a reason for the log.
     pub fn new(reason: impl fmt::Display) -> Self {
         Self { reason: reason.to_string() }
     }

@@ -21,7 +21,7 @@ pub enum HashAlgorithm {
 }
 
 impl HashAlgorithm {
-    /// Its name in the IANA registry of hash function textual names.
+    /// The name in the IANA registry of hash function textual names.
     pub fn name(self) -> &'static str {
         match self {
             Self::Sha1 => "SHA-1",
@@ -30,7 +30,7 @@ impl HashAlgorithm {
         }
     }
 
-    /// The size of its output in bytes.
+    /// The size of the hash output in bytes.
     pub fn output_bytes(self) -> usize {
         match self {
             Self::Sha1 => 20,

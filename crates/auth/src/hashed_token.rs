@@ -1,5 +1,5 @@
-//! The SASL mechanisms HT-SHA-256-EXPR, -ENDP and -NONE (draft-schmaus-kitten-sasl-ht-09). By its first message, a
-//! client proves that it has a token. The server's answer proves the same.
+//! The SASL mechanisms HT-SHA-256-EXPR, -ENDP and -NONE (draft-schmaus-kitten-sasl-ht-09). A client proves with its
+//! first message that it has a token. The server's response proves that the server has it too.
 
 use stentor_xmpp::BareJid;
 
@@ -11,7 +11,7 @@ use crate::{HashAlgorithm, Mechanism, MechanismOffer, SaslFailure};
 const MECHANISMS: [Option<ChannelBindingType>; 3] =
     [Some(ChannelBindingType::TlsExporter), Some(ChannelBindingType::TlsServerEndPoint), None];
 
-/// The message of a client that says it has a token. Debug output shows only the mechanism and the account.
+/// A client's proof that it has a token, not yet verified. Debug output shows only the mechanism and the account.
 pub struct TokenProof {
     binding: Option<ChannelBindingType>,
     data: Vec<u8>,
@@ -22,13 +22,13 @@ pub struct TokenProof {
 impl MechanismOffer {
     /// The mechanisms for tokens on this stream. There are none without TLS.
     pub fn token_mechanisms(&self) -> impl Iterator<Item = Mechanism> + '_ {
-        let is_there = |binding: &Option<ChannelBindingType>| match binding {
+        let is_available = |binding: &Option<ChannelBindingType>| match binding {
             Some(binding) => self.bindings.data(*binding).is_some(),
             None => true,
         };
         MECHANISMS
             .into_iter()
-            .filter(move |binding| self.is_tls && is_there(binding))
+            .filter(move |binding| self.is_tls && is_available(binding))
             .map(Mechanism::HashedToken)
     }
 
@@ -61,10 +61,12 @@ impl TokenProof {
         Mechanism::HashedToken(self.binding)
     }
 
-    /// The server's own proof. `None` if the client does not have this token.
+    /// Verifies the client's proof and returns the server's own. `None` if the client does not have this token.
     pub fn check(&self, token: &str) -> Option<Vec<u8>> {
-        let by = |role: &[u8]| HashAlgorithm::Sha256.hmac(token.as_bytes(), &[role, &self.data]);
-        by(b"Initiator").constant_time_eq(&self.proof).then(|| by(b"Responder").as_bytes().to_vec())
+        let proof_for = |role: &[u8]| HashAlgorithm::Sha256.hmac(token.as_bytes(), &[role, &self.data]);
+        proof_for(b"Initiator")
+            .constant_time_eq(&self.proof)
+            .then(|| proof_for(b"Responder").as_bytes().to_vec())
     }
 }
 

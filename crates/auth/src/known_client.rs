@@ -20,36 +20,36 @@ pub struct KnownClient {
     pub software: Option<Box<str>>,
     /// The name of the device.
     pub device: Option<Box<str>>,
-    /// The end of the names of its resources.
+    /// The suffix of the client's resource names.
     pub resource: Box<str>,
-    /// Further resources of it, whose names it has chosen itself (RFC 6120 7.7).
+    /// Additional resources whose names the client has chosen itself (RFC 6120 7.7).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bound: Vec<Box<str>>,
-    /// Its first login, in milliseconds since 1970 UTC.
+    /// The time of the first login, in milliseconds since 1970 UTC.
     pub since: u64,
-    /// Its last login.
+    /// The time of the last login.
     pub seen: u64,
-    /// The token that it uses.
+    /// The token that the client currently uses.
     pub current: Option<TokenRecord>,
-    /// A later token that it has not used yet (XEP-0484 6.1).
+    /// A newer token that the client has not used yet (XEP-0484 6.1).
     pub new: Option<TokenRecord>,
 }
 
 /// The stored data of a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenRecord {
-    /// The random number that identifies it.
+    /// The random number that identifies the token.
     pub number: Box<str>,
-    /// Its mechanism.
+    /// The mechanism for which the token is valid.
     pub mechanism: Box<str>,
-    /// When it expires, in milliseconds since 1970 UTC.
+    /// When the token expires, in milliseconds since 1970 UTC.
     pub ends: u64,
-    /// The account's credential when it was created ([`Credential::digest`]). If the credential changes, the token
-    /// becomes invalid.
+    /// The account's credential when the token was created ([`Credential::digest`]). If the credential changes, the
+    /// token becomes invalid.
     pub credential: Box<str>,
 }
 
-/// The result of a login by a token.
+/// The result of a token login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenVerdict {
     /// The client has a valid token.
@@ -83,7 +83,7 @@ impl KnownClient {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// Checks whether the proof belongs to one of its tokens. `lifetime` is how long a token is valid, in
+    /// Checks whether the proof belongs to one of the client's tokens. `lifetime` is how long a token is valid, in
     /// milliseconds.
     pub fn check(
         &self,
@@ -95,22 +95,22 @@ impl KnownClient {
     ) -> TokenVerdict {
         let mechanism = proof.mechanism().name();
         let credential = credential.digest();
-        for kept in
-            [&self.new, &self.current].into_iter().flatten().filter(|kept| *kept.mechanism == *mechanism)
+        for record in
+            [&self.new, &self.current].into_iter().flatten().filter(|record| *record.mechanism == *mechanism)
         {
-            let Some(server_proof) = proof.check(&secret.token(proof.identity(), id, &kept.number)) else {
+            let Some(server_proof) = proof.check(&secret.token(proof.identity(), id, &record.number)) else {
                 continue;
             };
-            if kept.ends <= now || *kept.credential != *credential {
+            if record.ends <= now || *record.credential != *credential {
                 return TokenVerdict::Expired;
             }
-            let needs_renewal = kept.ends - now < lifetime / 2;
-            return TokenVerdict::Valid { number: kept.number.clone(), server_proof, needs_renewal };
+            let needs_renewal = record.ends - now < lifetime / 2;
+            return TokenVerdict::Valid { number: record.number.clone(), server_proof, needs_renewal };
         }
         TokenVerdict::Invalid
     }
 
-    /// The client has logged in by the token with this number. Older tokens become invalid (XEP-0484 3.5).
+    /// Records a login with the token that has this number. Older tokens become invalid (XEP-0484 3.5).
     pub fn record_token_use(&mut self, number: &str) {
         if self.new.as_ref().is_some_and(|new| *new.number == *number) {
             self.current = self.new.take();
@@ -120,15 +120,17 @@ impl KnownClient {
     /// Makes all tokens of this client invalid. A client that uses one gets the error that it has expired (XEP-0484
     /// 4.2).
     pub fn expire_tokens(&mut self) {
-        for kept in [&mut self.current, &mut self.new].into_iter().flatten() {
-            kept.ends = 0;
+        for record in [&mut self.current, &mut self.new].into_iter().flatten() {
+            record.ends = 0;
         }
     }
 
     /// Revokes the token with this number.
     pub fn revoke_token(&mut self, number: &str) {
-        for place in [&mut self.current, &mut self.new] {
-            place.take_if(|kept| *kept.number == *number);
+        for token in [&mut self.current, &mut self.new] {
+            if token.as_ref().is_some_and(|record| *record.number == *number) {
+                *token = None;
+            }
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The server's side of SASL for XMPP (RFC 4422, RFC 6120 6): the mechanisms as state machines, the stored form of
 //! passwords, and the interface for looking up accounts.
 //!
-//! An [`MechanismOffer`] has the mechanisms of a stream. An [`SaslExchange`] runs one of them, and returns the next [`SaslStep`]. It
-//! does no I/O, and has no clock and no randomness. Its caller passes in nonces, salts and the results of look-ups.
-//! Two functions take milliseconds, [`Credential::derive`] and [`PasswordCheck::run`]. Run them on a thread for blocking
-//! work.
+//! A [`MechanismOffer`] holds the mechanisms of a stream. A [`SaslExchange`] runs one of them, and returns the next
+//! [`SaslStep`]. It does no I/O, and has no clock and no randomness. Its caller passes in nonces, salts and lookup
+//! results. Two functions take milliseconds, [`Credential::derive`] and [`PasswordCheck::run`]. Run them on a thread
+//! for blocking work.
 //!
 //! The crate has these mechanisms:
 //! - SCRAM-SHA-1, -SHA-256 and -SHA-512 (RFC 5802, RFC 7677), each with `-PLUS` by `tls-exporter` (RFC 9266) and
@@ -15,8 +15,8 @@
 //! - ANONYMOUS for guests (RFC 4505, XEP-0175).
 //! - HT-SHA-256 for tokens (XEP-0484 0.2.0).
 //!
-//! It also makes the keys of dialback between servers (XEP-0185 1.0). Mechanisms without a salt (DIGEST-MD5,
-//! CRAM-MD5) are not implemented.
+//! It also generates the keys for server dialback (XEP-0185 1.0). Mechanisms without a salt (DIGEST-MD5, CRAM-MD5)
+//! are not implemented.
 
 mod certificate;
 mod channel_binding;

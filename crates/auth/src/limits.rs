@@ -13,7 +13,7 @@ pub const MESSAGE_TEXT_BYTES_MAX: usize = MESSAGE_BYTES_MAX.div_ceil(3) * 4;
 /// Bytes of a message for a provider, after decoding. A token with 200 groups has about 10,000.
 pub const PROVIDER_MESSAGE_BYTES_MAX: usize = 16 * 1_024;
 
-/// The same as base64 text.
+/// Bytes of a message for a provider, as base64 text.
 pub const PROVIDER_MESSAGE_TEXT_BYTES_MAX: usize = PROVIDER_MESSAGE_BYTES_MAX.div_ceil(3) * 4;
 
 /// Random bytes in the server's nonce. They are 24 characters in base64, without padding.
@@ -39,8 +39,8 @@ pub const ITERATIONS_MAX: u32 = 1_000_000;
 /// Bytes of a stored credential. Three hash functions with the longest salts need less than 1,500.
 pub const CREDENTIAL_BYTES_MAX: usize = 4_096;
 
-/// How long a token is valid, in milliseconds (XEP-0484 4.2): 60 days. A client that returns within the last 30 gets
-/// another one.
+/// How long a token is valid, in milliseconds (XEP-0484 4.2): 60 days. A client that logs in during the last 30 days
+/// gets a new token.
 pub const TOKEN_TTL_MILLISECONDS: u64 = 60 * 24 * 3_600 * 1_000;
 
 /// Addresses in one client certificate. A certificate with more is refused.

@@ -53,7 +53,7 @@ impl Mechanism {
         Self::Anonymous,
     ];
 
-    /// Its registered name.
+    /// The registered name of the mechanism.
     pub fn name(self) -> &'static str {
         match self {
             Self::External => "EXTERNAL",

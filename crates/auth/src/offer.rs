@@ -19,12 +19,12 @@ pub struct SaslSettings {
     pub families: Vec<MechanismFamily>,
     /// True to offer the `-PLUS` variants. Turn it off only if TLS ends before this server.
     pub channel_binding: bool,
-    /// True to send XEP-0474's attribute in SCRAM's first answer. Turn it off for clients that cannot handle it.
+    /// True to send XEP-0474's attribute in SCRAM's first challenge. Turn it off for clients that cannot handle it.
     pub downgrade_protection: bool,
-    /// The number of iterations that is announced for accounts that do not exist. It must be the one for other
+    /// The number of iterations that is announced for accounts that do not exist. It must equal the number in real
     /// credentials.
     pub iterations: Iterations,
-    /// True if a provider checks PLAIN. The other mechanisms do not ask it, so they must not be offered then.
+    /// True if a provider checks PLAIN. The other mechanisms do not consult it, so they must not be offered then.
     pub has_provider: bool,
     /// The URL of the document that describes the issuer of tokens. A refusal of OAUTHBEARER names it.
     pub openid_configuration: Option<String>,
@@ -169,7 +169,7 @@ impl MechanismOffer {
         if self.mechanisms.is_empty() {
             return;
         }
-        let mut list = |open: [&str; 3], names: &[&str], item: [&str; 2], close: &str| {
+        let mut write_list = |open: [&str; 3], names: &[&str], item: [&str; 2], close: &str| {
             for part in open.iter() {
                 out.push_str(part);
             }
@@ -183,10 +183,10 @@ impl MechanismOffer {
         let bindings: Vec<_> = self.channel_bindings().into_iter().map(ChannelBindingType::name).collect();
         if !bindings.is_empty() {
             let open = ["<sasl-channel-binding xmlns='", NS_CHANNEL_BINDING, "'>"];
-            list(open, &bindings, ["<channel-binding type='", "'/>"], "</sasl-channel-binding>");
+            write_list(open, &bindings, ["<channel-binding type='", "'/>"], "</sasl-channel-binding>");
         }
         let names: Vec<_> = self.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
         let open = ["<mechanisms xmlns='", NS_SASL, "'>"];
-        list(open, &names, ["<mechanism>", "</mechanism>"], "</mechanisms>");
+        write_list(open, &names, ["<mechanism>", "</mechanism>"], "</mechanisms>");
     }
 }

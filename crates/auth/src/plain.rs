@@ -68,7 +68,7 @@ pub struct PasswordCheck {
 }
 
 impl PasswordCheck {
-    /// The check of a prepared password. An account that does not exist gets false keys with so many iterations.
+    /// Creates the check for a prepared password. A nonexistent account gets fake keys with `iterations` iterations.
     pub fn new(
         lookup: CredentialLookup,
         account: &BareJid,
@@ -80,7 +80,7 @@ impl PasswordCheck {
         let fake = secret.fake_keys(preferred, account, iterations);
         let (credential, exists) = lookup.into_parts();
         let real = HASHES.into_iter().find_map(|hash| Some((hash, credential.keys(hash)?)));
-        let real = real.filter(|_| exists);
+        let real = if exists { real } else { None };
         let is_known = real.is_some();
         let (hash, keys) = real.unwrap_or((preferred, &fake));
         Self { password, hash, keys: keys.clone(), is_known }
@@ -130,7 +130,7 @@ pub(crate) fn on_verdict(
 mod tests {
     use super::*;
 
-    /// The check fails even if the fake keys should fit the password.
+    /// The check fails even if the fake keys happen to match the password.
     #[test]
     fn unknown_account_fails_even_with_right_keys() {
         let keys = ScramKeys::derive(HashAlgorithm::Sha256, b"pencil", vec![1], Iterations::default());

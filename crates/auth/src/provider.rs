@@ -16,10 +16,10 @@ use crate::{AuthBackendError, Mechanism, MechanismOffer, SaslFailure, plain};
 /// The separator of OAUTHBEARER's pairs (RFC 7628 3.1).
 const SEPARATOR: char = '\u{1}';
 
-/// The challenge that comes before the failure of a wrong login. Only OAUTHBEARER has one.
+/// The challenge that is sent before a rejected login fails. Only OAUTHBEARER has one.
 pub(crate) type ErrorChallenge = Option<Vec<u8>>;
 
-/// The answer to a token that is refused (RFC 7628 3.2.2). It never says why.
+/// The error challenge for a rejected token (RFC 7628 3.2.2). It never gives the reason.
 pub(crate) fn invalid_token(offer: &MechanismOffer) -> Vec<u8> {
     let issuer = offer.openid_configuration.as_deref().map(|url| ("openid-configuration", url));
     serde_json::Value::from_iter([("status", "invalid_token")].into_iter().chain(issuer)).to_string().into()
@@ -41,10 +41,10 @@ impl fmt::Debug for ProviderLogin {
     }
 }
 
-/// The account that has logged in, and is on disk. An outage is `temporary-auth-failure`.
+/// The account that has logged in, which is already persisted. A provider outage is `temporary-auth-failure`.
 pub type ProviderVerdict = Result<BareJid, SaslFailure>;
 
-/// The future answer of a provider.
+/// A future that resolves to a provider's response.
 pub type ProviderFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The providers of all domains.
@@ -52,7 +52,8 @@ pub trait LoginProviders: Send + Sync {
     /// True if a provider checks the logins of this domain.
     fn has_provider(&self, domain: &str) -> bool;
 
-    /// Checks a login. Pass the result to [`SaslExchange::on_provider_verdict`](crate::SaslExchange::on_provider_verdict).
+    /// Checks a login. Pass the result to
+    /// [`SaslExchange::on_provider_verdict`](crate::SaslExchange::on_provider_verdict).
     fn verify(self: Arc<Self>, login: ProviderLogin) -> ProviderFuture<ProviderVerdict>;
 
     /// Resolves to true if the account may still use a token of this server. `seen` is the last login of the token's
@@ -76,7 +77,7 @@ pub(crate) fn message(
         _ => plain::parse(message, &domain).map(|(account, password)| (Some(account), password))?,
     };
     if secret.is_empty() {
-        // RFC 7628 4.3: a client without a token asks so what it needs.
+        // RFC 7628 4.3: a client sends an empty token to find out what it needs.
         return verdict(error_challenge, Err(SaslFailure::NotAuthorized));
     }
     let secret = Zeroizing::new(secret.to_owned());
@@ -86,14 +87,14 @@ pub(crate) fn message(
     ))
 }
 
-/// Handles the provider's answer.
+/// Handles the provider's response.
 pub(crate) fn verdict(
     error_challenge: ErrorChallenge,
     verdict: ProviderVerdict,
 ) -> Result<(ExchangeState, SaslStep), SaslFailure> {
     match (verdict, error_challenge) {
         (Ok(identity), _) => Ok((ExchangeState::Done, SaslStep::Success { identity, data: None })),
-        // RFC 7628 3.2.3: the failure follows the client's answer to this challenge.
+        // RFC 7628 3.2.3: the failure follows the client's response to this challenge.
         (Err(SaslFailure::NotAuthorized), Some(error_challenge)) => {
             Ok((ExchangeState::BearerRejected, SaslStep::Challenge(error_challenge)))
         }
@@ -112,7 +113,8 @@ fn parse_bearer<'a>(message: &'a [u8], domain: &str) -> Result<(Option<BareJid>,
         "" | "a=" => None,
         named => Some(account(&decode_sasl_name(named.strip_prefix("a=").ok_or(MALFORMED)?)?, domain)?),
     };
-    let pairs = pairs.strip_suffix(SEPARATOR).and_then(|it| it.strip_suffix(SEPARATOR)).ok_or(MALFORMED)?;
+    let pairs =
+        pairs.strip_suffix(SEPARATOR).and_then(|rest| rest.strip_suffix(SEPARATOR)).ok_or(MALFORMED)?;
     let mut values = pairs.split(SEPARATOR).filter_map(|pair| pair.strip_prefix("auth="));
     let (Some(value), None) = (values.next(), values.next()) else { return Err(MALFORMED) };
     match value.split_once(' ') {
@@ -122,7 +124,7 @@ fn parse_bearer<'a>(message: &'a [u8], domain: &str) -> Result<(Option<BareJid>,
     }
 }
 
-/// Clients name the address, or only its localpart.
+/// Parses the account in an authorization identity. Clients send the whole address, or only its localpart.
 fn account(authzid: &str, domain: &str) -> Result<BareJid, SaslFailure> {
     let account =
         if authzid.contains('@') { BareJid::parse(authzid) } else { BareJid::new(Some(authzid), domain) };

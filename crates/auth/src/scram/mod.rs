@@ -22,12 +22,12 @@ use message::{ChannelBindingFlag, ClientFinalMessage, ClientFirstMessage};
 pub struct ServerNonce(String);
 
 impl ServerNonce {
-    /// From bytes of the system's random number generator.
+    /// Creates the nonce from bytes of the system's random number generator.
     pub fn from_random(random: [u8; NONCE_RANDOM_BYTES]) -> Self {
         Self(STANDARD_NO_PAD.encode(random))
     }
 
-    /// Its random bytes, if they are used for another purpose instead.
+    /// The nonce's random bytes, for use in place of the nonce for another purpose.
     pub(crate) fn bytes(&self) -> [u8; 16] {
         let mut bytes = STANDARD_NO_PAD.decode(&self.0).unwrap_or_default();
         bytes.resize(16, 0);
@@ -101,7 +101,7 @@ impl ScramStart {
                 .find(|kind| kind.name() == name)
                 .and_then(|kind| self.offer.bindings.data(kind))
                 .ok_or(SaslFailure::NotAuthorized),
-            // The flag does not fit the chosen mechanism (RFC 5801 5).
+            // The flag does not match the chosen mechanism (RFC 5801 5).
             _ => Err(SaslFailure::MalformedRequest),
         }
     }
@@ -113,7 +113,8 @@ impl ScramLookup {
         let fake = secret.fake_keys(hash, &self.identity, offer.iterations);
         let (credential, exists) = lookup.into_parts();
         // In both cases one set of keys is copied and both are dropped, so the time is the same.
-        let real = credential.keys(hash).filter(|_| exists);
+        let real = credential.keys(hash);
+        let real = if exists { real } else { None };
         let is_known = real.is_some();
         let keys = real.unwrap_or(&fake).clone();
         let salt = STANDARD.encode(&keys.salt);
@@ -150,11 +151,13 @@ impl ScramChallenge {
             let client_key = signature.xor(&last.proof);
             stored_key.constant_time_eq(self.hash.digest(client_key.as_bytes()).as_bytes())
         });
-        let server_key = proven.filter(|_| last.proof.len() == self.hash.output_bytes());
+        let is_proof_length = last.proof.len() == self.hash.output_bytes();
         let is_binding = self.binding_input.constant_time_eq(&last.channel_binding);
         let is_nonce = SecretKey::new(self.nonce.into_bytes()).constant_time_eq(last.nonce.as_bytes());
-        let Some(server_key) = server_key.filter(|_| is_binding & is_nonce & self.is_known) else {
-            return Err(SaslFailure::NotAuthorized);
+        let is_valid = is_proof_length & is_binding & is_nonce & self.is_known;
+        let server_key = match proven {
+            Some(server_key) if is_valid => server_key,
+            _ => return Err(SaslFailure::NotAuthorized),
         };
         let signature = self.hash.hmac(server_key.as_bytes(), &auth_message);
         let data = format!("v={}", STANDARD.encode(signature.as_bytes())).into_bytes();
@@ -167,7 +170,7 @@ mod tests {
     use super::*;
     use crate::tests::{challenge, client_final, pencil, start, tls};
 
-    /// The check fails even if the fake keys should fit the password.
+    /// The check fails even if the fake keys happen to match the password.
     #[test]
     fn unknown_account_fails_even_with_right_keys() {
         let check = |is_known| {

@@ -1,4 +1,4 @@
-//! Attacks that must fail, and the answer to each. Section numbers without a specification are those of RFC 5802.
+//! Attacks that must fail, and the response to each. Section numbers without a specification are those of RFC 5802.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -96,14 +96,14 @@ fn wrong_client_final_message_is_refused() {
     exchange.on_response(CLIENT_FIRST.as_bytes());
     let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
     let right = client_final(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, b"");
-    let answer = |message: &[u8]| {
+    let respond_to = |message: &[u8]| {
         run(start(&offer, "SCRAM-SHA-256", "srv"), &[CLIENT_FIRST.as_bytes(), message], Some(&pencil()))
     };
-    assert!(matches!(answer(right.as_bytes()), SaslStep::Success { .. }));
+    assert!(matches!(respond_to(right.as_bytes()), SaslStep::Success { .. }));
 
     let (without_proof, proof) = right.split_once(",p=").unwrap();
     let check = |section: &str, message: String, expected: SaslFailure| {
-        assert_eq!(failure(answer(message.as_bytes())), expected, "{section}: {message:?}");
+        assert_eq!(failure(respond_to(message.as_bytes())), expected, "{section}: {message:?}");
     };
     check("7: empty", String::new(), MalformedRequest);
     check("7: no proof", without_proof.to_owned(), MalformedRequest);
@@ -131,14 +131,14 @@ fn wrong_client_final_message_is_refused() {
     let longer = STANDARD.encode(longer);
     check("3: something behind the proof", format!("{without_proof},p={longer}"), NotAuthorized);
 
-    // The proof fits, but other parts do not.
+    // The proof is correct, but other parts are not.
     for wrong in ["c=biws,r=abc", "c=biws,r=srv", "c=biws,r=srvabc", "c=biws,r=abcsrv2", "c=eSws,r=abcsrv"] {
         let message = with_proof(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, wrong);
         check("5.1: another nonce or header, proved", message, NotAuthorized);
     }
     let extended =
         with_proof(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, "c=biws,r=abcsrv,x=1");
-    assert!(matches!(answer(extended.as_bytes()), SaslStep::Success { .. }));
+    assert!(matches!(respond_to(extended.as_bytes()), SaslStep::Success { .. }));
 
     let other = client_final(HashAlgorithm::Sha256, "pencils", CLIENT_FIRST, &server_first, b"");
     check("3: another password", other, NotAuthorized);
@@ -148,7 +148,7 @@ fn wrong_client_final_message_is_refused() {
     assert_eq!(failure(step), NotAuthorized);
 }
 
-/// RFC 5802 6 and XEP-0440: the flag, the mechanism and the channel binding data must fit each other.
+/// RFC 5802 6 and XEP-0440: the flag, the mechanism and the channel binding data must match each other.
 #[test]
 fn channel_binding_must_match_flag_and_mechanism() {
     let all = bindings();
@@ -162,7 +162,7 @@ fn channel_binding_must_match_flag_and_mechanism() {
         let mechanism = format!("SCRAM-SHA-512{plus}");
         let client_first = format!("{flag},,n=user,r=abc");
         let mut exchange = start(&offer, &mechanism, "srv");
-        let answer = match exchange.on_response(client_first.as_bytes()) {
+        let result = match exchange.on_response(client_first.as_bytes()) {
             SaslStep::NeedCredentials { .. } => {
                 let server_first =
                     challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
@@ -171,11 +171,11 @@ fn channel_binding_must_match_flag_and_mechanism() {
             }
             step => step,
         };
-        let answer = match answer {
+        let result = match result {
             SaslStep::Success { .. } => Ok(()),
             step => Err(failure(step)),
         };
-        assert_eq!(answer, expected, "{mechanism} {flag} {data:?}");
+        assert_eq!(result, expected, "{mechanism} {flag} {data:?}");
     };
     let none = ChannelBindings::default();
     check(&all, "-PLUS", "p=tls-exporter", &[9; 32], Ok(()));
@@ -292,7 +292,7 @@ fn message_out_of_turn_never_succeeds() {
     );
     assert_eq!(failure(exchange.on_response(CLIENT_FIRST.as_bytes())), MalformedRequest);
 
-    // A message while the look-up is under way.
+    // A message while the lookup is in flight.
     let mut exchange = begin();
     exchange.on_response(CLIENT_FIRST.as_bytes());
     assert_eq!(failure(exchange.on_response(CLIENT_FIRST.as_bytes())), MalformedRequest);
@@ -324,9 +324,10 @@ fn message_out_of_turn_never_succeeds() {
     assert_eq!(failure(exchange.on_initial_response(None)), MalformedRequest);
 
     // The result of one exchange's password check, passed to another exchange.
-    let mut asked = start(&offer, "PLAIN", "srv");
-    asked.on_response(b"\0user\0pencil");
-    let SaslStep::Verify(check) = asked.on_credentials(Ok(CredentialLookup::Account(pencil()))) else {
+    let mut other_exchange = start(&offer, "PLAIN", "srv");
+    other_exchange.on_response(b"\0user\0pencil");
+    let SaslStep::Verify(check) = other_exchange.on_credentials(Ok(CredentialLookup::Account(pencil())))
+    else {
         panic!()
     };
     assert_eq!(failure(begin().on_password_verdict(check.run())), TemporaryAuthFailure);

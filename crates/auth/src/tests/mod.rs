@@ -36,7 +36,7 @@ pub(crate) fn start(offer: &MechanismOffer, mechanism: &str, nonce: &str) -> Sas
     SaslExchange::start(offer, mechanism, nonce, &secret()).unwrap()
 }
 
-/// Runs an exchange with these messages to its end. Its look-ups get `found`.
+/// Runs an exchange with these messages to its end. Its credential lookups return `found`.
 pub(crate) fn run(mut exchange: SaslExchange, messages: &[&[u8]], found: Option<&Credential>) -> SaslStep {
     let mut step = SaslStep::Challenge(Vec::new());
     for message in messages {

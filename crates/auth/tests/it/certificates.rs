@@ -73,15 +73,15 @@ fn certificate_address_decides_who_logs_in() {
     check(&["user@example.org"], "user@example.org\0", Err(SaslFailure::InvalidAuthzid));
     // The certificate names no account of this host, so EXTERNAL is not offered. The Common Name is
     // `user@example.org` in each of these rows.
-    let nobody = Err(SaslFailure::InvalidMechanism);
-    check(&[], "", nobody);
-    check(&[], "user@example.org", nobody);
-    check(&["user@example.net"], "", nobody);
-    check(&["example.org"], "", nobody);
-    check(&["user@example.org/resource"], "", nobody);
-    check(&["user@example.org\0.example.net"], "", nobody);
-    check(&["user@example.org@example.net"], "", nobody);
-    check(&[""], "", nobody);
+    let not_offered = Err(SaslFailure::InvalidMechanism);
+    check(&[], "", not_offered);
+    check(&[], "user@example.org", not_offered);
+    check(&["user@example.net"], "", not_offered);
+    check(&["example.org"], "", not_offered);
+    check(&["user@example.org/resource"], "", not_offered);
+    check(&["user@example.org\0.example.net"], "", not_offered);
+    check(&["user@example.org@example.net"], "", not_offered);
+    check(&[""], "", not_offered);
 }
 
 #[test]
@@ -189,18 +189,18 @@ fn common_name_counts_only_where_a_host_asks() {
         ClientIdentities::from_certificate(&certificate(name, names), domains.iter().copied()).unwrap()
     };
     let here = &["example.org"];
-    let nobody = ClientIdentities::default();
+    let no_identities = ClientIdentities::default();
     let account = |jid| read("", vec![address(jid)], &[]);
     assert_eq!(read("Sensor-17", vec![], here), account("sensor-17@example.org"));
     assert_eq!(read("sensor@example.org", vec![], here), account("sensor@example.org"));
-    assert_eq!(read("sensor", vec![], &[]), nobody);
+    assert_eq!(read("sensor", vec![], &[]), no_identities);
     for name in ["", "two words", "sensor@other.example", "sensor/part", "admin@example.org/x", "admin\0"] {
-        assert_eq!(read(name, vec![], here), nobody, "{name}");
+        assert_eq!(read(name, vec![], here), no_identities, "{name}");
     }
     assert_eq!(read("admin", vec![address("sensor@other.example")], here), account("sensor@other.example"));
     assert_eq!(
         read("admin", vec![address("example.org")], here),
-        nobody,
+        no_identities,
         "even an address that is no account"
     );
 }

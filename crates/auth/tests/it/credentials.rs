@@ -119,18 +119,18 @@ fn debug_output_shows_no_secret() {
     );
 }
 
-/// A directory with one account. For every other domain it reports a fault. The test uses it as a trait object, and
-/// drops it before it reads the answer.
+/// A directory with one account. For every other domain it returns an error. The test uses it as a trait object, and
+/// drops it before it reads the result.
 struct SingleAccountSource;
 
 impl CredentialSource for SingleAccountSource {
     fn credential(&self, account: &BareJid) -> CredentialFuture {
-        let answer = match (account.local(), account.domain()) {
+        let result = match (account.local(), account.domain()) {
             (_, domain) if domain != "example.org" => Err(AuthBackendError::new("no such directory")),
             (Some("user"), _) => Ok(CredentialLookup::Account(Credential::default())),
             _ => Ok(CredentialLookup::not_found()),
         };
-        Box::pin(async move { answer })
+        Box::pin(async move { result })
     }
 }
 
@@ -141,7 +141,7 @@ fn credentials_can_be_used_as_trait_object() {
         let mut lookup = source.credential(&BareJid::parse(account).unwrap());
         drop(source);
         match lookup.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(answer) => answer.map(|found| matches!(found, CredentialLookup::Account(_))),
+            Poll::Ready(result) => result.map(|found| matches!(found, CredentialLookup::Account(_))),
             Poll::Pending => panic!("it is ready"),
         }
     };

@@ -83,8 +83,8 @@ fn log_in_to(
 }
 
 fn check<S: ScramProvider>() {
-    let run = |password: &str, bound: ChannelBinding, exporter| {
-        let mut client = Scram::<S>::new("user", password.to_owned(), bound).unwrap();
+    let run = |password: &str, channel_binding: ChannelBinding, exporter| {
+        let mut client = Scram::<S>::new("user", password.to_owned(), channel_binding).unwrap();
         log_in(&offer(exporter), &mut client)
     };
     let user = Ok("user@example.org".to_owned());

@@ -1,4 +1,4 @@
-//! Body of a fuzz target. The input stands for a client's messages, a stored credential and a certificate. Nothing
+//! Body of a fuzz target. The input is used as a client's messages, a stored credential and a certificate. Nothing
 //! may panic, and nobody may log in without the password.
 
 use std::sync::LazyLock;
@@ -53,7 +53,9 @@ fn for_provider(message: &[u8]) {
         match exchange.on_response(message) {
             SaslStep::CheckWithProvider(login) => {
                 assert!(!login.secret.is_empty());
-                assert!(login.account.is_none_or(|it| it.local().is_some() && it.domain() == "example.org"));
+                assert!(
+                    login.account.is_none_or(|jid| jid.local().is_some() && jid.domain() == "example.org")
+                );
             }
             step => assert!(matches!(step, SaslStep::Challenge(_) | SaslStep::Failure(_)), "{step:?}"),
         }

@@ -7,7 +7,7 @@ use exchange::exchange;
 
 const INPUTS: u64 = 100_000;
 
-/// Valid conversations. The test damages them.
+/// Valid exchanges, which the test mutates.
 const CORPUS: [&[u8]; 9] = [
     b"\x00n,,n=user,r=abcdefgh\nc=biws,r=abcdefghAAAAAAAAAAAAAAAAAAAAAAAA,p=v0X8v3Bz2T0CJGbJQyF0X+HI4Ts=",
     b"\x01n,a=user@example.org,n=user,r=abc,x=1\nc=biws,r=abcAAAAAAAAAAAAAAAAAAAAAAAA,p=AAAA",
