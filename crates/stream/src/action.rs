@@ -10,7 +10,7 @@ use crate::xep_0484::ClientLogin;
 pub enum ClientStreamProgress {
     /// All input was read: call again with more.
     More,
-    /// An answer is outstanding (see the last [`ClientStreamAction`]): call again after it, with the input that is left.
+    /// A response to the last [`ClientStreamAction`] is pending: call again after it, with the remaining input.
     Wait,
     /// Do this, then call again with the input that is left, even if there is none.
     ClientStreamAction(ClientStreamAction),
@@ -18,38 +18,38 @@ pub enum ClientStreamProgress {
     Ended,
 }
 
-/// A request to the caller. Some variants need an answer, and name the method for it. Until then, `receive` reads
+/// A request to the caller. Some variants need a response, and name the method for it. Until then, `receive` reads
 /// nothing.
 #[derive(Debug)]
 pub enum ClientStreamAction {
-    /// Write what is in `output`, drop every byte of input that was read, do the TLS handshake, and answer with
-    /// [`tls_established`](crate::ClientStream::tls_established). If the handshake fails, cut the connection.
+    /// Write `output`, drop every byte of input that was read, do the TLS handshake, and respond with
+    /// [`tls_established`](crate::ClientStream::tls_established). If the handshake fails, close the connection.
     StartTls {
         /// The virtual host that the client named: the certificate to use if there is no SNI.
         host: String,
     },
-    /// Look up the account's credentials, and answer with [`credentials`](crate::ClientStream::on_credentials). If too
-    /// many attempts have failed, answer with [`postpone_authentication`](crate::ClientStream::postpone_authentication)
-    /// instead.
+    /// Look up the account's credentials, and respond with [`on_credentials`](crate::ClientStream::on_credentials). If
+    /// too many attempts have failed, respond with
+    /// [`postpone_authentication`](crate::ClientStream::postpone_authentication) instead.
     NeedCredentials {
         /// The account that the client names. It is not proved yet.
         account: BareJid,
     },
-    /// Blocking work for a thread of its own: run the check, answer with
-    /// [`on_verdict`](crate::ClientStream::on_password_verdict).
+    /// Run this blocking check on a separate thread, and respond with
+    /// [`on_password_verdict`](crate::ClientStream::on_password_verdict).
     Verify(PasswordCheck),
-    /// Ask the domain's provider, and answer with [`provided`](crate::ClientStream::on_provider_verdict) or with
-    /// [`postpone_authentication`](crate::ClientStream::postpone_authentication).
+    /// Query the domain's provider, and respond with [`on_provider_verdict`](crate::ClientStream::on_provider_verdict)
+    /// or with [`postpone_authentication`](crate::ClientStream::postpone_authentication).
     CheckWithProvider(Box<ProviderLogin>),
-    /// The client has authenticated. The stream needs no answer.
+    /// The client has authenticated. The stream needs no response.
     Authenticated {
         /// The account.
         account: BareJid,
         /// The SASL mechanism.
         mechanism: Mechanism,
     },
-    /// XEP-0484: the client says that it has a token. Look up its stored data, and answer with
-    /// [`client_found`](crate::ClientStream::on_client_lookup) or with
+    /// XEP-0484: the client claims to have a token. Look up its stored data, and respond with
+    /// [`on_client_lookup`](crate::ClientStream::on_client_lookup) or with
     /// [`postpone_authentication`](crate::ClientStream::postpone_authentication).
     NeedClient {
         /// The account that the client names. It is not proved yet.
@@ -57,8 +57,8 @@ pub enum ClientStreamAction {
         /// The client's id.
         id: String,
     },
-    /// The authenticated client has identified its installation. Store that, with its next token, and answer with
-    /// [`client_noted`](crate::ClientStream::on_client_recorded).
+    /// The authenticated client has identified its installation. Store that, with its next token, and respond with
+    /// [`on_client_recorded`](crate::ClientStream::on_client_recorded).
     RecordClient(Box<ClientLogin>),
     /// Authentication failed, and `<failure/>` is in the output. The client may try again. The caller counts failures
     /// for each account and address.
@@ -68,8 +68,8 @@ pub enum ClientStreamAction {
         /// The reason.
         failure: SaslFailure,
     },
-    /// XEP-0077 3.1: a client without authentication asks for the registration form, or registers. Answer with
-    /// [`registration_answered`](crate::ClientStream::send_registration_response).
+    /// XEP-0077 3.1: an unauthenticated client requests the registration form, or registers. Respond with
+    /// [`send_registration_response`](crate::ClientStream::send_registration_response).
     Register {
         /// The host of the requested account.
         host: String,
@@ -77,23 +77,22 @@ pub enum ClientStreamAction {
         /// 4). Ignore its addresses.
         request: Box<Stanza>,
     },
-    /// Bind this resource; answer with [`bound`](crate::ClientStream::on_bound) (the same or, on a conflict, another)
-    /// or with [`bind_refused`](crate::ClientStream::on_bind_rejected).
+    /// Bind this resource. Respond with [`on_bound`](crate::ClientStream::on_bound), with this JID or, on a conflict,
+    /// another one. Or respond with [`on_bind_rejected`](crate::ClientStream::on_bind_rejected).
     Bind {
         /// The address. Its resource is the client's choice, or a random one.
         jid: FullJid,
     },
-    /// XEP-0198 5: resume this session of the authenticated account; answer with
-    /// [`resumed`](crate::ClientStream::on_resumed) or [`resume_failed`](crate::ClientStream::on_resume_failed).
+    /// XEP-0198 5: resume this session of the authenticated account. Respond with
+    /// [`on_resumed`](crate::ClientStream::on_resumed) or [`on_resume_failed`](crate::ClientStream::on_resume_failed).
     Resume {
         /// The session's id from the client.
         previd: String,
         /// The number of stanzas that the client handled on its last stream.
         h: u32,
     },
-    /// XEP-0198 3: count stanzas from here on; answer with
-    /// [`management_enabled`](crate::ClientStream::on_sm_enabled) or
-    /// [`management_refused`](crate::ClientStream::on_sm_rejected).
+    /// XEP-0198 3: count stanzas from here on. Respond with [`on_sm_enabled`](crate::ClientStream::on_sm_enabled) or
+    /// [`on_sm_rejected`](crate::ClientStream::on_sm_rejected).
     EnableSm {
         /// True if the client wants to be able to resume.
         resume: bool,
@@ -101,20 +100,20 @@ pub enum ClientStreamAction {
         max: Option<u32>,
     },
     /// XEP-0386 3.2: the resource that the client requested in its authentication is bound. Start its session with
-    /// these options. Answer with [`begun`](crate::ClientStream::on_session_started).
+    /// these options. Respond with [`on_session_started`](crate::ClientStream::on_session_started).
     BeginSession {
         /// True if the client wants copies of the messages of its account's other clients (XEP-0280).
         carbons: bool,
         /// True if somebody is using the client, as in [`ClientStreamAction::ClientState`].
         is_active: bool,
     },
-    /// A stanza, its `from` absent or the client's own bare or full JID. It counts as received.
+    /// A stanza whose `from` is absent or the client's own bare or full JID. It counts as received.
     Stanza(Stanza),
     /// A stanza that the stream has handled itself: a malformed one, or a request about the stream. It counts as
-    /// received and handled. Send the answer, if there is one, like any other stanza, and count it as sent.
+    /// received and handled. Send the response, if there is one, like any other stanza, and count it as sent.
     HandledByStream(Option<Box<Stanza>>),
-    /// XEP-0198 4, `<r/>`: the client asks how many stanzas were handled. Answer with
-    /// [`handled`](crate::ClientStream::send_ack). One answer is enough for a batch of input.
+    /// XEP-0198 4, `<r/>`: the client requests the number of handled stanzas. Respond with
+    /// [`send_ack`](crate::ClientStream::send_ack). One response is enough for a batch of input.
     AckRequest,
     /// XEP-0198 4, `<a/>`: the client has handled this number of stanzas. If that is more than were sent, call
     /// [`handled_count_too_high`](crate::ClientStream::handled_count_too_high).
@@ -136,7 +135,7 @@ pub enum StreamDeadline {
     /// No resource is bound yet. After [`NEGOTIATION_TIMEOUT`](crate::limits::NEGOTIATION_TIMEOUT) since the
     /// connection, call [`fail`](crate::ClientStream::fail) with `connection-timeout`.
     Negotiation,
-    /// The TLS handshake is under way. Close the connection after
+    /// The TLS handshake is in progress. Close the connection after
     /// [`HANDSHAKE_TIMEOUT`](crate::limits::HANDSHAKE_TIMEOUT) since `StartTls`, or at the deadline of
     /// `Negotiation`.
     Handshake,
@@ -160,8 +159,8 @@ pub enum PostponeReason {
 }
 
 impl From<PostponeReason> for StreamError {
-    fn from(why: PostponeReason) -> Self {
-        match why {
+    fn from(reason: PostponeReason) -> Self {
+        match reason {
             PostponeReason::ServerError => Self::new(StreamCondition::InternalServerError)
                 .with_text("Nobody can log in at the moment. Try again later."),
             PostponeReason::TooManyFailures => Self::new(StreamCondition::PolicyViolation)

@@ -34,7 +34,7 @@ pub(crate) struct AuthenticationStage {
     header_account: Option<BareJid>,
     /// The other requests of the client, in an exchange by XEP-0388.
     inline: Option<Box<InlineRequests>>,
-    /// True if the client has shown the token of an invitation (XEP-0445).
+    /// True if the client has presented the token of an invitation (XEP-0445).
     is_invited: bool,
     failures: u8,
 }
@@ -46,11 +46,11 @@ enum AuthenticationState {
     Idle,
     /// The client sends `<response/>`.
     AwaitingClient(SaslExchange),
-    /// The caller answers.
+    /// The caller responds to an action.
     AwaitingCaller(SaslExchange),
     /// The caller looks up a client that says it has a token.
     AwaitingToken(TokenProof),
-    /// The caller answers a registration, or a request for its form.
+    /// The caller responds to a registration, or to a request for its form.
     Register { is_form: bool, is_invitation: bool },
 }
 
@@ -92,8 +92,9 @@ impl AuthenticationStage {
         context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
     ) -> ClientTransition {
-        let is_asked = |name, namespace| element.child(name, namespace).is_some();
-        if element.is("iq", ns::CLIENT) && (is_asked("query", ns::REGISTER) || is_asked("preauth", ns::PARS))
+        let has_child = |name, namespace| element.child(name, namespace).is_some();
+        if element.is("iq", ns::CLIENT)
+            && (has_child("query", ns::REGISTER) || has_child("preauth", ns::PARS))
         {
             return self.register(element, context, out);
         }
@@ -107,7 +108,7 @@ impl AuthenticationStage {
             self.inline = is_sasl2.then(Box::default);
         }
         let step = match (element.name(), state) {
-            // 6.4.2: the exchange under way is dropped. It may have caused a look-up, so it counts as a failure.
+            // 6.4.2: the exchange in progress is dropped. It may have caused a look-up, so it counts as a failure.
             (_, state @ (AuthenticationState::Idle | AuthenticationState::AwaitingClient(_))) if is_start => {
                 if matches!(state, AuthenticationState::AwaitingClient(_)) {
                     self.account = None;
@@ -122,14 +123,14 @@ impl AuthenticationStage {
                 if is_sasl2 { self.start_sasl2(element, context) } else { self.start_sasl(element, context) }
             }
             ("response", AuthenticationState::AwaitingClient(mut exchange)) => {
-                match text(element).and_then(|t| payload::decode_response(&t)) {
+                match text(element).and_then(|encoded| payload::decode_response(&encoded)) {
                     Ok(message) => Ok((exchange.on_response(&message), exchange)),
                     Err(failure) => Err(failure),
                 }
             }
-            // 6.4.4: `<abort/>` is answered even if there is no exchange.
+            // 6.4.4: `<abort/>` gets a response even if there is no exchange.
             ("abort", _) => Err(SaslFailure::Aborted),
-            // 6.5.8: also for an element out of turn. The exchange under way is dropped.
+            // 6.5.8: also for an element out of order. The exchange in progress is dropped.
             ("auth" | "authenticate" | "response", _) => Err(SaslFailure::MalformedRequest),
             _ => return Err(StreamCondition::UnsupportedStanzaType.into()),
         };
@@ -162,8 +163,10 @@ impl AuthenticationStage {
         let mechanism = element.attribute("mechanism").unwrap_or_default();
         let (inline, response) = InlineRequests::parse(element)?;
         let proof = self.offer.token_proof(&mechanism, &response.unwrap_or_default())?;
-        let client = inline.client.as_ref().filter(|_| inline.token_request.fast.is_some());
-        let id = client.ok_or(SaslFailure::MalformedRequest)?.id.clone();
+        if inline.token_request.fast.is_none() {
+            return Err(SaslFailure::MalformedRequest);
+        }
+        let id = inline.client.as_ref().ok_or(SaslFailure::MalformedRequest)?.id.clone();
         let account = proof.identity().clone();
         self.account = Some(account.clone());
         self.inline = Some(Box::new(inline));
@@ -172,7 +175,7 @@ impl AuthenticationStage {
         Ok(())
     }
 
-    /// The caller's answer to [`ClientStreamAction::NeedClient`].
+    /// Handles the caller's response to [`ClientStreamAction::NeedClient`].
     pub(crate) fn on_client_lookup(
         &mut self,
         found: Result<Option<TokenLookup>, AuthBackendError>,
@@ -199,7 +202,7 @@ impl AuthenticationStage {
                 if let Some(client) = &mut inline.client {
                     client.used = Some((number.into(), inline.token_request.fast == Some(true)));
                 }
-                let old = Some(proof.mechanism()).filter(|_| needs_renewal);
+                let old = needs_renewal.then(|| proof.mechanism());
                 Ok(Some(self.succeed(proof.identity().clone(), proof.mechanism(), inline, old, context)))
             }
             Some(TokenVerdict::Expired) => self.fail(SaslFailure::CredentialsExpired, context, out),
@@ -207,8 +210,8 @@ impl AuthenticationStage {
         }
     }
 
-    /// XEP-0388 2.6.1: the answer to the client waits for its other requests. `old` is the mechanism of a token that
-    /// must be renewed.
+    /// XEP-0388 2.6.1: completes the authentication. The response to the client waits for its inline requests. `old` is
+    /// the mechanism of a token that must be renewed.
     fn succeed(
         &self,
         account: BareJid,
@@ -265,16 +268,16 @@ impl AuthenticationStage {
         self.continue_exchange(|exchange| exchange.on_provider_verdict(verdict), context, out)
     }
 
-    /// Handles the caller's answer. An unexpected answer is ignored.
+    /// Handles the caller's response. An unexpected response is ignored.
     fn continue_exchange(
         &mut self,
-        response: impl FnOnce(&mut SaslExchange) -> SaslStep,
+        advance: impl FnOnce(&mut SaslExchange) -> SaslStep,
         context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
     ) -> ClientTransition {
         match mem::replace(&mut self.state, AuthenticationState::Idle) {
             AuthenticationState::AwaitingCaller(mut exchange) => {
-                let step = response(&mut exchange);
+                let step = advance(&mut exchange);
                 self.handle_step(step, exchange, context, out)
             }
             state => {
@@ -292,7 +295,7 @@ impl AuthenticationStage {
         out: &mut Vec<u8>,
     ) -> ClientTransition {
         match Stanza::from_raw(element, ns::CLIENT) {
-            // XEP-0077 3.1: a host without registration answers with an error, and the stream continues.
+            // XEP-0077 3.1: a host without registration responds with an error, and the stream continues.
             Ok(request) if !self.may_register(&request) => {
                 let text = "An account is to be had by invitation alone.";
                 let error = StanzaError::from(StanzaCondition::ServiceUnavailable);
@@ -319,13 +322,13 @@ impl AuthenticationStage {
     fn may_register(&self, request: &Stanza) -> bool {
         match request.has_child("preauth", ns::PARS) {
             true => self.host.invitations,
-            // The stream offers `<register/>`. slixmpp then asks for the form, and does not go on after an error.
+            // The stream offers `<register/>`. slixmpp then requests the form, and does not continue after an error.
             false if request.iq_type() == IqType::Get => self.host.registration || self.host.invitations,
             false => self.host.registration || self.is_invited,
         }
     }
 
-    /// The caller's answer to a request to register.
+    /// Handles the caller's response to a registration request.
     pub(crate) fn on_registration_response(
         &mut self,
         response: &Stanza,
@@ -373,7 +376,8 @@ impl AuthenticationStage {
                 context.action = Some(ClientStreamAction::CheckWithProvider(Box::new(login)));
                 self.state = AuthenticationState::AwaitingCaller(exchange);
             }
-            // XEP-0388 2.3: "If the stream's from attribute does not match ... the server MUST fail the authentication".
+            // XEP-0388 2.3: "If the stream's from attribute does not match ... the server MUST fail the
+            // authentication".
             SaslStep::Success { identity, .. }
                 if self.inline.is_some() && self.is_other_account(&identity) =>
             {
@@ -399,39 +403,39 @@ impl AuthenticationStage {
         Ok(None)
     }
 
-    /// The caller postpones the exchange under way. Without one, nothing happens.
+    /// Postpones the exchange in progress at the caller's request. Without one, nothing happens.
     pub(crate) fn postpone(
         &mut self,
-        why: PostponeReason,
+        reason: PostponeReason,
         context: &mut ClientStreamContext,
     ) -> ClientTransition {
         match self.state {
             AuthenticationState::AwaitingClient(_)
             | AuthenticationState::AwaitingCaller(_)
-            | AuthenticationState::AwaitingToken(_) => self.end_temporarily(why, context),
+            | AuthenticationState::AwaitingToken(_) => self.end_temporarily(reason, context),
             AuthenticationState::Idle | AuthenticationState::Register { .. } => Ok(None),
         }
     }
 
-    /// Ends the stream in place of `<temporary-auth-failure/>` (6.5.11). Apps take any SASL failure for a wrong
+    /// Ends the stream instead of sending `<temporary-auth-failure/>` (6.5.11). Apps take any SASL failure for a wrong
     /// password, and Monal then disables the account.
     fn end_temporarily(
         &mut self,
-        why: PostponeReason,
+        reason: PostponeReason,
         context: &mut ClientStreamContext,
     ) -> ClientTransition {
         self.state = AuthenticationState::Idle;
         let account = self.account.take();
         let failure = SaslFailure::TemporaryAuthFailure;
         context.action = Some(ClientStreamAction::AuthenticationFailed { account, failure });
-        Err(why.into())
+        Err(reason.into())
     }
 
     fn is_other_account(&self, identity: &BareJid) -> bool {
         self.header_account.as_ref().is_some_and(|header_account| !is_name_of(header_account, identity))
     }
 
-    /// For a failed authentication (6.4.5).
+    /// Reports a failed authentication to the client and to the caller (6.4.5).
     fn fail(
         &mut self,
         failure: SaslFailure,
@@ -442,9 +446,10 @@ impl AuthenticationStage {
             return self.end_temporarily(PostponeReason::ServerError, context);
         }
         self.state = AuthenticationState::Idle;
-        context.write(out, |out| match self.inline.take() {
-            Some(_) => xep_0388::write_failure(failure, out),
-            None => failure.write_to(out),
+        let is_sasl2 = self.inline.is_some();
+        self.inline = None;
+        context.write(out, |out| {
+            if is_sasl2 { xep_0388::write_failure(failure, out) } else { failure.write_to(out) }
         });
         context.action =
             Some(ClientStreamAction::AuthenticationFailed { account: self.account.take(), failure });
@@ -452,7 +457,7 @@ impl AuthenticationStage {
         Ok(None)
     }
 
-    /// For a failed authentication (6.4.5).
+    /// Counts a failed authentication. Returns a stream error if there were too many (6.4.5).
     fn count_failure(&mut self, context: &ClientStreamContext) -> Result<(), StreamError> {
         self.failures = self.failures.saturating_add(1);
         if self.failures >= context.settings.authentications_max {

@@ -1,4 +1,4 @@
-//! Resource binding (RFC 6120 7), or the resumption of an earlier session in its place (XEP-0198 5).
+//! Resource binding (RFC 6120 7), or the resumption of an earlier session instead (XEP-0198 5).
 
 use std::mem;
 use std::sync::Arc;
@@ -24,11 +24,11 @@ pub(crate) struct BindingStage {
     host: Arc<VirtualHost>,
     account: BareJid,
     pending: PendingBindRequest,
-    /// Requests that the client sent with its authentication. They are answered together with it (XEP-0388).
+    /// Requests that the client sent with its authentication. Their results are part of its response (XEP-0388).
     inline: Option<Box<InlineRequests>>,
 }
 
-/// The question to the caller that has no answer yet.
+/// The request to the caller that has no response yet.
 #[derive(Debug)]
 enum PendingBindRequest {
     Nothing,
@@ -48,17 +48,17 @@ impl BindingStage {
         Self { host, account, pending: PendingBindRequest::Nothing, inline: None }
     }
 
-    /// The stage of a client that waits for the answer to its authentication and the requests that came with it.
+    /// The stage of a client that waits for the response to its authentication and its inline requests.
     pub(crate) fn inline(host: Arc<VirtualHost>, account: BareJid, inline: Box<InlineRequests>) -> Self {
         Self { host, account, pending: PendingBindRequest::Nothing, inline: Some(inline) }
     }
 
-    /// True if the request must be handled before the client's next input.
+    /// True if an inline request must be handled before the client's next input.
     pub(crate) fn is_due(&self) -> bool {
         self.inline.is_some() && !self.is_waiting()
     }
 
-    /// Handles these requests in the order of XEP-0386 3.2, and answers after the last one.
+    /// Handles the inline requests in the order of XEP-0386 3.2, and responds after the last one.
     pub(crate) fn proceed(&mut self, context: &mut ClientStreamContext, out: &mut Vec<u8>) {
         let Some(inline) = &mut self.inline else { return };
         if let Some(client) = inline.client.take() {
@@ -77,8 +77,8 @@ impl BindingStage {
         if let Some(bind) = inline.bind.take()
             && let Some(jid) = bind.jid(&self.account, context)
         {
-            self.pending =
-                PendingBindRequest::Inline(bind.enable.filter(|_| self.host.stream_management), bind.session);
+            let enable = if self.host.stream_management { bind.enable } else { None };
+            self.pending = PendingBindRequest::Inline(enable, bind.session);
             context.action = Some(ClientStreamAction::Bind { jid });
             return;
         }
@@ -172,7 +172,7 @@ impl BindingStage {
         }
     }
 
-    /// The caller has bound a resource. Returns `None` if it was not asked to.
+    /// The caller has bound a resource. Returns `None` if that was not requested.
     pub(crate) fn on_bound(
         &mut self,
         jid: &FullJid,
@@ -181,7 +181,7 @@ impl BindingStage {
     ) -> Option<ClientStage> {
         if let (PendingBindRequest::Inline(enable, session), Some(inline)) = (&self.pending, &mut self.inline)
         {
-            // The answer to the authentication is sent when all of this is done.
+            // The response to the authentication is sent when all of this is done.
             let success = PendingSasl2Success::new(mem::take(inline), *session);
             let bound = BoundStage::with_pending_success(
                 Arc::clone(&self.host),
@@ -257,7 +257,7 @@ impl BindingStage {
             return Ok(None);
         };
         if let Some(inline) = &mut self.inline {
-            // XEP-0386 3.2: the answer contains this failure, and the resource that is bound instead.
+            // XEP-0386 3.2: the response contains this failure, and the resource that is bound instead.
             xep_0198::write_failed(condition, h, &mut inline.failed);
             return Ok(None);
         }
@@ -274,7 +274,7 @@ fn write_bind_error(id: Option<&str>, error: &StanzaError, context: &ClientStrea
     });
 }
 
-/// Writes the start tag of an answer to the client, which has no address yet.
+/// Writes the start tag of a response to the client, which has no address yet.
 fn write_iq(kind: &str, id: Option<&str>, out: &mut String) {
     for part in ["<iq type='", kind, "'"] {
         out.push_str(part);

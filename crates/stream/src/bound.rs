@@ -21,18 +21,18 @@ pub(crate) struct BoundStage {
     jid: FullJid,
     management: StreamManagementState,
     was_resumed: bool,
-    /// The answer to the authentication. It is sent when the session has started.
+    /// The response to the authentication. It is sent when the session has started.
     pending_success: Option<Box<PendingSasl2Success>>,
 }
 
-/// The answer to an authentication in which the client requested a session (XEP-0386 3.2).
+/// The response to an authentication in which the client requested a session (XEP-0386 3.2).
 #[derive(Debug)]
 pub(crate) struct PendingSasl2Success {
     inline: Box<InlineRequests>,
     session: SessionOptions,
     /// The result of stream management, if the client requested it.
     management: Option<String>,
-    /// Output since the session has started. It is sent after the answer.
+    /// Output since the session has started. It is sent after the response.
     held: Vec<u8>,
 }
 
@@ -41,7 +41,7 @@ impl PendingSasl2Success {
         Self { inline, session, management: None, held: Vec::new() }
     }
 
-    /// The last action before the answer is sent.
+    /// The last action before the response is sent.
     fn begin(&self) -> ClientStreamAction {
         let SessionOptions { carbons, is_active } = self.session;
         ClientStreamAction::BeginSession { carbons, is_active }
@@ -70,8 +70,8 @@ impl BoundStage {
         Self { host, jid, management, was_resumed, pending_success: None }
     }
 
-    /// A stream whose authentication is answered when the session has started. If `enable` is set, stream management
-    /// is enabled first.
+    /// A stream whose authentication gets its response when the session has started. If `enable` is set, stream
+    /// management is enabled first.
     pub(crate) fn with_pending_success(
         host: Arc<VirtualHost>,
         jid: FullJid,
@@ -89,7 +89,7 @@ impl BoundStage {
         Self { host, jid, management, was_resumed: false, pending_success: Some(Box::new(pending_success)) }
     }
 
-    /// Writes the result of stream management, alone or in the answer that waits for it.
+    /// Writes the result of stream management, alone or as part of the pending authentication response.
     pub(crate) fn write_sm_result(
         &mut self,
         management: String,
@@ -105,7 +105,7 @@ impl BoundStage {
         }
     }
 
-    /// The session has started. Writes the answer to the authentication.
+    /// Writes the response to the authentication, after the session has started.
     pub(crate) fn on_session_started(
         &mut self,
         metadata: Option<&Element>,
@@ -128,11 +128,13 @@ impl BoundStage {
         out.extend_from_slice(&pending_success.held);
     }
 
-    /// The buffer for stanzas that must not be sent before the answer to the authentication.
+    /// The buffer for stanzas that must not be sent before the response to the authentication.
     pub(crate) fn held(&mut self) -> Option<&mut Vec<u8>> {
         // Neither side counts stanzas that come before stream management is enabled.
-        let is_begun = self.management != StreamManagementState::Requested;
-        self.pending_success.as_mut().filter(|_| is_begun).map(|pending_success| &mut pending_success.held)
+        if self.management == StreamManagementState::Requested {
+            return None;
+        }
+        self.pending_success.as_mut().map(|pending_success| &mut pending_success.held)
     }
 
     pub(crate) fn jid(&self) -> &FullJid {
@@ -169,7 +171,9 @@ impl BoundStage {
                     return Err(StreamCondition::InvalidFrom.into());
                 }
                 // RFC 6120 8.1.5: a stanza without a language has the stream's.
-                if let Some(lang) = context.lang.as_deref().filter(|_| stanza.lang().is_none()) {
+                if let Some(lang) = context.lang.as_deref()
+                    && stanza.lang().is_none()
+                {
                     stanza.set_lang(Some(lang));
                 }
                 match self.handle_stream_request(&stanza) {
@@ -192,7 +196,7 @@ impl BoundStage {
         is_account && (self.was_resumed || address.is_bare() || address.as_str() == self.jid.as_str())
     }
 
-    /// Answers requests about the stream. `None` for all other stanzas.
+    /// Responds to requests about the stream. Returns `None` for all other stanzas.
     fn handle_stream_request(&self, stanza: &Stanza) -> Option<Option<Stanza>> {
         let is_for_server =
             stanza.to().is_none_or(|to| to.as_str() == self.jid.domain() || to.as_str() == self.jid.bare());
@@ -235,12 +239,12 @@ impl BoundStage {
         Ok(None)
     }
 
-    /// The caller has enabled stream management, or refused it. Returns whether it was asked to.
+    /// Records that the caller has enabled or refused stream management. Returns whether that was requested.
     pub(crate) fn set_sm_result(&mut self, is_on: bool) -> bool {
-        let asked = self.management == StreamManagementState::Requested;
-        if asked {
+        let was_requested = self.management == StreamManagementState::Requested;
+        if was_requested {
             self.management = StreamManagementState::Decided { is_on };
         }
-        asked
+        was_requested
     }
 }

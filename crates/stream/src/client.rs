@@ -23,7 +23,7 @@ pub type EntropySource = Box<dyn FnMut(&mut [u8]) + Send>;
 
 /// One client's stream. The crate's documentation has the loop around it.
 ///
-/// Answers without a question are ignored.
+/// Responses for which there was no request are ignored.
 #[derive(Debug)]
 pub struct ClientStream {
     framer: Framer,
@@ -32,7 +32,7 @@ pub struct ClientStream {
 }
 
 impl ClientStream {
-    /// An accepted connection. For [`ConnectionKind::Tls`], it has TLS already.
+    /// Creates the stream of an accepted connection. For [`ConnectionKind::Tls`], it has TLS already.
     pub fn new(
         settings: Arc<ClientStreamSettings>,
         connection: ConnectionKind,
@@ -113,7 +113,7 @@ impl ClientStream {
     ) -> ClientTransition {
         match context.framing.read(frame)? {
             XmlFrame::Header(root) => match mem::replace(stage, ClientStage::Ended) {
-                ClientStage::Header(layer) => features::header(layer, &root, context, out).map(Some),
+                ClientStage::Header(security) => features::header(security, &root, context, out).map(Some),
                 // The framer returns only one header until it is restarted.
                 _ => Err(StreamCondition::InvalidXml.into()),
             },
@@ -167,7 +167,7 @@ impl ClientStream {
         self.shared.sent = ClientOutputState::Nothing;
     }
 
-    /// The TLS handshake has succeeded. This answers [`ClientStreamAction::StartTls`].
+    /// The TLS handshake has succeeded. This responds to [`ClientStreamAction::StartTls`].
     pub fn tls_established(&mut self, tls: TlsInfo) {
         if let ClientStage::Handshake(host) = &self.stage {
             let host = Some(Arc::clone(host));
@@ -176,8 +176,8 @@ impl ClientStream {
         }
     }
 
-    /// The result of the look-up. This answers [`ClientStreamAction::NeedCredentials`]. For an account that does not exist, the
-    /// exchange continues as if it did, and fails at the end.
+    /// Responds to [`ClientStreamAction::NeedCredentials`] with the result of the look-up. For an account that does not
+    /// exist, the exchange continues as if it did, and fails at the end.
     pub fn on_credentials(&mut self, lookup: Result<CredentialLookup, AuthBackendError>, out: &mut Vec<u8>) {
         if let ClientStage::Authenticating(stage) = &mut self.stage {
             let next = stage.on_credentials(lookup, &mut self.shared, out);
@@ -185,7 +185,7 @@ impl ClientStream {
         }
     }
 
-    /// The result of the password check. This answers [`ClientStreamAction::Verify`].
+    /// Responds to [`ClientStreamAction::Verify`] with the result of the password check.
     pub fn on_password_verdict(&mut self, verdict: PasswordVerdict, out: &mut Vec<u8>) {
         if let ClientStage::Authenticating(stage) = &mut self.stage {
             let next = stage.on_password_verdict(verdict, &mut self.shared, out);
@@ -193,7 +193,7 @@ impl ClientStream {
         }
     }
 
-    /// The provider's answer. This answers [`ClientStreamAction::CheckWithProvider`].
+    /// Responds to [`ClientStreamAction::CheckWithProvider`] with the provider's verdict.
     pub fn on_provider_verdict(&mut self, verdict: ProviderVerdict, out: &mut Vec<u8>) {
         if let ClientStage::Authenticating(stage) = &mut self.stage {
             let next = stage.on_provider_verdict(verdict, &mut self.shared, out);
@@ -201,7 +201,7 @@ impl ClientStream {
         }
     }
 
-    /// The stored data of the client, if there is any. This answers [`ClientStreamAction::NeedClient`].
+    /// Responds to [`ClientStreamAction::NeedClient`] with the stored data of the client, if there is any.
     pub fn on_client_lookup(
         &mut self,
         found: Result<Option<TokenLookup>, AuthBackendError>,
@@ -213,33 +213,34 @@ impl ClientStream {
         }
     }
 
-    /// The client's installation is stored. This answers [`ClientStreamAction::RecordClient`]. `ends` is when its token expires
-    /// (XEP-0082). Without it the client gets no token, but still logs in.
+    /// Responds to [`ClientStreamAction::RecordClient`] after the client's installation is stored. `ends` is when its
+    /// token expires (XEP-0082). Without it the client gets no token, but still logs in.
     pub fn on_client_recorded(&mut self, ends: Option<&str>) {
         if let ClientStage::Binding(stage) = &mut self.stage {
             stage.on_client_recorded(ends);
         }
     }
 
-    /// Ends the stream of a client that may log in later, but not now. This also answers
-    /// [`ClientStreamAction::NeedCredentials`], [`ClientStreamAction::NeedClient`], [`ClientStreamAction::Verify`] and [`ClientStreamAction::CheckWithProvider`].
-    pub fn postpone_authentication(&mut self, why: PostponeReason, out: &mut Vec<u8>) {
+    /// Ends the stream of a client that may log in later, but not now. This also responds to
+    /// [`ClientStreamAction::NeedCredentials`], [`ClientStreamAction::NeedClient`], [`ClientStreamAction::Verify`] and
+    /// [`ClientStreamAction::CheckWithProvider`].
+    pub fn postpone_authentication(&mut self, reason: PostponeReason, out: &mut Vec<u8>) {
         if let ClientStage::Authenticating(stage) = &mut self.stage {
-            let next = stage.postpone(why, &mut self.shared);
+            let next = stage.postpone(reason, &mut self.shared);
             self.transition(next, out);
         }
     }
 
-    /// Answers [`ClientStreamAction::Register`] with the form, an empty result, or an error. Then the client may authenticate, or
-    /// ask again a few times.
+    /// Responds to [`ClientStreamAction::Register`] with the form, an empty result, or an error. Then the client may
+    /// authenticate, or retry a few times.
     pub fn send_registration_response(&mut self, response: &Stanza, out: &mut Vec<u8>) {
         if let ClientStage::Authenticating(stage) = &mut self.stage {
             stage.on_registration_response(response, &mut self.shared, out);
         }
     }
 
-    /// The resource is bound. This answers [`ClientStreamAction::Bind`], with the requested JID or another one of the same
-    /// account.
+    /// Responds to [`ClientStreamAction::Bind`] after the resource is bound, with the requested JID or another one of
+    /// the same account.
     pub fn on_bound(&mut self, jid: &FullJid, out: &mut Vec<u8>) {
         if let ClientStage::Binding(stage) = &mut self.stage {
             let next = Ok(stage.on_bound(jid, &mut self.shared, out));
@@ -247,8 +248,8 @@ impl ClientStream {
         }
     }
 
-    /// The resource is refused (RFC 6120 7.6.2, 7.7.2: `resource-constraint`, `not-allowed`, `conflict`). This also
-    /// answers [`ClientStreamAction::Bind`]. The client may try again.
+    /// Responds to [`ClientStreamAction::Bind`] if the resource is refused (RFC 6120 7.6.2, 7.7.2:
+    /// `resource-constraint`, `not-allowed`, `conflict`). The client may try again.
     pub fn on_bind_rejected(&mut self, error: &StanzaError, out: &mut Vec<u8>) {
         if let ClientStage::Binding(stage) = &mut self.stage {
             let next = stage.on_bind_rejected(error, &mut self.shared, out);
@@ -256,8 +257,8 @@ impl ClientStream {
         }
     }
 
-    /// The session is resumed. This answers [`ClientStreamAction::Resume`]. `h` is the number of the client's stanzas that were
-    /// handled. After this, send the stanzas that the client did not handle, in order.
+    /// Responds to [`ClientStreamAction::Resume`] after the session is resumed. `h` is the number of the client's
+    /// stanzas that were handled. After this, send the stanzas that the client did not handle, in order.
     pub fn on_resumed(&mut self, jid: &FullJid, h: u32, out: &mut Vec<u8>) {
         if let ClientStage::Binding(stage) = &mut self.stage {
             let next = Ok(stage.on_resumed(jid, h, &self.shared, out));
@@ -265,8 +266,9 @@ impl ClientStream {
         }
     }
 
-    /// The session cannot be resumed. This also answers [`ClientStreamAction::Resume`]. The condition is `item-not-found`. `h` is
-    /// the number of the client's stanzas that were handled, if it is still known. The client may bind a resource.
+    /// Responds to [`ClientStreamAction::Resume`] if the session cannot be resumed. The condition is `item-not-found`.
+    /// `h` is the number of the client's stanzas that were handled, if it is still known. The client may bind a
+    /// resource.
     pub fn on_resume_failed(&mut self, condition: StanzaCondition, h: Option<u32>, out: &mut Vec<u8>) {
         if let ClientStage::Binding(stage) = &mut self.stage {
             let next = stage.on_resume_failed(condition, h, &mut self.shared, out);
@@ -274,7 +276,7 @@ impl ClientStream {
         }
     }
 
-    /// Stream management is enabled. This answers [`ClientStreamAction::EnableSm`].
+    /// Responds to [`ClientStreamAction::EnableSm`] after stream management is enabled.
     pub fn on_sm_enabled(&mut self, enabled: &SmEnabledResponse<'_>, out: &mut Vec<u8>) {
         if let ClientStage::Bound(stage) = &mut self.stage
             && stage.set_sm_result(true)
@@ -286,7 +288,7 @@ impl ClientStream {
         }
     }
 
-    /// Stream management is refused. This also answers [`ClientStreamAction::EnableSm`].
+    /// Responds to [`ClientStreamAction::EnableSm`] if stream management is refused.
     pub fn on_sm_rejected(&mut self, condition: StanzaCondition, out: &mut Vec<u8>) {
         if let ClientStage::Bound(stage) = &mut self.stage
             && stage.set_sm_result(false)
@@ -298,8 +300,8 @@ impl ClientStream {
         }
     }
 
-    /// The session has started: answers [`ClientStreamAction::BeginSession`]. `metadata` describes the account's archive (XEP-0313 5),
-    /// if it has one.
+    /// Responds to [`ClientStreamAction::BeginSession`] after the session has started. `metadata` describes the
+    /// account's archive (XEP-0313 5), if it has one.
     pub fn on_session_started(&mut self, metadata: Option<&Element>, out: &mut Vec<u8>) {
         if let ClientStage::Bound(stage) = &mut self.stage
             && self.shared.sent == ClientOutputState::Header
@@ -405,7 +407,7 @@ impl ClientStream {
 }
 
 impl ClientStage {
-    /// The buffer to which stanzas are written. Until the answer to the authentication has been sent, it is a
+    /// The buffer to which stanzas are written. Until the response to the authentication has been sent, it is a
     /// separate one.
     fn output<'a>(&'a mut self, out: &'a mut Vec<u8>) -> &'a mut Vec<u8> {
         match self {

@@ -14,7 +14,7 @@ use crate::settings::{ClientStreamSettings, TlsInfo, VirtualHost};
 use crate::stage::{ClientSecurity, ClientStage, ClientStreamContext};
 use crate::xep_0388;
 
-/// Answers the client's header with the server's and with the features of the next stage.
+/// Responds to the client's header with the server's header and the features of the next stage.
 pub(crate) fn header(
     layer: ClientSecurity,
     root: &RawElement<'_>,
@@ -65,7 +65,7 @@ pub(crate) fn header(
                                 let _ = write!(out, "<register xmlns='{namespace}'/>");
                             }
                         }
-                        // Apps look for this feature before they show a token, too.
+                        // Apps also look for this feature before they present a token.
                         if host.registration || host.invitations {
                             let _ = write!(out, "<register xmlns='{}'/>", ns::REGISTER_FEATURE);
                         }
@@ -139,7 +139,7 @@ pub(crate) enum RemainingFeatures {
     Binding,
     /// It has a resource (XEP-0386), and can enable stream management.
     Management,
-    /// It has done both.
+    /// It has a resource, and has requested stream management.
     Rest,
 }
 

@@ -15,7 +15,7 @@ use crate::limits::{LANG_BYTES_MAX, STREAM_ID_BYTES};
 pub(crate) struct ClientStreamHeader {
     /// The requested host.
     pub(crate) to: Jid,
-    /// The client's account, as it says. It must later be the authenticated one.
+    /// The account that the client claims. It must later be the authenticated one.
     pub(crate) from: Option<BareJid>,
     /// The language of its stanzas (4.7.4).
     pub(crate) lang: Option<Box<str>>,
@@ -54,7 +54,7 @@ fn is_lang(text: &str) -> bool {
 }
 
 /// 4.7.5: two numbers with a dot between them, where leading zeros are ignored. A missing version counts as 0.9. A
-/// later version than 1.0 is answered by 1.0.
+/// later version than 1.0 gets 1.0 in the response.
 fn is_1_0_or_later(version: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     version.split_once('.').is_some_and(|(major, minor)| {
@@ -62,7 +62,7 @@ fn is_1_0_or_later(version: &str) -> bool {
     })
 }
 
-/// The attributes of the server's stream header. It answers the client's, or precedes an error (4.9.1.2).
+/// The attributes of the server's stream header. It responds to the client's header, or precedes an error (4.9.1.2).
 pub(crate) fn attributes(from: Option<&str>, to: Option<&BareJid>, id: [u8; STREAM_ID_BYTES]) -> String {
     let mut out = format!(" id='{}'", URL_SAFE_NO_PAD.encode(id));
     for (name, value) in [("from", from), ("to", to.map(BareJid::as_str))] {

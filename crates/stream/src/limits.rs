@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use stentor_xml::XmlLimits;
 
-/// Before a resource is bound. The longest valid element is a SASL response of 5,464 characters, and the deepest is a
-/// bind request. The limits are not much higher than that.
+/// The XML limits before a resource is bound. The longest valid element is a SASL response of 5,464 characters, and the
+/// deepest is a bind request. The limits are not much higher than that.
 pub const UNBOUND: XmlLimits = XmlLimits {
     stanza_bytes_max: 8 * 1024,
     depth_max: 8,
@@ -26,7 +26,7 @@ const _: () =
 /// The longest SM-ID that XEP-0198 5 allows. `<resume/>` contains one.
 const STREAM_MANAGEMENT_ID_BYTES: usize = 4_000;
 
-/// After a resource is bound. 256 KiB are enough for avatars and thumbnails in base64.
+/// The XML limits after a resource is bound. 256 KiB are enough for avatars and thumbnails in base64.
 pub const BOUND: XmlLimits = XmlLimits::CLIENT;
 
 /// RFC 6120 13.12: a server must accept stanzas of 10,000 bytes.
@@ -39,11 +39,11 @@ pub const AUTHENTICATIONS_MAX: u8 = 5;
 const _: () = assert!(3 <= AUTHENTICATIONS_MAX && AUTHENTICATIONS_MAX <= 6);
 
 /// Refused requests on one connection. The last one ends the stream. These are failed binds, stream management out of
-/// order, and requests of strangers to register. A valid client causes few or none. The count starts again after a
-/// successful registration.
+/// order, and registration requests of unauthenticated clients. A valid client causes few or none. The count starts
+/// again after a successful registration.
 pub const REJECTIONS_MAX: u8 = 10;
 
-/// Bytes of the name by which a client wants its resource to begin (XEP-0386 3.2). A longer one is ignored.
+/// Bytes of the tag that a client requests as the prefix of its resource (XEP-0386 3.2). A longer one is ignored.
 pub const TAG_BYTES_MAX: usize = 64;
 
 /// Bytes of the id of a client's installation (XEP-0388 2.3): a UUID has 36. A longer one is ignored.
@@ -78,14 +78,14 @@ pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes that a client may send per second on average.
 pub const RATE_BYTES_PER_SECOND: u32 = 10_000;
 
-/// Bytes that it may send in a burst after a pause: two of the largest stanzas. Apps publish an avatar twice, as an
-/// item and in the vCard.
+/// Bytes that a client may send in a burst after a pause: two of the largest stanzas. Apps publish an avatar twice, as
+/// an item and in the vCard.
 pub const RATE_BURST_BYTES: u32 = 2 * BOUND.stanza_bytes_max;
 
 /// The largest burst before a client has logged in.
 pub const UNAUTHENTICATED_BURST_BYTES: u32 = 5 * RATE_BYTES_PER_SECOND;
 
-/// The number of stanzas that a peer may send on a stream that we opened before it has answered all our requests
+/// The number of stanzas that a peer may send on a stream that we opened before it has responded to all our requests
 /// (XEP-0288). This leaves room for some presence.
 pub const PEER_EARLY_MAX: usize = 256;
 

@@ -19,11 +19,11 @@ pub struct ByteRateLimiter {
 
 const NANO: i64 = 1_000_000_000;
 
-/// The largest bucket fits into the number.
+/// The level of the largest bucket fits into an `i64`.
 const _: () = assert!(u32::MAX as i64 <= i64::MAX / NANO);
 
 impl ByteRateLimiter {
-    /// A full bucket. Both numbers are at least 1.
+    /// Creates a full bucket. The rate and the burst are raised to at least 1.
     pub fn new(bytes_per_second: u32, burst_bytes: u32, now: Duration) -> Self {
         let burst_bytes = burst_bytes.max(1);
         Self {
@@ -54,10 +54,10 @@ impl ByteRateLimiter {
     }
 
     fn refill(&mut self, now: Duration) {
-        let passed = now.saturating_sub(self.updated);
+        let elapsed = now.saturating_sub(self.updated);
         self.updated = self.updated.max(now);
-        let passed = i64::try_from(passed.as_nanos()).unwrap_or(i64::MAX);
-        let gained = passed.saturating_mul(i64::from(self.bytes_per_second));
+        let elapsed = i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX);
+        let gained = elapsed.saturating_mul(i64::from(self.bytes_per_second));
         self.level = self.level.saturating_add(gained).min(i64::from(self.burst_bytes) * NANO);
     }
 

@@ -38,10 +38,10 @@ pub struct WebSocketCodec {
     frame: Option<WebSocketFrame>,
     /// True if a message has begun and its last frame is missing.
     is_within_message: bool,
-    /// The payload of a control frame, until it is whole.
+    /// The payload of a control frame, until it is complete.
     control: Vec<u8>,
-    /// The connection is closed, and nothing more is read. The value is the code for the server's Close frame: the
-    /// client's own code, or that of its error.
+    /// Set when the connection is closed and nothing more is read. The value is the code for the server's Close frame:
+    /// the client's own code, or that of its error.
     closed: Option<Vec<u8>>,
     is_close_written: bool,
 }
@@ -77,14 +77,15 @@ impl WebSocketCodec {
                 position += 1;
                 continue;
             };
-            let here = usize::try_from(frame.remaining).unwrap_or(usize::MAX).min(bytes.len() - position);
-            let end = position + here;
+            let chunk_bytes =
+                usize::try_from(frame.remaining).unwrap_or(usize::MAX).min(bytes.len() - position);
+            let end = position + chunk_bytes;
             frame.unmask(bytes.get_mut(position..end).unwrap_or_default());
             if frame.opcode >= CLOSE {
                 self.control.extend_from_slice(bytes.get(position..end).unwrap_or_default());
             } else {
                 bytes.copy_within(position..end, text);
-                text += here;
+                text += chunk_bytes;
             }
             position = end;
             self.frame = Some(frame);
@@ -94,8 +95,8 @@ impl WebSocketCodec {
     }
 
     fn header_byte(&mut self, byte: u8, out: &mut Vec<u8>) {
-        if let Some(place) = self.header.get_mut(self.header_bytes) {
-            *place = byte;
+        if let Some(header_byte) = self.header.get_mut(self.header_bytes) {
+            *header_byte = byte;
         }
         self.header_bytes += 1;
         let [first, second, length @ ..] = self.header;
@@ -106,7 +107,8 @@ impl WebSocketCodec {
         };
         // 5.1: a client must mask every frame.
         if self.header_bytes >= 2 && second & 0x80 == 0 {
-            return self.fail(WebSocketCloseCode::ProtocolError);
+            self.fail(WebSocketCloseCode::ProtocolError);
+            return;
         }
         if self.header_bytes < 2 + length_bytes + 4 {
             return;
@@ -155,7 +157,7 @@ impl WebSocketCodec {
         match frame.opcode {
             PING => write(PONG, [&payload, &[], &[]], out),
             CLOSE => {
-                // 5.5.1: the answer has the same code.
+                // 5.5.1: the response has the same code.
                 self.closed = Some(payload.get(..2).unwrap_or_default().to_vec());
             }
             _ => {}
@@ -169,7 +171,8 @@ impl WebSocketCodec {
     /// Appends the server's Close frame, unless it was written before. Nothing may be written after it. `code` is
     /// used if the client did not close first.
     pub fn write_close(&mut self, code: WebSocketCloseCode, out: &mut Vec<u8>) {
-        if !std::mem::replace(&mut self.is_close_written, true) {
+        if !self.is_close_written {
+            self.is_close_written = true;
             let code = self.closed.take().unwrap_or_else(|| (code as u16).to_be_bytes().to_vec());
             write(CLOSE, [&code, &[], &[]], out);
             self.closed = Some(code);
@@ -195,7 +198,7 @@ impl WebSocketFrame {
     }
 }
 
-/// Appends a Ping, which the client must answer (5.5.2).
+/// Appends a Ping, to which the client must respond (5.5.2).
 pub fn write_ping(out: &mut Vec<u8>) {
     write(PING, [&[], &[], &[]], out);
 }
@@ -233,9 +236,9 @@ fn write_header(opcode: u8, length: usize, out: &mut Vec<u8>) {
 pub enum WebSocketServerFrame<'a> {
     /// A message.
     Text(&'a [u8]),
-    /// A Ping. Answer it by [`write_pong`].
+    /// A Ping. Respond with [`write_pong`].
     Ping,
-    /// A frame that needs no answer.
+    /// A frame that needs no response.
     Other,
 }
 
@@ -263,7 +266,7 @@ pub fn write_masked(text: &[u8], out: &mut Vec<u8>) {
     write_as_client(TEXT, text, out);
 }
 
-/// Appends a client's answer to a Ping without payload.
+/// Appends a client's response to a Ping without payload.
 pub fn write_pong(out: &mut Vec<u8>) {
     write_as_client(PONG, &[], out);
 }
@@ -297,7 +300,7 @@ mod tests {
         frame
     }
 
-    /// Reads the bytes in pieces of this size. Returns the text, the answers, and whether the connection was closed.
+    /// Reads the bytes in pieces of this size. Returns the text, the responses, and whether the connection was closed.
     fn read(bytes: &[u8], size: usize) -> (Vec<u8>, Vec<u8>, bool) {
         let mut socket = WebSocketCodec::default();
         let mut text = Vec::new();
@@ -343,12 +346,16 @@ mod tests {
         for length in [0, 125, 126, 70_000] {
             let text = vec![b'x'; length];
             let mut masked = Vec::new();
-            let mut said = Vec::new();
+            let mut written = Vec::new();
             write_masked(&text, &mut masked);
             check("masked by nothing", &masked, &text, &[], false);
-            write_text([&text, &[], &[]], &mut said);
-            assert_eq!(read_from_server(&said), Some((WebSocketServerFrame::Text(&text), said.len())));
-            assert_eq!(read_from_server(&said[..said.len() - 1]), None, "{length} bytes, and one is missing");
+            write_text([&text, &[], &[]], &mut written);
+            assert_eq!(read_from_server(&written), Some((WebSocketServerFrame::Text(&text), written.len())));
+            assert_eq!(
+                read_from_server(&written[..written.len() - 1]),
+                None,
+                "{length} bytes, and one is missing"
+            );
         }
     }
 

@@ -1,4 +1,4 @@
-//! The settings of a stream, and the facts about its connection.
+//! The settings of a stream, and information about its connection.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -16,13 +16,13 @@ pub struct ClientStreamSettings {
     pub(crate) secret: ServerSecret,
     /// The limits after a resource is bound.
     pub bound_limits: XmlLimits,
-    /// The limits before that.
+    /// The limits before a resource is bound.
     pub unbound_limits: XmlLimits,
     /// Failed authentications on one connection. The last one ends the stream.
     pub authentications_max: u8,
     /// XEP-0478 `<idle-seconds/>`: the silence in seconds after which a client is pinged or its stream ends.
     pub idle_seconds: Option<u32>,
-    /// The same for clients that have not authenticated.
+    /// XEP-0478 `<idle-seconds/>` for clients that have not authenticated.
     pub unbound_idle_seconds: Option<u32>,
 }
 
@@ -53,9 +53,9 @@ pub struct VirtualHost {
     pub sasl2: bool,
     /// XEP-0198: whether stream management is offered.
     pub stream_management: bool,
-    /// XEP-0077: whether strangers may register, with TLS.
+    /// XEP-0077: whether unauthenticated clients may register, with TLS.
     pub registration: bool,
-    /// XEP-0445: whether strangers may register with the token of an invitation.
+    /// XEP-0445: whether unauthenticated clients may register with the token of an invitation.
     pub invitations: bool,
     /// True if a name that looks like an existing one is refused. The caller must check that.
     pub refuse_lookalikes: bool,
@@ -88,7 +88,7 @@ impl VirtualHost {
 }
 
 impl ClientStreamSettings {
-    /// [`ClientStreamSettings::with_host_source`] these hosts.
+    /// Creates settings for a fixed set of hosts. See [`ClientStreamSettings::with_host_source`].
     pub fn new(secret: ServerSecret, hosts: impl IntoIterator<Item = VirtualHost>) -> Self {
         let hosts = hosts.into_iter().map(|host| (host.domain.clone(), Arc::new(host)));
         Self::with_host_source(secret, Box::new(hosts.collect::<HashMap<_, _>>()))
@@ -136,7 +136,7 @@ pub enum ConnectionKind {
     Clear,
     /// With TLS (XEP-0368).
     Tls(TlsInfo),
-    /// From a trusted proxy that has ended TLS. So there is no STARTTLS, and no channel binding.
+    /// From a trusted proxy that has terminated TLS. So there is no STARTTLS, and no channel binding.
     Proxied,
     /// With a WebSocket (RFC 7395). TLS ends here or at a trusted proxy, so there is no STARTTLS. There is no channel
     /// binding for SASL either, because the client may see the TLS of the proxy.

@@ -133,7 +133,7 @@ impl ClientStreamContext {
         self.rejections = 0;
     }
 
-    /// Answers a request of stream management with `<failed/>` (XEP-0198 6).
+    /// Responds to a stream management request with `<failed/>` (XEP-0198 6).
     pub(crate) fn reject_sm_request(
         &mut self,
         condition: StanzaCondition,
@@ -199,7 +199,7 @@ impl std::fmt::Debug for ClientStreamContext {
     }
 }
 
-/// Appends what `write` writes.
+/// Appends the text that `write` produces to `out`.
 pub(crate) fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut String)) {
     let mut text = String::new();
     write(&mut text);

@@ -35,7 +35,7 @@ pub(crate) enum SmElement {
 /// Why an element is malformed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum SmParseError {
-    /// A malformed `<enable/>` or `<resume/>`. It is answered by `<failed/>`.
+    /// A malformed `<enable/>` or `<resume/>`. The response is `<failed/>`.
     Reject,
     /// Any other element. It ends the stream.
     Fatal(StreamCondition),

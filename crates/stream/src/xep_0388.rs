@@ -1,8 +1,8 @@
 //! XEP-0388 Extensible SASL Profile, version 1.0.4, and XEP-0386 Bind 2, version 1.1.0. With a single request, a
 //! client authenticates, and either resumes its stream, or binds a resource and starts a session. There is a single
-//! answer for all of this.
+//! response for all of this.
 //!
-//! Not here: tasks after the authentication (2.6.3).
+//! Tasks after the authentication (2.6.3) are not implemented.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -88,7 +88,7 @@ impl InlineRequests {
         Ok((inline, response))
     }
 
-    /// Appends the answer (XEP-0388 2.6.1). `done` reports the bound resource or the resumed stream.
+    /// Appends the response (XEP-0388 2.6.1). `done` reports the bound resource or the resumed stream.
     pub(crate) fn write_success(
         &self,
         identity: &str,
@@ -127,7 +127,7 @@ impl Bind2Request {
     }
 }
 
-/// The end of the names of all resources of an installation.
+/// The suffix of all resources of an installation.
 pub(crate) fn resource(account: &BareJid, agent: &str, context: &ClientStreamContext) -> String {
     let derived = context.settings.secret.derive(&format!("resource\0{account}\0{agent}"));
     URL_SAFE_NO_PAD.encode(derived.get(..RESOURCE_BYTES).unwrap_or(&derived))

@@ -23,7 +23,7 @@ pub struct ClientLogin {
     pub software: Option<String>,
     /// The name of the device.
     pub device: Option<String>,
-    /// The end of the names of the client's resources.
+    /// The suffix of the client's resources.
     pub resource: String,
     /// The number of the token that the client used to log in, and whether this token is revoked.
     pub used: Option<(String, bool)>,
@@ -63,16 +63,16 @@ impl FastTokenRequest {
         }
     }
 
-    /// The mechanism of the client's next token, if it gets one. It does if it asked for one, or if its token `old`
+    /// The mechanism of the client's next token, if it gets one. It does if it requested one, or if its token `old`
     /// must be renewed (3.5).
     pub(crate) fn next_token_mechanism(
         &self,
         offer: &MechanismOffer,
         old: Option<Mechanism>,
     ) -> Option<Mechanism> {
-        let asked = |name: &String| offer.token_mechanisms().find(|offered| offered.name() == name);
-        let renewed = old.filter(|_| self.fast != Some(true));
-        self.request.as_ref().and_then(asked).or(renewed)
+        let find_offered = |name: &String| offer.token_mechanisms().find(|offered| offered.name() == name);
+        let renewed = if self.fast == Some(true) { None } else { old };
+        self.request.as_ref().and_then(find_offered).or(renewed)
     }
 }
 

@@ -34,9 +34,9 @@ pub(super) struct DialbackElement {
     pub(super) to: Box<str>,
     /// The id of the stream on which the key was sent. Only in `<db:verify/>`.
     pub(super) id: Box<str>,
-    /// The key in a question.
+    /// The key in a request.
     pub(super) key: String,
-    /// The answer. `None` in a question.
+    /// The verdict in a response. `None` in a request.
     pub(super) verdict: Option<DialbackVerdict>,
 }
 
@@ -72,7 +72,7 @@ impl DialbackElement {
     }
 }
 
-/// Appends a question.
+/// Appends a request with a dialback key.
 pub(super) fn write_key(
     kind: DialbackKind,
     from: &str,
@@ -87,7 +87,7 @@ pub(super) fn write_key(
     let _ = write!(out, "</db:{name}>");
 }
 
-/// Appends an answer.
+/// Appends a response with a verdict.
 pub(super) fn write_verdict(
     kind: DialbackKind,
     from: &str,

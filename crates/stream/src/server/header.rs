@@ -12,7 +12,7 @@ pub(super) struct S2sStreamHeader {
     pub(super) from: Option<Box<str>>,
     /// The requested domain, prepared.
     pub(super) to: Option<Box<str>>,
-    /// The stream's id. Only in a header that answers this server's.
+    /// The stream's id. Only in a header that responds to this server's.
     pub(super) id: Option<Box<str>>,
     /// True if the other server supports XMPP 1.0, and so sends features.
     pub(super) has_version: bool,
@@ -53,7 +53,7 @@ fn domain(root: &RawElement<'_>, name: &str) -> Result<Option<Box<str>>, StreamE
     }
 }
 
-/// Appends this server's stream header. It has an id if it answers the other server's.
+/// Appends this server's stream header. It has an id if it responds to the other server's.
 pub(super) fn write(from: Option<&str>, to: Option<&str>, id: Option<&str>, out: &mut String) {
     out.push_str("<?xml version='1.0'?><stream:stream xmlns='jabber:server' xmlns:db='");
     out.push_str(ns::DIALBACK);

@@ -1,5 +1,5 @@
 //! The initiating side of a stream between servers. This server sends stanzas, and the other one receives them. Or
-//! the other one only answers whether a dialback key is its own.
+//! the other one only reports whether a dialback key is its own.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -21,7 +21,7 @@ pub enum StreamPurpose {
     Stanzas,
     /// To send stanzas, and to receive them on the same stream if the peer supports it (XEP-0288).
     Bidirectional,
-    /// To ask whether the other server has made this dialback key. Somebody sent it on a stream with this id
+    /// To ask whether the other server has generated this dialback key, which was received on a stream with this id
     /// (XEP-0220 2.1.2).
     Verify {
         /// The stream's id.
@@ -44,7 +44,7 @@ pub enum InitiatingAction {
         /// XEP-0478: the largest stanza that it accepts, in bytes, if it has named one.
         stanza_bytes_max: Option<u32>,
     },
-    /// The answer to [`StreamPurpose::Verify`].
+    /// The result of [`StreamPurpose::Verify`].
     Verified(DialbackVerdict),
     /// XEP-0198 4: the other server has handled this number of stanzas.
     Ack(u32),
@@ -52,7 +52,7 @@ pub enum InitiatingAction {
     Stanza(Stanza),
     /// A malformed stanza, which counts as received. If there is an error to send, send it to the peer.
     Answered(Option<Box<Stanza>>),
-    /// XEP-0198 4, `<r/>`: answer at once with [`handled`](InitiatingStream::send_ack).
+    /// XEP-0198 4, `<r/>`: respond at once with [`send_ack`](InitiatingStream::send_ack).
     AckRequest,
     /// The other server has closed its stream, and accepts no more stanzas.
     Closed,
@@ -165,7 +165,7 @@ impl InitiatingStream {
                 context.id = header.id.unwrap_or_default();
                 match mem::replace(stage, InitiatingStage::Ended) {
                     InitiatingStage::Header(_) if !header.has_version => Err(PeerRejection::NoTls),
-                    InitiatingStage::Header(layer) => Ok(Some(InitiatingStage::PeerFeatures(layer))),
+                    InitiatingStage::Header(security) => Ok(Some(InitiatingStage::PeerFeatures(security))),
                     _ => Err(PeerRejection::Unreadable(StreamCondition::InvalidXml.into())),
                 }
             }
@@ -187,7 +187,7 @@ impl InitiatingStream {
         }
     }
 
-    /// The TLS handshake has succeeded, and the certificate is accepted. This answers [`InitiatingAction::StartTls`].
+    /// Responds to [`InitiatingAction::StartTls`] after a successful TLS handshake with an accepted certificate.
     pub fn tls_established(&mut self, out: &mut Vec<u8>) {
         if matches!(self.stage, InitiatingStage::Handshake) {
             self.framer.restart();
@@ -203,7 +203,7 @@ impl InitiatingStream {
         }
     }
 
-    /// Appends `<a/>`: so many of the peer's stanzas were handled.
+    /// Appends `<a/>` with the number of the peer's stanzas that were handled.
     pub fn send_ack(&self, h: u32, out: &mut Vec<u8>) {
         if matches!(self.stage, InitiatingStage::Ready) && self.shared.sent == PeerOutputState::Header {
             xep_0198::write_ack(h.saturating_sub(self.shared.uncounted), out);

@@ -3,7 +3,7 @@
 //!
 //! On each stream, only the server that opened it sends stanzas, unless both agree to use both directions.
 //! [`InitiatingStream`] is for streams that we open, and [`ReceivingStream`] for streams that the peer opens. Both
-//! are used like a client's stream: call `receive` with the bytes that were read, and carry out the actions that it
+//! are used like a client's stream: call `receive` with the bytes that were read, and execute the actions that it
 //! returns.
 //!
 //! A peer proves its domain with its TLS certificate (SASL EXTERNAL), or by dialback on the same stream.
@@ -11,7 +11,7 @@
 //!
 //! Components have their own type of stream ([`ComponentStream`]).
 //!
-//! Not here: resumption between servers.
+//! Resumption between servers is not implemented.
 
 mod dialback;
 mod header;
@@ -58,21 +58,21 @@ enum PeerOutputState {
     Close,
 }
 
-/// Reads a stanza of a peer. `is_proved` tells whether a domain is the peer's. If only one user of the peer has an
+/// Reads a stanza of a peer. `is_proved` returns whether a domain is the peer's. If only one user of the peer has an
 /// invalid address, the stanza is dropped. The stream stays open, so that the other users can still send.
 fn read_stanza(
     element: &RawElement<'_>,
     content_ns: &str,
     is_proved: impl Fn(&str) -> bool,
 ) -> Result<Stanza, InvalidStanzaError> {
-    Stanza::from_raw(element, content_ns).map_err(|fault| match fault {
+    Stanza::from_raw(element, content_ns).map_err(|invalid| match invalid {
         InvalidStanzaError::Stream(error)
             if error.condition == StreamCondition::InvalidFrom
                 && domain_of_sender(element).is_some_and(|domain| is_proved(&domain)) =>
         {
             InvalidStanzaError::Drop
         }
-        fault => fault,
+        invalid => invalid,
     })
 }
 

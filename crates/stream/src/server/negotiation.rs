@@ -32,7 +32,7 @@ pub(super) enum InitiatingStage {
     Dialback(PeerFeatures),
     /// `<enable/>` is written.
     Enabling(PeerFeatures),
-    /// The question about a dialback key is written.
+    /// The request to verify a dialback key is written.
     Verifying,
     Ready,
     Ended,
@@ -66,9 +66,9 @@ pub(super) struct InitiatingContext {
     /// True if the peer may send stanzas after we have proved our identity.
     pub(super) is_bidirectional: bool,
     pub(super) actions: VecDeque<InitiatingAction>,
-    /// Stanzas that came before our side was ready.
+    /// Stanzas that were received before our side was ready.
     pub(super) early: VecDeque<InitiatingAction>,
-    /// The number of these stanzas. The peer does not count them.
+    /// The number of stanzas that were received before our side was ready. The peer does not count them.
     pub(super) uncounted: u32,
 }
 
@@ -230,16 +230,16 @@ impl InitiatingContext {
 
     fn on_dialback_verify(&mut self, element: &RawElement<'_>) {
         let response = DialbackElement::parse(element).filter(|response| self.is_ours(response));
-        let asked = match &self.purpose {
+        let requested_id = match &self.purpose {
             StreamPurpose::Verify { id, .. } => Some(id),
             StreamPurpose::Stanzas | StreamPurpose::Bidirectional => None,
         };
-        if let Some(response) = response.filter(|response| Some(&response.id) == asked) {
+        if let Some(response) = response.filter(|response| Some(&response.id) == requested_id) {
             self.actions.extend(response.verdict.map(InitiatingAction::Verified));
         }
     }
 
-    /// XEP-0220 4.1: an answer is valid only for a question that was asked on this stream.
+    /// XEP-0220 4.1: a response is valid only for a request that was sent on this stream.
     fn is_ours(&self, response: &DialbackElement) -> bool {
         response.from == self.to && response.to == self.from
     }
@@ -261,7 +261,8 @@ impl InitiatingContext {
         InitiatingStage::Ready
     }
 
-    /// The peer may send as soon as we have proved our identity. This can be before it has answered all our requests.
+    /// Queues a stanza. The peer may send as soon as we have proved our identity, which can be before it has responded
+    /// to all our requests.
     fn queue_action(&mut self, is_ready: bool, action: InitiatingAction) -> InitiatingTransition {
         if is_ready {
             self.actions.push_back(action);
@@ -280,7 +281,7 @@ impl PeerFeatures {
         let limits = element.child_element("limits", ns::STREAM_LIMITS);
         let max = limits.as_ref().and_then(|limits| limits.child("max-bytes", ns::STREAM_LIMITS));
         Self {
-            has_external: mechanisms.iter().any(|mechanisms| {
+            has_external: mechanisms.as_ref().is_some_and(|mechanisms| {
                 mechanisms.children().any(|mechanism| mechanism.text().trim() == "EXTERNAL")
             }),
             has_bidi: xep_0288_bidi::is_offered(element),

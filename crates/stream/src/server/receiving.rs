@@ -22,10 +22,10 @@ pub type DomainVerifier = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
 
 /// The domains of this server that other servers can reach. They can change while a stream is open.
 pub trait LocalDomains: fmt::Debug + Send + Sync {
-    /// True if this prepared domain is one of them.
+    /// True if this prepared domain is a domain of this server.
     fn contains(&self, domain: &str) -> bool;
 
-    /// The domain that answers a stream header without `to`.
+    /// The domain that responds to a stream header without `to`.
     fn first(&self) -> Option<Box<str>>;
 }
 
@@ -51,7 +51,7 @@ pub struct ReceivingStreamSettings {
     pub secret: DialbackSecret,
     /// The limits after a domain is proved.
     pub authenticated_limits: XmlLimits,
-    /// The limits before that.
+    /// The limits before a domain is proved.
     pub unauthenticated_limits: XmlLimits,
     /// True if streams may be used in both directions (XEP-0288).
     pub is_bidirectional: bool,
@@ -66,8 +66,8 @@ pub enum ReceivingAction {
         /// The domain of this server that the other one named. Use its certificate if there is no SNI.
         host: Option<Box<str>>,
     },
-    /// Ask the servers of the domain `from` whether they have made this key (XEP-0220 2.1.2), and answer with
-    /// [`checked`](ReceivingStream::on_dialback_verdict). The stream continues meanwhile.
+    /// Ask the servers of the domain `from` whether they have generated this key (XEP-0220 2.1.2), and respond with
+    /// [`on_dialback_verdict`](ReceivingStream::on_dialback_verdict). The stream continues meanwhile.
     VerifyDialbackKey {
         /// The domain that the key must prove.
         from: Box<str>,
@@ -90,12 +90,12 @@ pub enum ReceivingAction {
     Both(Box<str>, Box<str>),
     /// A stanza from a proved domain to a domain of this server.
     Stanza(Stanza),
-    /// A malformed stanza, which counts as received. Send the answer, if there is one, on a stream that this server
-    /// initiates.
+    /// A malformed stanza, which counts as received. Send the error response, if there is one, on a stream that this
+    /// server initiates.
     Answered(Option<Box<Stanza>>),
     /// XEP-0198 3: count the stanzas from here on.
     Enabled,
-    /// XEP-0198 4, `<r/>`: answer at once with [`handled`](ReceivingStream::send_ack), because some servers close a
+    /// XEP-0198 4, `<r/>`: respond at once with [`send_ack`](ReceivingStream::send_ack), because some servers close a
     /// stream if they have to wait.
     AckRequest,
     /// The other server has closed its stream. Call [`close`](ReceivingStream::close) once all its stanzas are
@@ -213,7 +213,7 @@ impl ReceivingStream {
     ) -> ReceivingTransition {
         match frame {
             XmlFrame::Header(root) => match mem::replace(stage, ReceivingStage::Ended) {
-                ReceivingStage::Header(layer) => context.on_header(layer, &root, out).map(Some),
+                ReceivingStage::Header(security) => context.on_header(security, &root, out).map(Some),
                 _ => Err(StreamCondition::InvalidXml.into()),
             },
             XmlFrame::Element(element) if element.is("error", ns::STREAM) => {
@@ -228,7 +228,7 @@ impl ReceivingStream {
                     context.actions.push_back(ReceivingAction::StartTls { host: host.take() });
                     Ok(Some(ReceivingStage::Handshake))
                 }
-                // S032, XEP-0220 2.5: without TLS, no domain can be proved, and no question is answered.
+                // S032, XEP-0220 2.5: without TLS, no domain can be proved, and no request gets a response.
                 ReceivingStage::Clear(_) => Err(StreamError::new(StreamCondition::PolicyViolation)
                     .with_text("TLS is required before anything else.")),
                 ReceivingStage::Open(open) => open.on_element(&element, context, out),
@@ -249,7 +249,7 @@ impl ReceivingStream {
         }
     }
 
-    /// The TLS handshake has succeeded. This answers [`ReceivingAction::StartTls`].
+    /// Responds to [`ReceivingAction::StartTls`] after the TLS handshake has succeeded.
     pub fn tls_established(&mut self, verifier: DomainVerifier) {
         if matches!(self.stage, ReceivingStage::Handshake) {
             self.restart();
@@ -257,7 +257,7 @@ impl ReceivingStream {
         }
     }
 
-    /// The result of a check. This answers [`ReceivingAction::VerifyDialbackKey`]. An answer without a question is ignored.
+    /// Responds to [`ReceivingAction::VerifyDialbackKey`] with the verdict. A verdict without a request is ignored.
     pub fn on_dialback_verdict(
         &mut self,
         from: &str,
@@ -332,14 +332,14 @@ impl ReceivingStream {
         self.shared.actions.push_back(ReceivingAction::Failed(error));
     }
 
-    /// True if the other server has proved a domain. Until then it has little time.
+    /// True if the other server has proved a domain. Until then, a short timeout applies.
     pub fn is_authenticated(&self) -> bool {
         matches!(&self.stage, ReceivingStage::Open(open) if open.is_proved())
     }
 }
 
 impl ReceivingContext {
-    /// Writes this server's header, with another id.
+    /// Writes this server's header, with a new id.
     fn open(&mut self, from: Option<&str>, to: Option<&str>, out: &mut Vec<u8>) {
         let mut id = [0; STREAM_ID_BYTES];
         (self.entropy)(&mut id);
@@ -388,7 +388,7 @@ impl ReceivingContext {
                 let proved = ReceivingAction::Authenticated { domain: domain.clone(), by_certificate: true };
                 self.actions.push_back(proved);
                 // XEP-0288 2.2: this is valid for the two domains in the stream's header.
-                if let Some(from) = header.to.filter(|_| is_bidirectional) {
+                if is_bidirectional && let Some(from) = header.to {
                     self.actions.push_back(ReceivingAction::Both(from, domain.clone()));
                 }
                 (verifier, Some(domain))
@@ -399,7 +399,7 @@ impl ReceivingContext {
         Ok(ReceivingStage::Open(Box::new(secured_stage)))
     }
 
-    /// The peer has proved a domain, so that it can send to one of ours.
+    /// Records that the peer has proved a domain, so that it can send to one of ours.
     pub(super) fn authenticate_domain(
         &mut self,
         secured_stage: &mut SecuredStage,

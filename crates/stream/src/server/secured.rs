@@ -59,7 +59,7 @@ impl SecuredStage {
         }
     }
 
-    /// Removes a check under way. Returns whether there was one.
+    /// Removes a check in progress. Returns whether there was one.
     pub(super) fn take_check(&mut self, from: &str, to: &str) -> bool {
         let before = self.checks.len();
         self.checks.retain(|(sender, target)| **sender != *from || **target != *to);
@@ -166,7 +166,7 @@ impl SecuredStage {
             return Err(StreamCondition::InvalidXml.into());
         };
         if request.verdict.is_some() {
-            // XEP-0220 4.1: an answer on this stream proves nothing, because this server asked no question on it.
+            // XEP-0220 4.1: a response on this stream proves nothing, because this server sent no request on it.
             return self.count_rejection();
         }
         let DialbackElement { kind, from, to, id, key, .. } = request;
@@ -191,7 +191,7 @@ impl SecuredStage {
             });
             return Ok(None);
         };
-        let id = Some(&*id).filter(|_| kind == DialbackKind::Verify);
+        let id = if kind == DialbackKind::Verify { Some(&*id) } else { None };
         append(out, |out| dialback::write_verdict(kind, &to, &from, id, &verdict, out));
         if verdict == DialbackVerdict::Valid && kind == DialbackKind::Result {
             context.authenticate_domain(self, &from, &to, true);
@@ -199,7 +199,7 @@ impl SecuredStage {
         if matches!(verdict, DialbackVerdict::Valid) { Ok(None) } else { self.count_rejection() }
     }
 
-    /// The answer for a domain, if it is known without asking the domain's servers.
+    /// The verdict for a domain, if it is known without querying the domain's servers.
     fn local_verdict(&self, from: &str, to: &str, context: &ReceivingContext) -> Option<DialbackVerdict> {
         let error = |error: StanzaError| Some(DialbackVerdict::Error(error));
         let rule = context.settings.rules.for_domain(from);
@@ -215,8 +215,8 @@ impl SecuredStage {
         match (self.verifier)(from) {
             // XEP-0220 1.2: a certificate proves at least as much as a dialback key.
             Ok(()) => Some(DialbackVerdict::Valid),
-            Err(why) if rule == PeerRule::Certificate => {
-                let text = format!("A valid certificate is required: {why}");
+            Err(reason) if rule == PeerRule::Certificate => {
+                let text = format!("A valid certificate is required: {reason}");
                 error(StanzaError::new(StanzaCondition::NotAuthorized).with_text(text))
             }
             Err(_) => None,

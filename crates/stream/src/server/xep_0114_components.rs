@@ -32,11 +32,11 @@ pub type ComponentCredentialsMap = Arc<BTreeMap<Box<str>, ComponentCredentials>>
 #[derive(Debug)]
 pub enum ComponentAction {
     /// The component has proved these domains. The one with which it connected comes first. Call
-    /// [`accepted`](ComponentStream::accept_handshake) when stanzas can be delivered to it.
+    /// [`accept_handshake`](ComponentStream::accept_handshake) when stanzas can be delivered to it.
     Authenticated(Vec<Box<str>>),
     /// A stanza from an address of the component's domain.
     Stanza(Stanza),
-    /// The answer to a malformed stanza.
+    /// The error response to a malformed stanza.
     ErrorResponse(Box<Stanza>),
     /// The component closed its stream.
     Closed,
@@ -219,7 +219,7 @@ impl ComponentContext {
         domain: &str,
         element: &RawElement<'_>,
     ) -> Result<ComponentStage, StreamError> {
-        let known = self.known.get(domain).filter(|_| element.is("handshake", ns::COMPONENT));
+        let known = if element.is("handshake", ns::COMPONENT) { self.known.get(domain) } else { None };
         let text = element.to_element().text();
         let Some(known) = known.filter(|known| known.secret.verify_handshake(&text, &self.id)) else {
             return Err(StreamCondition::NotAuthorized.into());
@@ -276,10 +276,10 @@ mod tests {
         let mut stream = ComponentStream::new(known, Box::new(|id| id.fill(0)));
         let bytes = format!("{HEADER}{handshake}{sent}");
         let mut out = Vec::new();
-        let mut said = Vec::new();
+        let mut actions = Vec::new();
         let mut input = bytes.as_bytes();
         while let PeerStreamProgress::Action(action) = stream.receive(&mut input, &mut out) {
-            said.push(match action {
+            actions.push(match action {
                 ComponentAction::Authenticated(domains) => domains.concat(),
                 ComponentAction::Stanza(stanza) => format!("{} sent", stanza.id().unwrap_or("?")),
                 ComponentAction::ErrorResponse(response) => {
@@ -289,7 +289,7 @@ mod tests {
                 ComponentAction::Failed(error) => error.condition.name().to_owned(),
             });
         }
-        assert_eq!(said, expected, "{handshake}{sent}");
+        assert_eq!(actions, expected, "{handshake}{sent}");
     }
 
     #[test]
@@ -301,8 +301,8 @@ mod tests {
         // A bridge for rooms and people needs two domains on one connection.
         check(right, &message("a@people.example"), &["irc.examplepeople.example", "1 sent"]);
         check(right, &message("romeo@example"), &["irc.examplepeople.example", "invalid-from"]);
-        let strange = message("a@irc.example/\u{202E}x") + &message("a@irc.example/x");
-        check(right, &strange, &["irc.examplepeople.example", "1 sent"]);
+        let invalid_then_valid = message("a@irc.example/\u{202E}x") + &message("a@irc.example/x");
+        check(right, &invalid_then_valid, &["irc.examplepeople.example", "1 sent"]);
         check(right, "<message id='1' to='juliet@example'/>", &["irc.examplepeople.example", "invalid-from"]);
         check(
             right,

@@ -1,6 +1,6 @@
 //! XEP-0288 Bidirectional Server-to-Server Connections, version 1.0.1: both servers send stanzas on one connection,
-//! for the pair of domains that was verified. Not here: further domains of the receiving server by dialback. The
-//! receiving server is told to open another connection for them.
+//! for the pair of domains that was verified. Further domains of the receiving server by dialback are not implemented.
+//! The receiving server is told to open another connection for them.
 
 use stentor_xml::RawElement;
 use stentor_xmpp::{InvalidStanzaError, Jid, StanzaCondition, StanzaError, StreamCondition, StreamError, ns};
@@ -15,12 +15,12 @@ pub(super) const OFFER: &str = "<bidi xmlns='urn:xmpp:features:bidi'/>";
 /// 2.2: the request.
 pub(super) const REQUEST: &str = "<bidi xmlns='urn:xmpp:bidi'/>";
 
-/// True if the peer offers it. Some servers use the namespace of the request.
+/// True if the peer offers bidirectional streams. Some servers use the namespace of the request.
 pub(super) fn is_offered(features: &RawElement<'_>) -> bool {
     [ns::BIDI_FEATURE, ns::BIDI].iter().any(|namespace| features.child("bidi", namespace).is_some())
 }
 
-/// True if the peer requests it. Some servers use the namespace of the offer.
+/// True if the peer requests a bidirectional stream. Some servers use the namespace of the offer.
 pub(super) fn is_request(element: &RawElement<'_>) -> bool {
     [ns::BIDI, ns::BIDI_FEATURE].iter().any(|namespace| element.is("bidi", namespace))
 }
@@ -54,9 +54,9 @@ pub(super) fn read(
 /// Refuses a dialback key of the server that accepted the stream, with which it wants to send for a further pair of
 /// domains.
 pub(super) fn reject_key(element: &RawElement<'_>, out: &mut Vec<u8>) {
-    let asked = DialbackElement::parse(element)
-        .filter(|asked| asked.kind == DialbackKind::Result && asked.verdict.is_none());
-    if let Some(DialbackElement { from, to, .. }) = asked {
+    let request = DialbackElement::parse(element)
+        .filter(|request| request.kind == DialbackKind::Result && request.verdict.is_none());
+    if let Some(DialbackElement { from, to, .. }) = request {
         let text = "Connect for this domain.";
         let error = StanzaError::from(StanzaCondition::NotAllowed).with_text(text);
         let verdict = DialbackVerdict::Error(error);

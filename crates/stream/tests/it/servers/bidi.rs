@@ -9,8 +9,8 @@ use super::pair::{INITIATING, RECEIVING, run_pair, secret};
 #[test]
 fn both_directions_begin_with_the_proof_of_identity() {
     let check = |rule, certified, purpose, expected: &[&str]| {
-        let led = run_pair(rule, certified, purpose, false);
-        assert_eq!(led.received, expected);
+        let actions = run_pair(rule, certified, purpose, false);
+        assert_eq!(actions.received, expected);
     };
     let proved = "Proved capulet.example";
     check(
@@ -20,13 +20,13 @@ fn both_directions_begin_with_the_proof_of_identity() {
         &["StartTls", proved, "Both", "Enabled"],
     );
     check(PeerRule::Certificate, Some(INITIATING), StreamPurpose::Stanzas, &["StartTls", proved, "Enabled"]);
-    let asked = "Check capulet.example montague.example";
+    let key_check = "Check capulet.example montague.example";
     let by_dialback = "Proved capulet.example by dialback";
     check(
         PeerRule::Either,
         None,
         StreamPurpose::Bidirectional,
-        &["StartTls", asked, by_dialback, "Both", "Enabled"],
+        &["StartTls", key_check, by_dialback, "Both", "Enabled"],
     );
 }
 
@@ -51,16 +51,16 @@ fn check(feature: &str, sent: &str, expected: &[&str]) -> String {
          {HEADER}<stream:features/>{sent}"
     );
     let mut input = input.as_bytes();
-    let mut said = Vec::new();
+    let mut actions = Vec::new();
     while let PeerStreamProgress::Action(action) = stream.receive(&mut input, &mut out) {
-        said.push(match action {
+        actions.push(match action {
             InitiatingAction::Stanza(stanza) => format!("{} came", stanza.id().unwrap_or("?")),
             InitiatingAction::Rejected(PeerRejection::Unreadable(error)) => error.condition.name().to_owned(),
             InitiatingAction::Ready { .. } => "ready".to_owned(),
             other => format!("{other:?}"),
         });
     }
-    assert_eq!(said, expected, "{feature} {sent}");
+    assert_eq!(actions, expected, "{feature} {sent}");
     String::from_utf8(out).expect("text")
 }
 

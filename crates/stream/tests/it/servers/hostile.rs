@@ -15,10 +15,10 @@ fn secured(rule: PeerRule) -> ReceivingStream {
 /// Checks this input after the peer has proved `capulet.example`.
 fn check(section: &str, input: &str, expected: &[&str]) {
     let mut stream = secured(PeerRule::Either);
-    let (_, asked) = receive(&mut stream, &format!("{HEADER}{AUTH}"));
-    assert!(asked.is_empty(), "{section}: {asked:?}");
-    let (written, asked) = receive(&mut stream, &format!("{HEADER}{input}"));
-    assert_eq!(asked, expected, "{section}: {written}");
+    let (_, actions) = receive(&mut stream, &format!("{HEADER}{AUTH}"));
+    assert!(actions.is_empty(), "{section}: {actions:?}");
+    let (written, actions) = receive(&mut stream, &format!("{HEADER}{input}"));
+    assert_eq!(actions, expected, "{section}: {written}");
 }
 
 /// S075, S076.
@@ -28,11 +28,11 @@ fn only_stanzas_of_proved_domains_are_accepted() {
         |from: &str, to: &str| format!("<message from='{from}' to='{to}'><body>Hi</body></message>");
     let proved = "Proved capulet.example";
     let good = message("juliet@capulet.example", "romeo@montague.example");
-    let taken =
+    let accepted =
         "<message to='romeo@montague.example' from='juliet@capulet.example'><body>Hi</body></message>";
-    check("RFC 6120 8.1.2.2", &good, &[proved, taken]);
-    let strange = message("hall@capulet.example/\u{202E}x", "romeo@montague.example");
-    check("a name that we do not take", &format!("{strange}{good}"), &[proved, "Answered", taken]);
+    check("RFC 6120 8.1.2.2", &good, &[proved, accepted]);
+    let invalid_sender = message("hall@capulet.example/\u{202E}x", "romeo@montague.example");
+    check("a name that we do not take", &format!("{invalid_sender}{good}"), &[proved, "Answered", accepted]);
     let refused = [
         ("another domain", "juliet@another.example", "romeo@montague.example", "Failed invalid-from"),
         ("a domain below", "juliet@rooms.capulet.example", "romeo@montague.example", "Failed invalid-from"),
@@ -40,8 +40,8 @@ fn only_stanzas_of_proved_domains_are_accepted() {
         ("ours", "romeo@montague.example", "romeo@montague.example", "Failed invalid-from"),
         ("not served", "juliet@capulet.example", "romeo@another.example", "Failed host-unknown"),
     ];
-    for (what, from, to, failed) in refused {
-        check(what, &message(from, to), &[proved, failed, "Ended"]);
+    for (case, from, to, failed) in refused {
+        check(case, &message(from, to), &[proved, failed, "Ended"]);
     }
     let without = ["<message to='a@montague.example'/>", "<message from='a@capulet.example'/>"];
     for stanza in without {
@@ -52,23 +52,23 @@ fn only_stanzas_of_proved_domains_are_accepted() {
 #[test]
 fn stanza_before_authentication_is_refused() {
     let stanza = "<message from='a@capulet.example' to='b@montague.example'/>";
-    let (_, asked) = receive(&mut secured(PeerRule::Either), &format!("{HEADER}{stanza}"));
-    assert_eq!(asked, ["Failed not-authorized", "Ended"]);
+    let (_, actions) = receive(&mut secured(PeerRule::Either), &format!("{HEADER}{stanza}"));
+    assert_eq!(actions, ["Failed not-authorized", "Ended"]);
     let mut clear = ReceivingStream::new(settings(PeerRule::Either), None, entropy());
     let key = "<db:result from='capulet.example' to='montague.example'>key</db:result>";
-    let (_, asked) = receive(&mut clear, &format!("{HEADER}{key}"));
-    assert_eq!(asked, ["Failed policy-violation", "Ended"], "dialback in clear");
+    let (_, actions) = receive(&mut clear, &format!("{HEADER}{key}"));
+    assert_eq!(actions, ["Failed policy-violation", "Ended"], "dialback in clear");
 }
 
-/// S070, XEP-0220 4.1: answers without a request prove nothing.
+/// S070, XEP-0220 4.1: responses without a request prove nothing.
 #[test]
 fn unsolicited_answers_prove_nothing() {
-    for answer in [
+    for response in [
         "<db:result from='capulet.example' to='montague.example' type='valid'/>",
         "<db:verify from='capulet.example' to='montague.example' id='1' type='valid'/>",
     ] {
-        let (_, asked) = receive(&mut secured(PeerRule::Either), &format!("{HEADER}{answer}"));
-        assert!(asked.is_empty(), "{answer}: {asked:?}");
+        let (_, actions) = receive(&mut secured(PeerRule::Either), &format!("{HEADER}{response}"));
+        assert!(actions.is_empty(), "{response}: {actions:?}");
     }
 }
 
@@ -77,9 +77,9 @@ fn unsolicited_answers_prove_nothing() {
 fn bytes_injected_after_starttls_are_dropped() {
     let mut stream = ReceivingStream::new(settings(PeerRule::Either), None, entropy());
     let starttls = "<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>";
-    let (written, asked) = receive(&mut stream, &format!("{HEADER}{starttls}{HEADER}{AUTH}"));
+    let (written, actions) = receive(&mut stream, &format!("{HEADER}{starttls}{HEADER}{AUTH}"));
     assert!(written.ends_with("<proceed xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>"), "{written}");
-    assert_eq!(asked, ["StartTls"]);
+    assert_eq!(actions, ["StartTls"]);
 }
 
 #[test]
@@ -88,14 +88,14 @@ fn identity_must_match_the_stream_header() {
         format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='EXTERNAL'>{identity}</auth>")
     };
     // The identities are "capulet.example", an empty one, and "another.example".
-    for (identity, answer) in [
+    for (identity, expected) in [
         ("Y2FwdWxldC5leGFtcGxl", "<success"),
         ("=", "<success"),
         ("YW5vdGhlci5leGFtcGxl", "<failure xmlns='urn:ietf:params:xml:ns:xmpp-sasl'><invalid-authzid/>"),
     ] {
         let (written, _) =
             receive(&mut secured(PeerRule::Certificate), &format!("{HEADER}{}", auth(identity)));
-        assert!(written.contains(answer), "{identity}: {written}");
+        assert!(written.contains(expected), "{identity}: {written}");
     }
     let other = HEADER.replace("from='capulet.example'", "from='another.example'");
     let (written, _) = receive(&mut secured(PeerRule::Certificate), &format!("{other}{AUTH}"));

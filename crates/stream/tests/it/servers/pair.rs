@@ -29,10 +29,14 @@ pub(crate) fn settings(rule: PeerRule) -> Arc<ReceivingStreamSettings> {
     })
 }
 
-/// A judge that accepts a certificate for this domain only, or for none.
-pub(crate) fn certificate(of: Option<&'static str>) -> DomainVerifier {
+/// A verifier that accepts a certificate for this domain only, or for none.
+pub(crate) fn certificate(certified: Option<&'static str>) -> DomainVerifier {
     Arc::new(move |domain| {
-        if of == Some(domain) { Ok(()) } else { Err("the certificate is for another domain".to_owned()) }
+        if certified == Some(domain) {
+            Ok(())
+        } else {
+            Err("the certificate is for another domain".to_owned())
+        }
     })
 }
 
@@ -48,23 +52,23 @@ pub(crate) fn entropy() -> stentor_stream::EntropySource {
 pub(crate) fn receive(stream: &mut ReceivingStream, input: &str) -> (String, Vec<String>) {
     let mut input = input.as_bytes();
     let mut out = Vec::new();
-    let mut asked = Vec::new();
+    let mut actions = Vec::new();
     loop {
         match stream.receive(&mut input, &mut out) {
             PeerStreamProgress::More => break,
             PeerStreamProgress::Ended => {
-                asked.push("Ended".to_owned());
+                actions.push("Ended".to_owned());
                 break;
             }
             PeerStreamProgress::Action(action) => {
-                asked.push(name(&action));
+                actions.push(name(&action));
                 if let ReceivingAction::StartTls { .. } = action {
                     stream.tls_established(certificate(None));
                 }
             }
         }
     }
-    (String::from_utf8(out).expect("text"), asked)
+    (String::from_utf8(out).expect("text"), actions)
 }
 
 fn name(action: &ReceivingAction) -> String {

@@ -29,17 +29,17 @@ fn rule_decides_how_a_domain_is_proved() {
         ("XEP-0220 2.2.1, certificate of another", PeerRule::Either, other, &by_dialback),
     ];
     for (section, rule, certified, expected) in table {
-        let led = run_pair(rule, certified, StreamPurpose::Stanzas, false);
+        let actions = run_pair(rule, certified, StreamPurpose::Stanzas, false);
         // After SASL, the peer opens a new stream, on which its domain is known.
-        let received: Vec<_> = led.received.iter().map(String::as_str).collect();
+        let received: Vec<_> = actions.received.iter().map(String::as_str).collect();
         assert_eq!(received, expected, "{section}");
-        assert_eq!(led.initiated, [InitiatingAction::StartTls, READY], "{section}");
+        assert_eq!(actions.initiated, [InitiatingAction::StartTls, READY], "{section}");
     }
 }
 
 #[test]
 fn unproved_domains_are_refused() {
-    let peer_rejection = |led: super::pair::PairActions| match led.initiated.last() {
+    let peer_rejection = |actions: super::pair::PairActions| match actions.initiated.last() {
         Some(InitiatingAction::Rejected(peer_rejection)) => peer_rejection.clone(),
         other => panic!("{other:?}"),
     };
@@ -54,13 +54,13 @@ fn unproved_domains_are_refused() {
     assert!(blocked.contains("policy-violation"), "{blocked}");
 }
 
-/// S071 to S073 of docs/security.md, XEP-0220 2.2.2. The peer confirms only keys that it has made itself, whoever asks.
+/// S071 to S073 of docs/security.md, XEP-0220 2.2.2. The peer confirms only its own keys, whichever server asks.
 #[test]
 fn server_confirms_only_its_own_keys() {
     let check = |key: String, id: &str, expected| {
         let purpose = StreamPurpose::Verify { id: id.into(), key };
-        let led = run_pair(PeerRule::Certificate, None, purpose, false);
-        assert_eq!(led.initiated.last(), Some(&InitiatingAction::Verified(expected)));
+        let actions = run_pair(PeerRule::Certificate, None, purpose, false);
+        assert_eq!(actions.initiated.last(), Some(&InitiatingAction::Verified(expected)));
     };
     let key = secret().key(INITIATING, RECEIVING, "D60000229F");
     check(key.clone(), "D60000229F", DialbackVerdict::Valid);

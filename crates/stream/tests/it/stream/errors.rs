@@ -140,29 +140,29 @@ fn each_invalid_input_has_its_stream_error() {
     assert_eq!(table.len(), 111);
     for (section, given, input, error) in table {
         for piece in [input.len(), 1] {
-            let mut stream_harness = StreamHarness::begin(given);
+            let mut harness = StreamHarness::begin(given);
             // The client continues as if there had been no error.
             let all = input.clone() + HEADER + "<presence/>";
             for bytes in all.as_bytes().chunks(piece.max(1)) {
-                stream_harness.feed(bytes);
+                harness.feed(bytes);
             }
             let shown = all.chars().take(200).collect::<String>();
-            let [.., failed, TranscriptEvent::Ended] = stream_harness.events.as_slice() else {
-                panic!("{section} {given:?} {shown}: {:#?}", stream_harness.events)
+            let [.., failed, TranscriptEvent::Ended] = harness.events.as_slice() else {
+                panic!("{section} {given:?} {shown}: {:#?}", harness.events)
             };
             assert_eq!(
                 *failed,
                 TranscriptEvent::Action(format!("Failed {error}")),
                 "{section} {given:?} {shown}"
             );
-            let sent = &stream_harness.written;
+            let sent = &harness.written;
             assert!(
                 sent.contains(&format!("<stream:error><{error} xmlns=")),
                 "{section} {given:?} {shown}: {sent}"
             );
             assert!(sent.contains("<stream:stream "), "{section} {given:?} {shown}");
             assert!(
-                stream_harness.written.ends_with("</stream:error></stream:stream>"),
+                harness.written.ends_with("</stream:error></stream:stream>"),
                 "{section} {given:?} {shown}"
             );
         }
@@ -181,17 +181,16 @@ fn caller_can_cause_every_stream_error() {
             InitialState::Bound,
             InitialState::Managed,
         ] {
-            let mut stream_harness = StreamHarness::begin(initial_state);
-            stream_harness.respond(&format!("fail {}", condition.name()));
+            let mut harness = StreamHarness::begin(initial_state);
+            harness.respond(&format!("fail {}", condition.name()));
             let failed = TranscriptEvent::Action(format!("Failed {}", condition.name()));
-            let [TranscriptEvent::Sent(sent), asked, TranscriptEvent::Ended] =
-                stream_harness.events.as_slice()
+            let [TranscriptEvent::Sent(sent), action, TranscriptEvent::Ended] = harness.events.as_slice()
             else {
-                panic!("{condition:?} {initial_state:?}: {:#?}", stream_harness.events)
+                panic!("{condition:?} {initial_state:?}: {:#?}", harness.events)
             };
-            assert_eq!(*asked, failed);
+            assert_eq!(*action, failed);
             assert!(sent.ends_with("</stream:error></stream:stream>"), "{sent}");
-            assert!(stream_harness.written.contains("<stream:stream "), "{sent}");
+            assert!(harness.written.contains("<stream:stream "), "{sent}");
         }
     }
 }
@@ -214,7 +213,7 @@ fn every_stream_error_is_tested() {
     let table = table();
     for condition in StreamCondition::all() {
         let name = condition.name();
-        let is_here = table.iter().any(|(_, _, _, error)| *error == name);
-        assert!(is_here != callers.contains(&name), "{name}");
+        let is_in_table = table.iter().any(|(_, _, _, error)| *error == name);
+        assert!(is_in_table != callers.contains(&name), "{name}");
     }
 }

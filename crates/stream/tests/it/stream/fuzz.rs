@@ -35,39 +35,39 @@ pub(crate) fn client_stream(data: &[u8]) -> Vec<TranscriptEvent> {
     assert_eq!(whole.events, pieces.events, "cut into {}", cut % 32 + 1);
     check_output(&whole);
     for event in &whole.events {
-        if let TranscriptEvent::Action(asked) = event {
-            assert!(!asked.starts_with("Authenticated "), "{asked}");
+        if let TranscriptEvent::Action(action) = event {
+            assert!(!action.starts_with("Authenticated "), "{action}");
         }
     }
     whole.events
 }
 
 fn run(initial_state: InitialState, input: &[u8], length: usize, closes: bool) -> StreamHarness {
-    let mut stream_harness = StreamHarness::begin(initial_state);
+    let mut harness = StreamHarness::begin(initial_state);
     let (first, second) = input.split_at(input.len() / 2);
-    feed(&mut stream_harness, first, length);
+    feed(&mut harness, first, length);
     if closes {
-        stream_harness.respond("close");
+        harness.respond("close");
     }
-    feed(&mut stream_harness, second, length);
-    stream_harness
+    feed(&mut harness, second, length);
+    harness
 }
 
-fn feed(stream_harness: &mut StreamHarness, input: &[u8], length: usize) {
+fn feed(harness: &mut StreamHarness, input: &[u8], length: usize) {
     for piece in input.chunks(length.max(1)) {
-        stream_harness.feed(piece);
-        // Answers each question of the stream, until there is none.
-        while let Some(answer) = pending_response(stream_harness) {
-            stream_harness.events.push(TranscriptEvent::Action(format!("answered: {answer}")));
-            stream_harness.respond(answer);
+        harness.feed(piece);
+        // Responds to each request of the stream, until there is none.
+        while let Some(response) = pending_response(harness) {
+            harness.events.push(TranscriptEvent::Action(format!("answered: {response}")));
+            harness.respond(response);
         }
     }
 }
 
-/// An answer to the question that the stream is waiting for.
-fn pending_response(stream_harness: &StreamHarness) -> Option<&'static str> {
-    let Some(TranscriptEvent::Action(asked)) = stream_harness.events.last() else { return None };
-    let (verb, _) = asked.split_once(' ').unwrap_or((asked, ""));
+/// A response to the request that the stream is waiting on.
+fn pending_response(harness: &StreamHarness) -> Option<&'static str> {
+    let Some(TranscriptEvent::Action(action)) = harness.events.last() else { return None };
+    let (verb, _) = action.split_once(' ').unwrap_or((action, ""));
     Some(match verb {
         "NeedCredentials" => "credentials",
         "Verify" => "refuse",
@@ -80,7 +80,7 @@ fn pending_response(stream_harness: &StreamHarness) -> Option<&'static str> {
     })
 }
 
-fn check_output(stream_harness: &StreamHarness) {
+fn check_output(harness: &StreamHarness) {
     let limits = XmlLimits {
         stanza_bytes_max: 1 << 20,
         depth_max: 64,
@@ -90,7 +90,7 @@ fn check_output(stream_harness: &StreamHarness) {
     };
     let mut framer = Framer::new(limits);
     // Each stream on the connection starts with an XML declaration.
-    for stream in stream_harness.written.split("<?xml version='1.0'?>").filter(|stream| !stream.is_empty()) {
+    for stream in harness.written.split("<?xml version='1.0'?>").filter(|stream| !stream.is_empty()) {
         framer.restart();
         let mut bytes = stream.as_bytes();
         let mut is_over = false;
@@ -101,9 +101,9 @@ fn check_output(stream_harness: &StreamHarness) {
         assert!(!framer.is_partial(), "{stream}");
     }
     // Between two streams, no end tag can be written.
-    if stream_harness.events.last() == Some(&TranscriptEvent::Ended) && !stream_harness.written.is_empty() {
+    if harness.events.last() == Some(&TranscriptEvent::Ended) && !harness.written.is_empty() {
         let ends = ["</stream:stream>", "<proceed xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>", "</success>"];
-        assert!(ends.iter().any(|end| stream_harness.written.ends_with(end)), "{}", stream_harness.written);
+        assert!(ends.iter().any(|end| harness.written.ends_with(end)), "{}", harness.written);
     }
 }
 
@@ -141,8 +141,8 @@ fn seeded() {
             }
         }
         for event in client_stream(&input) {
-            if let TranscriptEvent::Action(asked) = event {
-                seen.insert(asked.split(' ').next().unwrap_or_default().to_owned());
+            if let TranscriptEvent::Action(action) = event {
+                seen.insert(action.split(' ').next().unwrap_or_default().to_owned());
             }
         }
     }

@@ -1,4 +1,4 @@
-//! A client stream with a caller that answers correctly, and a log of its output and its actions.
+//! A client stream with a caller that responds correctly, and a log of its output and its actions.
 
 use std::sync::{Arc, LazyLock};
 
@@ -22,7 +22,7 @@ use stentor_xmpp::{
 pub(crate) enum TranscriptEvent {
     /// The stream wrote this text.
     Sent(String),
-    /// The stream asked its caller for this action.
+    /// The stream requested this action from its caller.
     Action(String),
     /// The stream has ended.
     Ended,
@@ -51,7 +51,7 @@ pub(crate) enum InitialState {
     Features,
     /// Juliet has the resource `juliet@im.example.com/balcony`.
     Bound,
-    /// Like `Bound`, with stream management.
+    /// Juliet has her resource, and stream management is enabled.
     Managed,
 }
 
@@ -132,11 +132,11 @@ impl StreamHarness {
         ];
         let reached =
             order.iter().position(|state| *state == initial_state).map_or(0, |position| position + 1);
-        for (state, input, answers) in script {
+        for (state, input, responses) in script {
             if order.iter().take(reached).any(|reached| reached == state) {
                 session.feed(input.as_bytes());
-                for answer in answers.iter() {
-                    session.respond(answer);
+                for response in responses.iter() {
+                    session.respond(response);
                 }
             }
         }
@@ -156,7 +156,7 @@ impl StreamHarness {
         self.pump();
     }
 
-    /// Runs the stream until it needs input or an answer.
+    /// Runs the stream until it needs input or a response.
     fn pump(&mut self) {
         let unread = std::mem::take(&mut self.unread);
         let mut input = unread.as_slice();
@@ -188,7 +188,8 @@ impl StreamHarness {
 
     fn sent(&mut self, out: &[u8]) {
         if self.is_websocket {
-            return self.events.extend(messages(out).map(TranscriptEvent::Sent));
+            self.events.extend(messages(out).map(TranscriptEvent::Sent));
+            return;
         }
         let text = std::str::from_utf8(out).expect("output is UTF-8");
         self.written.push_str(text);
@@ -200,7 +201,7 @@ impl StreamHarness {
     }
 
     fn handle_action(&mut self, action: ClientStreamAction) {
-        let asked = match action {
+        let description = match action {
             ClientStreamAction::StartTls { host } => format!("StartTls {host}"),
             ClientStreamAction::NeedCredentials { account } => format!("NeedCredentials {account}"),
             ClientStreamAction::CheckWithProvider(login) => format!("AskProvider {}", login.domain),
@@ -221,9 +222,9 @@ impl StreamHarness {
                 format!("AuthenticationFailed {account} {}", failure.name())
             }
             ClientStreamAction::Register { host, request } => {
-                let asked = format!("Register {host} {}", text(&request.to_bytes()));
+                let description = format!("Register {host} {}", text(&request.to_bytes()));
                 self.request = Some(request);
-                asked
+                description
             }
             ClientStreamAction::Bind { jid } => {
                 self.bind = Some(jid.clone());
@@ -236,8 +237,8 @@ impl StreamHarness {
             }
             ClientStreamAction::Stanza(stanza) => format!("Stanza {}", text(&stanza.to_bytes())),
             ClientStreamAction::HandledByStream(None) => "Answered".to_owned(),
-            ClientStreamAction::HandledByStream(Some(answer)) => {
-                format!("Answered {}", text(&answer.to_bytes()))
+            ClientStreamAction::HandledByStream(Some(response)) => {
+                format!("Answered {}", text(&response.to_bytes()))
             }
             ClientStreamAction::AckRequest => "AckRequest".to_owned(),
             ClientStreamAction::Ack(h) => format!("Ack {h}"),
@@ -245,13 +246,13 @@ impl StreamHarness {
             ClientStreamAction::Closed => "Closed".to_owned(),
             ClientStreamAction::Failed(error) => format!("Failed {}", error.condition.name()),
         };
-        self.events.push(TranscriptEvent::Action(asked));
+        self.events.push(TranscriptEvent::Action(description));
     }
 
-    /// Gives the stream an answer, or acts on it without a question.
-    pub(crate) fn respond(&mut self, answer: &str) {
+    /// Gives the stream a response, or calls a method on it without a request.
+    pub(crate) fn respond(&mut self, response: &str) {
         let mut out = Vec::new();
-        let (verb, argument) = answer.split_once(' ').unwrap_or((answer, ""));
+        let (verb, argument) = response.split_once(' ').unwrap_or((response, ""));
         let stream = &mut self.stream;
         match verb {
             "tls" => stream.tls_established(tls(Some(argument).filter(|name| !name.is_empty()))),
@@ -270,8 +271,8 @@ impl StreamHarness {
             }
             "noted" => stream.on_client_recorded(Some(argument).filter(|ends| !ends.is_empty())),
             "registered" => {
-                let answer = self.request.take().expect("a registration was asked for").result_reply(None);
-                stream.send_registration_response(&answer, &mut out);
+                let response = self.request.take().expect("a registration was asked for").result_reply(None);
+                stream.send_registration_response(&response, &mut out);
             }
             "refuse" => {
                 stream.postpone_authentication(stentor_stream::PostponeReason::TooManyFailures, &mut out)
@@ -316,7 +317,7 @@ impl StreamHarness {
             }
             "close" => stream.close(&mut out),
             "fail" => stream.fail(StreamCondition::from_name(argument).expect("a condition"), &mut out),
-            _ => panic!("do: {answer}?"),
+            _ => panic!("do: {response}?"),
         }
         self.sent(&out);
         self.pump();
@@ -326,7 +327,7 @@ impl StreamHarness {
 /// A known client with one token. Its random bytes are all zero.
 fn known_client(token: &str) -> TokenLookup {
     let now = 1_700_000_000_000;
-    let lives = match token {
+    let lifetime = match token {
         "new" => TOKEN_TTL_MILLISECONDS,
         "old" => TOKEN_TTL_MILLISECONDS / 3,
         _ => 0,
@@ -335,7 +336,7 @@ fn known_client(token: &str) -> TokenLookup {
     client.current = Some(TokenRecord {
         number: "A".repeat(16).into(),
         mechanism: "HT-SHA-256-NONE".into(),
-        ends: now + lives,
+        ends: now + lifetime,
         credential: CREDENTIAL.digest().into(),
     });
     TokenLookup { client, credential: CREDENTIAL.clone(), now }

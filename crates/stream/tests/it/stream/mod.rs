@@ -1,5 +1,5 @@
-//! Client streams as clients see them: transcripts, every stream error of the RFC, a real SCRAM login, hostile input,
-//! and input in any pieces.
+//! Tests client streams from the client's side: transcripts, every stream error of the RFC, a real SCRAM login,
+//! hostile input, and input split into arbitrary chunks.
 
 mod errors;
 mod fuzz;

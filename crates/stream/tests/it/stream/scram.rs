@@ -20,10 +20,10 @@ fn received(stream_harness: &StreamHarness, name: &str) -> Option<Vec<u8>> {
     Some(STANDARD.decode(text).expect("base64"))
 }
 
-fn log_in<S: ScramProvider>(password: &str, bound: ChannelBinding) -> bool {
+fn log_in<S: ScramProvider>(password: &str, channel_binding: ChannelBinding) -> bool {
     let mut stream_harness = StreamHarness::begin(InitialState::Tls);
     stream_harness.feed(HEADER.as_bytes());
-    let mut client = Scram::<S>::new("juliet", password.to_owned(), bound).expect("a client");
+    let mut client = Scram::<S>::new("juliet", password.to_owned(), channel_binding).expect("a client");
     let mechanism = client.name().to_owned();
     assert!(stream_harness.written.contains(&format!("<mechanism>{mechanism}</mechanism>")), "{mechanism}");
     let initial = STANDARD.encode(client.initial());
@@ -31,8 +31,8 @@ fn log_in<S: ScramProvider>(password: &str, bound: ChannelBinding) -> bool {
         format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='{mechanism}'>{initial}</auth>")
             .as_bytes(),
     );
-    let asked = TranscriptEvent::Action("NeedCredentials juliet@im.example.com".to_owned());
-    if stream_harness.events.last() == Some(&asked) {
+    let credentials_request = TranscriptEvent::Action("NeedCredentials juliet@im.example.com".to_owned());
+    if stream_harness.events.last() == Some(&credentials_request) {
         stream_harness.respond("credentials");
     }
     let Some(challenge) = received(&stream_harness, "challenge") else { return false };
@@ -40,8 +40,8 @@ fn log_in<S: ScramProvider>(password: &str, bound: ChannelBinding) -> bool {
     stream_harness
         .feed(format!("<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>{response}</response>").as_bytes());
     let Some(data) = received(&stream_harness, "success") else {
-        let account = Some("AuthenticationFailed juliet@im.example.com not-authorized".to_owned());
-        assert_eq!(stream_harness.events.last().cloned(), account.map(TranscriptEvent::Action));
+        let expected_action = Some("AuthenticationFailed juliet@im.example.com not-authorized".to_owned());
+        assert_eq!(stream_harness.events.last().cloned(), expected_action.map(TranscriptEvent::Action));
         return false;
     };
     client.success(&data).expect("the server knows the password, too");

@@ -7,8 +7,8 @@ fn outcome(initial_state: InitialState, input: &str) -> String {
     let mut stream_harness = StreamHarness::begin(initial_state);
     stream_harness.feed(input.as_bytes());
     match stream_harness.events.iter().rev().find(|event| **event != TranscriptEvent::Ended) {
-        Some(TranscriptEvent::Action(asked)) => {
-            asked.split(' ').take(2).collect::<Vec<_>>().join(" ").chars().take(24).collect()
+        Some(TranscriptEvent::Action(action)) => {
+            action.split(' ').take(2).collect::<Vec<_>>().join(" ").chars().take(24).collect()
         }
         Some(TranscriptEvent::Sent(sent)) => sent.chars().take(24).collect(),
         _ => String::new(),
@@ -80,7 +80,7 @@ fn resource_beyond_its_length_is_refused() {
     }
 }
 
-/// S017, S018: an element without an end is refused as soon as it reaches the limit.
+/// S017, S018: an unterminated element is refused as soon as it reaches the limit.
 #[test]
 fn unfinished_element_is_refused_at_the_limit() {
     for (initial_state, begin, limit) in [

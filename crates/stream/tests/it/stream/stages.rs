@@ -7,7 +7,7 @@ use super::harness::{HEADER, InitialState, StreamHarness, TranscriptEvent};
 #[test]
 fn each_stage_has_its_deadline() {
     let partial = StreamDeadline::Element;
-    for (initial_state, input, answers, expected) in [
+    for (initial_state, input, responses, expected) in [
         (InitialState::Clear, "", &[][..], StreamDeadline::Negotiation),
         (InitialState::Clear, HEADER, &[], StreamDeadline::Negotiation),
         (
@@ -43,10 +43,10 @@ fn each_stage_has_its_deadline() {
             stream_harness.feed(HEADER.as_bytes());
         }
         stream_harness.feed(input.as_bytes());
-        for answer in answers.iter() {
-            stream_harness.respond(answer);
+        for response in responses.iter() {
+            stream_harness.respond(response);
         }
-        assert_eq!(stream_harness.stream.deadline(), expected, "{initial_state:?} {input} {answers:?}");
+        assert_eq!(stream_harness.stream.deadline(), expected, "{initial_state:?} {input} {responses:?}");
     }
 }
 
@@ -70,10 +70,10 @@ fn stream_knows_its_account() {
     }
 }
 
-/// Answers without a question change nothing, in any stage.
+/// A response without a pending request changes nothing, in any stage.
 #[test]
 fn answers_without_a_question_are_ignored() {
-    let answers = [
+    let responses = [
         "tls",
         "credentials",
         "no-credentials",
@@ -97,8 +97,8 @@ fn answers_without_a_question_are_ignored() {
         let mut stream_harness = StreamHarness::begin(initial_state);
         let deadline = stream_harness.stream.deadline();
         let account = stream_harness.stream.account();
-        for answer in answers.iter() {
-            stream_harness.respond(answer);
+        for response in responses.iter() {
+            stream_harness.respond(response);
         }
         assert_eq!(stream_harness.events, [], "{initial_state:?}");
         assert_eq!(
@@ -111,7 +111,7 @@ fn answers_without_a_question_are_ignored() {
     }
 }
 
-/// The stream ended before it could ask a question. The question is then dropped.
+/// If the stream ends before it can issue a request, the request is dropped.
 #[test]
 fn question_is_dropped_after_the_end() {
     let mut stream_harness = StreamHarness::begin(InitialState::Mechanisms);
@@ -120,12 +120,12 @@ fn question_is_dropped_after_the_end() {
     stream_harness.events.clear();
     stream_harness.stream.on_credentials(Ok(stentor_auth::CredentialLookup::not_found()), &mut Vec::new());
     stream_harness.respond("fail system-shutdown");
-    let [TranscriptEvent::Sent(_), TranscriptEvent::Action(asked), TranscriptEvent::Ended] =
+    let [TranscriptEvent::Sent(_), TranscriptEvent::Action(action), TranscriptEvent::Ended] =
         stream_harness.events.as_slice()
     else {
         panic!("{:?}", stream_harness.events)
     };
-    assert_eq!(asked, "Failed system-shutdown");
+    assert_eq!(action, "Failed system-shutdown");
 }
 
 #[test]

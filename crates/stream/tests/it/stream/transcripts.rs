@@ -3,13 +3,13 @@
 //! - `=` a test and its name,
 //! - `given:` the state in which it starts (see [`InitialState`]),
 //! - `C:` input from the client, in one read,
-//! - `do:` an answer of the caller (see [`StreamHarness::respond`]),
+//! - `do:` a response from the caller (see [`StreamHarness::respond`]),
 //! - `S:` output of the stream, `A:` an action, `end` the end of the stream. Together they are everything since the
 //!   last `C:` or `do:`, in order,
 //! - white space: a continuation of the previous line, joined by a space unless it starts with a tag,
 //! - `#` a comment.
 //!
-//! Each test runs several times, with the client's input cut into different pieces.
+//! Each test runs several times, with the client's input split into different chunks.
 
 use super::harness::{InitialState, StreamHarness, TranscriptEvent};
 
@@ -30,12 +30,12 @@ enum TranscriptInput {
     Caller(String),
 }
 
-/// The pieces into which the client's input is cut.
+/// How the client's input is split into chunks.
 #[derive(Clone, Copy, Debug)]
 enum InputChunking {
     Whole,
     Every(usize),
-    /// Pieces of random length, from this seed.
+    /// Chunks of random length, generated from this seed.
     Random(u64),
 }
 
@@ -102,7 +102,7 @@ fn run(case: &TranscriptCase, input_chunking: InputChunking) {
     for step in &case.steps {
         stream_harness.events.clear();
         match &step.stimulus {
-            TranscriptInput::Caller(answer) => stream_harness.respond(answer),
+            TranscriptInput::Caller(response) => stream_harness.respond(response),
             TranscriptInput::Client(text) => {
                 let mut rest = text.as_bytes();
                 while !rest.is_empty() {
@@ -113,8 +113,8 @@ fn run(case: &TranscriptCase, input_chunking: InputChunking) {
                         InputChunking::Every(length) => length,
                         InputChunking::Random(_) => usize::try_from(seed >> 59).expect("five bits") + 1,
                     };
-                    let (piece, left) = rest.split_at(length.min(rest.len()));
-                    stream_harness.feed(piece);
+                    let (chunk, left) = rest.split_at(length.min(rest.len()));
+                    stream_harness.feed(chunk);
                     rest = left;
                 }
             }
@@ -158,8 +158,8 @@ fn check(file: &str) {
     let tests = parse(file, text);
     assert_eq!(tests.len(), *count, "tests in {file}");
     for test in &tests {
-        let cuts = [InputChunking::Whole, InputChunking::Every(1), InputChunking::Every(7)];
-        for input_chunking in cuts.into_iter().chain((0..8).map(InputChunking::Random)) {
+        let chunkings = [InputChunking::Whole, InputChunking::Every(1), InputChunking::Every(7)];
+        for input_chunking in chunkings.into_iter().chain((0..8).map(InputChunking::Random)) {
             run(test, input_chunking);
         }
     }
