@@ -1,5 +1,5 @@
-//! The session's side of an attachment to its user: numbers and copies of stanzas, so that either side can be lost
-//! and replaced.
+//! The session's side of an attachment to its user. It numbers stanzas and keeps copies, so that either side can be
+//! lost and replaced.
 
 use crate::limits::{DELIVERED_IDS_MAX, INBOUND_BYTES_MAX, INBOUND_STANZAS_MAX};
 use crate::{
@@ -11,17 +11,17 @@ use core::net::IpAddr;
 use std::collections::VecDeque;
 use stentor_xmpp::{FullJid, Stanza, StanzaCounter, StanzaKind, StreamManagementError, UnackedQueue};
 
-/// The question of a session that has no resource yet. It is repeated if the user is lost before it answers.
+/// The request of a session that has no resource yet. It is retried if the user is lost before it responds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AttachRequest {
-    /// A resource.
+    /// Bind this resource.
     Bind(Box<str>),
-    /// An earlier stream, and the number of its stanzas that the client has handled.
+    /// Resume an earlier stream. The counter is the number of its stanzas that the client has handled.
     Resume(StreamId, StanzaCounter),
 }
 
 impl AttachRequest {
-    /// The question as a message to the user.
+    /// Converts the request into a message to the user.
     pub fn to_event(&self, peer: Option<IpAddr>) -> FromSession {
         match self {
             Self::Bind(resource) => FromSession::Bind { resource: resource.clone(), peer },
@@ -29,7 +29,7 @@ impl AttachRequest {
         }
     }
 
-    /// True if this message answers the request. A repeated question may get two answers.
+    /// True if this message is a response to the request. A retried request may get two responses.
     pub fn is_answered_by(&self, message: &ToSession) -> bool {
         use ToSession::{BindRejected, Bound, ResumeFailed};
         match self {
@@ -42,13 +42,13 @@ impl AttachRequest {
 /// An inbound stanza that the user has not confirmed.
 #[derive(Debug)]
 struct InboundStanza {
-    /// `None` for messages on a stream that is not managed. The client has no promise about them, and nobody could
-    /// tell which of them were handled.
+    /// `None` for messages on an unmanaged stream. The client has no delivery guarantee for them, and there is no way
+    /// to know which of them were handled.
     copy: Option<UnconfirmedStanza>,
     bytes: usize,
 }
 
-/// An `<enable/>` that the user has not answered. Until then, nothing is read.
+/// An `<enable/>` that awaits the user's response. Nothing is read in the meantime.
 #[derive(Clone, Copy, Debug)]
 struct PendingEnable {
     stream: StreamId,
@@ -81,7 +81,7 @@ pub struct Attachment {
     snapshot: Box<ResourceSnapshot>,
     /// Log entries that the client has, oldest first. They may still be in the log.
     delivered: VecDeque<LogId>,
-    /// The client's stays in rooms, with the last message that it got in each.
+    /// The client's occupant sessions, with the last message that it received in each room.
     room_cursors: Option<RoomCursors>,
 }
 
@@ -192,7 +192,7 @@ impl Attachment {
         None
     }
 
-    /// The question to be repeated to the user, if `<enable/>` has no answer yet.
+    /// The request to retry with the user, if `<enable/>` has no response yet.
     pub fn pending_enable_request(&self) -> Option<FromSession> {
         let PendingEnable { stream, resume, max, .. } = *self.pending_enable.as_deref()?;
         Some(FromSession::EnableManagement { attachment: self.number, stream, resume, max })
@@ -212,7 +212,7 @@ impl Attachment {
         self.managed.is_some()
     }
 
-    /// The name under which the stream can be resumed.
+    /// The id under which the stream can be resumed.
     pub fn stream(&self) -> Option<StreamId> {
         self.managed.as_ref().and_then(|m| m.stream)
     }
@@ -274,9 +274,9 @@ impl Attachment {
         self.room_cursors = RoomCursors::take_from(&mut self.snapshot.properties);
     }
 
-    /// The data with which the session attaches to the user that replaces its own. `None` if the stream is not
-    /// managed and unconfirmed messages are under way. Nobody can tell whether they were handled, so the session
-    /// cannot continue.
+    /// The message with which the session attaches to the replacement of its lost user. `None` if the stream is not
+    /// managed and unconfirmed messages are in flight. It is unknown whether they were handled, so the session cannot
+    /// continue.
     pub fn attach(&self, peer: Option<IpAddr>) -> Option<FromSession> {
         let unconfirmed = self.inbound.iter().map(|inbound| inbound.copy.clone()).collect::<Option<_>>()?;
         let copies = self.managed.as_ref().map(|managed| &managed.copies);
@@ -285,7 +285,7 @@ impl Attachment {
             room_cursors.store_in(&mut snapshot.properties);
         }
         if copies.is_none() {
-            // The lost user had enabled stream management, but its answer did not arrive. The question is repeated.
+            // The lost user had enabled stream management, but its response did not arrive. The request is retried.
             snapshot.management = None;
         }
         Some(FromSession::Attach(Box::new(SessionHandover {

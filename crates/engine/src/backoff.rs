@@ -15,7 +15,7 @@ impl Backoff {
         Self { initial: Duration::from_millis(initial), max: Duration::from_millis(max) }
     }
 
-    /// The pause that follows so many earlier ones.
+    /// The delay before the next attempt, given the number of `earlier` delays.
     pub fn delay(self, earlier: u32) -> Duration {
         self.initial.saturating_mul(2_u32.saturating_pow(earlier)).min(self.max)
     }

@@ -9,7 +9,7 @@ pub struct Broadcast {
     stanza: Stanza,
     to: Arc<Vec<Jid>>,
     except: Vec<Jid>,
-    /// The place in `to` of the next receiver.
+    /// The index in `to` of the next receiver.
     next: usize,
 }
 

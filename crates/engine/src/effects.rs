@@ -17,22 +17,22 @@ pub enum OutgoingEffect {
     Broadcast(Box<Broadcast>),
     /// To a session.
     Session(SessionKey, ToSession),
-    /// The answer to an ask.
+    /// The reply to a command.
     Reply(RequestId, CommandReply),
-    /// A question to the store. Its rows return as [`EntityEvent::Rows`] with this token.
+    /// A query to the store. Its rows return as [`EntityEvent::Rows`] with this token.
     Query(u64, Vec<StoreQuery>),
     /// Derive the keys of a password, which takes long. They return as [`EntityEvent::KeysDerived`] with this token.
     DeriveKeys(u64, Password),
-    /// A client's request that the server answers outside the entities. The answer comes as [`EntityEvent::Relay`].
+    /// A client's request that the server handles outside the entities. The response is an [`EntityEvent::Relay`].
     Call(Stanza),
-    /// An order for a connection to another server. News come back as [`EntityEvent::Peer`].
+    /// A command for a connection to another server. Status changes are reported as [`EntityEvent::Peer`].
     Peer(PeerCommand),
     /// A user has reported an address to the operator. The server logs and counts it.
     AbuseReport(AbuseReport),
-    /// The entity has met a stored value that it cannot read. The server logs and counts it.
+    /// The entity found a stored value that it cannot read. The server logs and counts it.
     Unreadable(UnreadableValue),
-    /// The entity has left something out because of a limit, and nobody is there to get an error. The text names the
-    /// limit. The server logs and counts it.
+    /// The entity dropped something because of a limit, and there is no requester to return an error to. The text
+    /// names the limit. The server logs and counts it.
     LimitReached(String),
 }
 
@@ -48,13 +48,13 @@ pub struct UnreadableValue {
 /// Why a stored value cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
-    /// A later version of the program wrote it. Whatever needs the value is refused.
+    /// A later version of the program wrote it. Operations that need the value are refused.
     NewerVersion,
-    /// No version wrote it so. The entity works without the value, which stays in the store.
+    /// No version writes this encoding. The entity works without the value, which stays in the store.
     Corrupt,
 }
 
-/// A user's report about an address (XEP-0377). It contains nothing that anybody wrote.
+/// A user's report about an address (XEP-0377). It contains no user-written text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AbuseReport {
     /// The account of the user.
@@ -123,12 +123,12 @@ impl Effects {
         self.writes.push(StoreWrite::Amend { id, value: None });
     }
 
-    /// Any other write.
+    /// Adds an arbitrary write.
     pub fn write(&mut self, write: StoreWrite) {
         self.writes.push(write);
     }
 
-    /// Makes room for so many effects that leave the entity.
+    /// Reserves capacity for `outgoing` more outgoing effects.
     pub fn reserve(&mut self, outgoing: usize) {
         self.outgoing.reserve(outgoing);
     }
@@ -148,17 +148,17 @@ impl Effects {
         self.outgoing.push(OutgoingEffect::Session(to, message));
     }
 
-    /// Answers an ask.
+    /// Replies to a command.
     pub fn reply(&mut self, request_id: RequestId, reply: CommandReply) {
         self.outgoing.push(OutgoingEffect::Reply(request_id, reply));
     }
 
-    /// Asks the store. The rows return as an event with `token`.
+    /// Queries the store. The rows return as an event with `token`.
     pub fn query(&mut self, token: u64, queries: Vec<StoreQuery>) {
         self.outgoing.push(OutgoingEffect::Query(token, queries));
     }
 
-    /// Orders the keys of a password. They return as an event with `token`.
+    /// Requests key derivation for a password. The keys return as an event with `token`.
     pub fn derive_keys(&mut self, token: u64, password: String) {
         self.outgoing.push(OutgoingEffect::DeriveKeys(token, Password(password)));
     }
@@ -168,7 +168,7 @@ impl Effects {
         self.outgoing.push(OutgoingEffect::Call(request));
     }
 
-    /// Sends an order for a connection to another server.
+    /// Sends a command for a connection to another server.
     pub fn send_peer_command(&mut self, command: PeerCommand) {
         self.outgoing.push(OutgoingEffect::Peer(command));
     }
@@ -188,8 +188,8 @@ impl Effects {
         self.outgoing.push(OutgoingEffect::LimitReached(text.into()));
     }
 
-    /// Sets a timer. It returns as [`EntityEvent::Timer`] with `token`, after at least `after` milliseconds. Timers cannot
-    /// be cancelled. The entity ignores a token that has no meaning any more.
+    /// Sets a timer. It fires as [`EntityEvent::Timer`] with `token`, after at least `after` milliseconds. Timers
+    /// cannot be cancelled. The entity ignores stale tokens.
     pub fn set_timer(&mut self, after: u64, token: u64) {
         self.timers.push((after, token));
     }

@@ -14,46 +14,45 @@ pub struct Now {
     pub unix: u64,
 }
 
-/// Why an entity finishes what is under way.
+/// The reason why an entity finishes its in-flight work and stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetireReason {
     /// Its slot moves. What the entity sends to its own key waits for the slot's next owner.
     Move,
-    /// The process stops. Nobody replaces the entity until the next one starts.
+    /// The process stops. The entity has no successor until the next process starts.
     Stop,
 }
 
-/// Something with state. It handles one event at a time, returns effects, and never waits.
+/// A state machine that handles one event at a time, returns effects, and never waits.
 pub trait Entity {
     /// The data that all entities of this kind share, such as settings and hosts.
     type Context;
 
-    /// Creates an entity that is not loaded yet. `epoch` is that of its slot. Also returns questions to the store,
-    /// whose answers [`Entity::on_loaded`] needs in this order.
+    /// Creates an entity that is not loaded yet. `epoch` is that of its slot. Also returns store queries, whose
+    /// results [`Entity::on_loaded`] needs in the same order.
     fn new(key: EntityKey, epoch: Epoch, context: &Self::Context) -> (Self, Vec<StoreQuery>)
     where
         Self: Sized;
 
-    /// Restores the state from the store's answers. Called once, before any event.
+    /// Restores the state from the query results. Called once, before any event.
     fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects);
 
     /// Handles one event.
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects);
 
-    /// Replaces the context. Everything that is under way continues.
+    /// Replaces the context. In-flight work continues.
     fn reconfigure(&mut self, _context: &Self::Context) {}
 
-    /// The entity ends, and no other replaces it at once. By `effects`, it notifies everybody who depends on it. Only
-    /// messages are sent, no writes are made.
+    /// Ends the entity without an immediate successor. It notifies its dependents through `effects`. Only messages
+    /// are sent, no writes are made.
     fn abandon(self, _effects: &mut Effects)
     where
         Self: Sized,
     {
     }
 
-    /// The entity ends, because the store refused a commit, or a bug stopped it. It will be loaded again. By
-    /// `effects`, it asks sessions to attach again. Only messages are sent, no writes are made. Returns the first
-    /// events for the next entity.
+    /// Ends the entity after a rejected commit or a bug. It will be loaded again, so it asks its sessions through
+    /// `effects` to reattach. Only messages are sent, no writes are made. Returns the first events for its successor.
     fn hand_over(self, effects: &mut Effects) -> Vec<EntityEvent>
     where
         Self: Sized,
@@ -66,7 +65,7 @@ pub trait Entity {
     /// successor needs and that is not stored yet.
     fn retire(&mut self, _now: Now, _why: RetireReason, _effects: &mut Effects) {}
 
-    /// True if its move has to wait for something outside. The entity must end that wait by a timer.
+    /// True if moving the entity has to wait for an external event. The entity must bound that wait with a timer.
     fn is_draining(&self) -> bool {
         false
     }
@@ -86,7 +85,7 @@ pub trait Entity {
         Vec::new()
     }
 
-    /// Bugs that are switched on.
+    /// The injected bugs that are enabled.
     fn injected_bugs(&self) -> InjectedBugs {
         InjectedBugs::default()
     }

@@ -14,19 +14,19 @@ use stentor_xmpp::{FullJid, Stanza, StanzaCounter, StanzaError, StreamError};
 pub enum EntityEvent {
     /// From a session that holds an attachment here, or asks for one.
     Session(SessionKey, FromSession),
-    /// A stanza that must not be lost. It has a name. The answer is [`EntityEvent::Confirm`], after its outcome is stored.
+    /// A stanza that must not be lost. It has an id. [`EntityEvent::Confirm`] is sent once its outcome is stored.
     Forward(ForwardedStanza),
-    /// The recipient's answer to one of our forwards.
+    /// The recipient's confirmation of one of our forwards.
     Confirm(ForwardConfirmation),
     /// A stanza that may be lost: presence, iq, and messages that are not stored.
     Relay(Stanza),
-    /// To a remote domain: news about its connections.
+    /// To a remote domain: a status change of one of its connections.
     Peer(PeerEvent),
-    /// The answers to our questions to the store.
+    /// The results of our store queries.
     Rows(u64, Vec<QueryResult>),
     /// The derived keys of a password, as JSON. The error tells the client why it cannot be used.
     KeysDerived(u64, Result<Bytes, Box<str>>),
-    /// One of our timers has run out.
+    /// One of our timers has fired.
     Timer(u64),
     /// A command of an operator, or a stanza from another server.
     Command(RequestId, EntityCommand),
@@ -46,9 +46,9 @@ pub enum EntityEvent {
 }
 
 impl EntityEvent {
-    /// True if a full gate refuses the event. Events that end something are always admitted. There are never more of
-    /// them than of the events that began it. Refusing them would block full entities against each other, or keep
-    /// sessions that have ended.
+    /// True if a full gate refuses the event. Events that complete an operation are always admitted: they never
+    /// outnumber the events that started one. Refusing them would deadlock full entities, or leak sessions that have
+    /// ended.
     pub fn is_gated(&self) -> bool {
         match self {
             Self::Session(_, FromSession::Aborted | FromSession::Detached { .. }) => false,
@@ -73,7 +73,7 @@ impl EntityEvent {
     }
 }
 
-/// The name of a forward: its sender, and its position in the sender's log, which is also the outbox.
+/// The id of a forward: its sender, and its position in the sender's log, which is also the outbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ForwardId {
     /// The sender.
@@ -85,7 +85,7 @@ pub struct ForwardId {
 /// A stanza on its way from an outbox to its recipient.
 #[derive(Clone, Debug)]
 pub struct ForwardedStanza {
-    /// Its name.
+    /// The id of the forward.
     pub name: ForwardId,
     /// The unconfirmed forward before it, to the same recipient. The recipient accepts this one only after that one.
     /// So the order stays the same after losses and take-overs.
@@ -94,12 +94,12 @@ pub struct ForwardedStanza {
     pub stanza: Stanza,
 }
 
-/// The recipient's answer to a [`ForwardedStanza`]. It is the same for each repeat.
+/// The recipient's response to a [`ForwardedStanza`]. Each retransmission gets the same one.
 #[derive(Clone, Debug)]
 pub struct ForwardConfirmation {
     /// The id of the forward.
     pub id: LogId,
-    /// The recipient, which answers.
+    /// The recipient, which sends this confirmation.
     pub target: EntityKey,
     /// The outcome of the forward.
     pub outcome: ForwardOutcome,
@@ -112,13 +112,13 @@ pub enum ForwardOutcome {
     Accepted,
     /// The recipient refused it. The sender's user gets this error, once.
     Rejected(StanzaError),
-    /// The forward before it is missing. The sender has to repeat all from there.
+    /// The preceding forward is missing. The sender has to retransmit everything from there.
     Gap,
-    /// Its recipient cannot be reached at the moment. When it can, the answer is [`ForwardOutcome::Gap`].
+    /// The recipient is unreachable. Once it is reachable again, the outcome is [`ForwardOutcome::Gap`].
     Deferred,
 }
 
-/// The name of a resumable stream (XEP-0198): 128 random bits.
+/// The id of a resumable stream (XEP-0198): 128 random bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StreamId(pub u128);
 
@@ -129,7 +129,7 @@ impl fmt::Display for StreamId {
 }
 
 impl StreamId {
-    /// Reads what `Display` wrote; nothing else.
+    /// Parses exactly the format that `Display` writes.
     pub fn parse(text: &str) -> Option<Self> {
         let canonical = text.len() == 32 && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
         canonical.then(|| u128::from_str_radix(text, 16).ok().map(Self)).flatten()
@@ -140,14 +140,14 @@ impl StreamId {
 /// with an older number are refused.
 #[derive(Debug)]
 pub enum FromSession {
-    /// The client has authenticated, and wants a resource (RFC 6120 7). Answered by `Bound` or `BindRefused`.
+    /// The authenticated client requests a resource (RFC 6120 7). The response is `Bound` or `BindRejected`.
     Bind {
         /// The resource that the client asks for, or that the stream has chosen.
         resource: Box<str>,
         /// The client's IP address, for operators.
         peer: Option<IpAddr>,
     },
-    /// The client has authenticated, and wants to resume a stream (XEP-0198 5). Answered by `Resumed` or
+    /// The authenticated client requests to resume a stream (XEP-0198 5). The response is `Resumed` or
     /// `ResumeFailed`.
     Resume {
         /// Its id.
@@ -157,8 +157,8 @@ pub enum FromSession {
         /// The client's IP address, for operators.
         peer: Option<IpAddr>,
     },
-    /// The session's user was lost, and the session attaches to the user that replaces it. Answered by `Attached`, or
-    /// by `End` if another session has the resource.
+    /// The session's user was lost, and the session attaches to its replacement. The response is `Attached`, or `End`
+    /// if another session has the resource.
     Attach(Box<SessionHandover>),
     /// Stanzas from the client. They are numbered from 1 since the bind, without gaps.
     Inbound {
@@ -175,21 +175,21 @@ pub enum FromSession {
         attachment: u64,
         /// The number of the stanza, which follows all earlier ones.
         number: u64,
-        /// The answer to the stanza, if there is one.
+        /// The response to the stanza, if there is one.
         response: Option<Stanza>,
     },
-    /// `<enable/>` (XEP-0198 3). Answered by `ManagementEnabled`.
+    /// `<enable/>` (XEP-0198 3). The response is `ManagementEnabled`.
     EnableManagement {
         /// The number of the attachment.
         attachment: u64,
-        /// The stream's name, if it is managed.
+        /// The id for the managed stream.
         stream: StreamId,
         /// True if the client wants to resume the stream.
         resume: bool,
         /// Seconds for which the client would like to be able to resume it.
         max: Option<u32>,
     },
-    /// `<r/>`. Answered by `Answer`, after all earlier stanzas are handled, and stored if they have to be.
+    /// `<r/>`. `AckResponse` follows once all earlier stanzas are handled, and stored if they have to be.
     AckRequest {
         /// The number of the attachment.
         attachment: u64,
@@ -209,7 +209,7 @@ pub enum FromSession {
         /// The number of the last stanza.
         outbound: u64,
     },
-    /// The connection was lost before the answer to `Bind` or `Resume` arrived. The session does not know the answer.
+    /// The connection was lost before the response to `Bind` or `Resume` arrived, so the session never saw it.
     Aborted,
     /// The stream has ended.
     Detached {
@@ -239,7 +239,7 @@ pub enum ToSession {
         /// The number of its stanzas that were handled, if it is known.
         handled: Option<StanzaCounter>,
     },
-    /// The answer to [`FromSession::Attach`]: the user has attached the session.
+    /// The response to [`FromSession::Attach`]: the user has attached the session.
     Attached {
         /// The number of the attachment. Outbound stanzas are counted from 1 again.
         attachment: u64,
@@ -255,7 +255,7 @@ pub enum ToSession {
     },
     /// Stream management is enabled. Later stanzas are counted.
     ManagementEnabled {
-        /// The stream's name, if it can be resumed.
+        /// The stream's id, if it can be resumed.
         resumable: Option<StreamId>,
         /// Seconds for which it can be resumed after its connection was lost.
         max: u32,
@@ -271,7 +271,7 @@ pub enum ToSession {
     AckResponse {
         /// The number of the attachment.
         attachment: u64,
-        /// As in `Confirmed`.
+        /// Inbound stanzas up to this number are handled, and stored if they have to be.
         inbound: u64,
     },
     /// A stanza for the client.
@@ -285,8 +285,7 @@ pub enum ToSession {
         /// The log has no entry before this one any more.
         waiting: LogId,
     },
-    /// The user was loaded again. The session has to attach again with its unconfirmed stanzas, or to repeat its
-    /// question.
+    /// The user was loaded again. The session has to reattach with its unconfirmed stanzas, or retry its request.
     Reattach,
     /// The stream ends.
     End(StreamError),
@@ -312,7 +311,7 @@ pub struct ResumedStream {
     pub delivered: Vec<LogId>,
 }
 
-/// Identifies a command, so that its answer reaches the sender. The caller of the entity chooses it.
+/// Identifies a command, so that its reply reaches the sender. The caller of the entity chooses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RequestId(pub u64);
 
@@ -334,22 +333,22 @@ pub enum EntityCommand {
     },
     /// List the resources.
     ListSessions,
-    /// Count the account's contacts and waiting messages.
+    /// Count the account's contacts and offline messages.
     Describe,
     /// End the sessions with this resource, or all. The text is for the clients.
     Kick(Option<Box<str>>, String),
-    /// Write everything that is only in memory and could be written later. Then answer.
+    /// Write all deferred state that is only in memory, then reply.
     Flush,
     /// Remove these entries from the archive. Messages that are not delivered yet stay.
     RemoveArchived(Vec<LogId>),
-    /// Remove the messages that are older than the archive keeps them. Then answer.
+    /// Remove the messages that are past the archive's retention period, then reply.
     Expire,
-    /// Handle this stanza from another server or a component. [`CommandReply::Done`] means that it is stored, passed on, or
-    /// refused by an error, and so are those before it. After any other answer, its stream repeats it.
+    /// Handle this stanza from another server or a component. [`CommandReply::Done`] means that it and all earlier
+    /// ones are stored, passed on, or rejected with an error. After any other reply, its stream retries it.
     Deliver(InboundDelivery),
-    /// To a remote domain: it has connected to this cluster and proved its name, so it can be reached again.
+    /// To a remote domain: it has connected to this cluster and authenticated, so it is reachable again.
     PeerConnected,
-    /// A request of an operator, or a request that the server itself sends on behalf of a client. Answered by
+    /// A request of an operator, or a request that the server itself sends on behalf of a client. The reply is
     /// [`CommandReply::Response`], or [`CommandReply::Done`].
     Request(Stanza),
 }
@@ -357,9 +356,9 @@ pub enum EntityCommand {
 /// A stanza on its way from the stream of another server, or of a component, to its recipient.
 #[derive(Clone, Debug)]
 pub struct InboundDelivery {
-    /// The name of the stream: random bits.
+    /// The id of the stream: random bits.
     pub stream: u64,
-    /// The number of the stanza in the stream, from 1. The recipient recognises a repeat by it.
+    /// The number of the stanza in the stream, from 1. The recipient uses it to detect duplicates.
     pub number: u64,
     /// The unconfirmed stanza before it, from the same domain to the same recipient. The recipient handles this one
     /// only after that one.
@@ -368,7 +367,7 @@ pub struct InboundDelivery {
     pub stanza: Stanza,
 }
 
-/// The answer to a [`EntityCommand`].
+/// The reply to an [`EntityCommand`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandReply {
     /// The command was carried out, and its writes are on disk.
@@ -387,7 +386,7 @@ pub enum CommandReply {
     Account {
         /// Items on the roster.
         contacts: u64,
-        /// Messages that wait for a client.
+        /// The number of offline messages.
         waiting: u64,
     },
 }

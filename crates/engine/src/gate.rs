@@ -1,4 +1,4 @@
-//! A limit for a mailbox that has none of its own.
+//! A capacity limit for an unbounded mailbox.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -13,8 +13,8 @@ pub enum GateError {
     Closed,
 }
 
-/// Counts the events that are under way to a mailbox. It can only be closed when there are none, in one atomic
-/// change.
+/// Counts the events that are in flight to a mailbox. It can only be closed when there are none, in one atomic
+/// step.
 #[derive(Debug)]
 pub struct MailboxGate {
     state: AtomicU32,
@@ -43,7 +43,7 @@ impl MailboxGate {
         }
     }
 
-    /// Lets an event in. Events that are not gated ([`crate::EntityEvent::is_gated`]) are always let in, and are counted if
+    /// Admits an event. Ungated events ([`crate::EntityEvent::is_gated`]) are always admitted, and are counted if
     /// there is room. Returns whether the event was counted.
     ///
     /// # Errors
@@ -61,7 +61,7 @@ impl MailboxGate {
         debug_assert!(before & !CLOSED > 0, "left a gate that nobody had entered");
     }
 
-    /// Closes the gate if nothing is under way. Returns whether it is closed.
+    /// Closes the gate if no event is in flight. Returns whether it is closed.
     pub fn close(&self) -> bool {
         match self.state.compare_exchange(0, CLOSED, Ordering::AcqRel, Ordering::Acquire) {
             Ok(_) => true,
@@ -69,7 +69,7 @@ impl MailboxGate {
         }
     }
 
-    /// The number of events that are under way.
+    /// The number of events in flight.
     pub fn in_flight(&self) -> u32 {
         self.state.load(Ordering::Acquire) & !CLOSED
     }

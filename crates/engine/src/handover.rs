@@ -1,4 +1,4 @@
-//! The data that a session keeps, so that its user can be lost. The session hands them to the user that replaces it.
+//! The state that a session keeps to survive the loss of its user. The session hands it to the replacement user.
 
 use crate::{LogId, SessionKey, StreamId};
 use bytes::Bytes;
@@ -26,8 +26,8 @@ pub struct ResourceSnapshot {
     pub properties: ResourceProperties,
 }
 
-/// Data that features remember for a resource, by names of their own. So a further feature does not change the format
-/// between members.
+/// Key-value data that features keep for a resource. Each feature chooses its own keys, so a new feature does not
+/// change the wire format between members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceProperties(Option<Arc<BTreeMap<Box<str>, Arc<String>>>>);
 
@@ -55,7 +55,9 @@ impl ResourceProperties {
     pub(crate) fn take(&mut self, name: &str) -> Option<Arc<String>> {
         let all = Arc::make_mut(self.0.as_mut().filter(|all| all.contains_key(name))?);
         let value = all.remove(name);
-        self.0.take_if(|all| all.is_empty());
+        if all.is_empty() {
+            self.0 = None;
+        }
         value
     }
 
@@ -67,18 +69,18 @@ impl ResourceProperties {
 
 impl<'a> FromIterator<(&'a str, &'a str)> for ResourceProperties {
     fn from_iter<T: IntoIterator<Item = (&'a str, &'a str)>>(all: T) -> Self {
-        let mut switches = Self::default();
+        let mut properties = Self::default();
         for (name, value) in all {
-            switches.set(name, Some(value));
+            properties.set(name, Some(value));
         }
-        switches
+        properties
     }
 }
 
 /// A stream that is managed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamManagementSnapshot {
-    /// Its name.
+    /// The id of the stream.
     pub stream: StreamId,
     /// True if the stream can be resumed.
     pub is_resumable: bool,
@@ -88,7 +90,7 @@ pub struct StreamManagementSnapshot {
     pub unmanaged: u64,
 }
 
-/// The data with which a session attaches to the user that replaces its own.
+/// The state with which a session attaches to the replacement of its lost user.
 #[derive(Debug)]
 pub struct SessionHandover {
     /// The number of the attachment at the earlier user.
@@ -116,7 +118,7 @@ pub struct SessionHandover {
 pub enum UnconfirmedStanza {
     /// For the user.
     Stanza(Stanza),
-    /// The session handled it. This is the answer, if there is one.
+    /// The session handled it. Contains the response, if there is one.
     HandledLocally(Option<Stanza>),
 }
 
@@ -129,29 +131,29 @@ pub struct OutboundCopy {
     pub entry: Option<LogId>,
 }
 
-/// The data about a lost user for the one that replaces it.
+/// The state that a lost user passes to its replacement.
 #[derive(Clone, Debug, Default)]
 pub struct TakeoverState {
-    /// True if the user's slot waits for reports from all members. Until [`crate::EntityEvent::ReattachComplete`], unknown sessions
-    /// may attach.
+    /// True if the user's slot waits for reports from all members. Unknown sessions may attach until
+    /// [`crate::EntityEvent::ReattachComplete`].
     pub awaits_reattach: bool,
     /// True if the previous owner of the slot gave it away and still runs. Then everything that it sent to others has
     /// arrived.
     pub is_graceful: bool,
-    /// The last number that the lost user gave to an attachment. Answers to its questions to the store may still
-    /// arrive, so these numbers must not be used again.
+    /// The last number that the lost user gave to an attachment. Results of its store queries may still arrive, so
+    /// these numbers must not be reused.
     pub last_attachment: u64,
     /// Its resources.
     pub resources: Vec<ExpectedResource>,
 }
 
-/// A resource of a lost user, for the one that replaces it.
+/// A resource of a lost user that the replacement user expects to reattach.
 #[derive(Clone, Debug)]
 pub struct ExpectedResource {
     /// The session that is expected to attach. `None` if no session can continue with the resource.
     pub session: Option<SessionKey>,
     /// Its address.
     pub jid: FullJid,
-    /// The last state of the resource. If the session never attaches, contacts are notified by it.
+    /// The last state of the resource. It is used to notify contacts if the session never attaches.
     pub snapshot: ResourceSnapshot,
 }

@@ -1,4 +1,4 @@
-//! Counts durations by their length, for the metrics.
+//! A histogram of durations, for the metrics.
 
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
@@ -62,11 +62,11 @@ mod tests {
     fn buckets_include_their_bound_and_all_below() {
         let one = Histogram::default();
         let other = Histogram::default();
-        for it in [0, 500, 501] {
-            one.observe(Duration::from_micros(it));
+        for microseconds in [0, 500, 501] {
+            one.observe(Duration::from_micros(microseconds));
         }
-        for it in [1, 31] {
-            other.observe(Duration::from_secs(it));
+        for secs in [1, 31] {
+            other.observe(Duration::from_secs(secs));
         }
         one.add(&other);
         let buckets: Vec<_> = one.buckets().collect();

@@ -8,7 +8,7 @@ pub struct InjectedBugs(u16);
 impl InjectedBugs {
     /// Effects leave before the writes on which they depend are on disk.
     pub const ACKNOWLEDGE_BEFORE_COMMIT: Self = Self(1);
-    /// A repeated forward is accepted a second time.
+    /// A duplicate forward is accepted a second time.
     pub const SKIP_THE_DEDUPE: Self = Self(2);
     /// Unacknowledged stanzas are forgotten when their stream ends.
     pub const FORGET_ON_DISCONNECT: Self = Self(4);
@@ -16,7 +16,7 @@ impl InjectedBugs {
     pub const IGNORE_THE_EPOCH: Self = Self(8);
     /// An event that finds no room on a link is dropped without notice.
     pub const DROP_WHEN_FULL: Self = Self(16);
-    /// A stream is resumed without repeating the unacknowledged stanzas.
+    /// A stream is resumed without retransmitting the unacknowledged stanzas.
     pub const RESUME_WITHOUT_RESENDING: Self = Self(32);
     /// A forward does not name the one before it.
     pub const FORWARD_WITHOUT_PREDECESSOR: Self = Self(64);

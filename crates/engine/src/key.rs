@@ -1,11 +1,11 @@
-//! The names of entities, sessions, members and slots.
+//! The identifiers of entities, sessions, members and slots.
 
 use stentor_xmpp::BareJid;
 
-/// The name of an entity. The slot is computed from it, and each record and log belongs to one.
+/// The identifier of an entity. The slot is computed from it, and each record and log belongs to one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum EntityKey {
-    /// A user, by bare JID. An account that does not exist also has one, which answers with errors.
+    /// A user, by bare JID. An account that does not exist also has an entity, which responds with errors.
     User(BareJid),
     /// A room, by its address on a room service.
     Room(BareJid),
@@ -24,7 +24,7 @@ impl EntityKey {
         Slot::from_key_parts(kind, text)
     }
 
-    /// The letter of the kind, and the address. The store identifies owners by them.
+    /// The character that encodes the kind, and the address. The store identifies owners by them.
     #[inline]
     pub fn parts(&self) -> (u8, &str) {
         match self {
@@ -83,7 +83,7 @@ impl Slot {
         (number < Self::COUNT).then_some(Self(number))
     }
 
-    /// All of them, ascending.
+    /// All slots, in ascending order.
     pub fn all() -> impl Iterator<Item = Self> {
         (0..Self::COUNT).map(Self)
     }
@@ -94,7 +94,7 @@ impl Slot {
     }
 }
 
-/// The number of a slot's owner, counted from 1. An older one is refused.
+/// Counts the successive owners of a slot, from 1. An older epoch is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Epoch(pub u64);
 

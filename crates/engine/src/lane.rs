@@ -1,4 +1,4 @@
-//! Collects write sets in batches. A lane is a writing connection of the store, with one batch under way at a time.
+//! Collects write sets in batches. A lane is a writing connection of the store, with one batch in flight at a time.
 
 use crate::limits::{BATCH_BYTES_MAX, BATCH_SETS_MAX};
 use crate::{CommitError, CommitOffer, EntityKey, Epoch, Slot, StoreWrite, WriteSet};
@@ -32,7 +32,7 @@ pub struct CommitOutcome<T = ()> {
 /// The queue of write sets for the lanes of a member. The caller gives each set a tag, by which it finds the recipient
 /// of the result.
 ///
-/// Any lane may commit any slot. But while a batch with a slot is under way, the later sets of that slot wait. So the
+/// Any lane may commit any slot. But while a batch with a slot is in flight, the later sets of that slot wait. So the
 /// sets of an owner are committed in order, and a slow batch holds up only its own slots, and the sets that
 /// [follow](WriteSet::offer_taken) theirs.
 ///
@@ -50,7 +50,7 @@ pub struct LaneScheduler<T = ()> {
 
 #[derive(Debug)]
 struct Lane<T> {
-    /// The sets of the batch that is under way, with the result that they get unless they are refused.
+    /// The sets of the batch in flight, with the result that they get unless they are refused.
     in_flight: Vec<(Slot, CommitOutcome<T>)>,
     /// The offers that these sets have made.
     offers: Vec<Arc<CommitOffer>>,
@@ -90,7 +90,7 @@ impl LaneScheduler {
 }
 
 impl<T> LaneScheduler<T> {
-    /// So many empty lanes. They are numbered from zero.
+    /// Creates `count` empty lanes, numbered from zero.
     pub fn new(count: usize) -> Self {
         let lanes =
             (0..count).map(|_| Lane { in_flight: Vec::new(), offers: Vec::new(), batches: 0 }).collect();
@@ -103,7 +103,7 @@ impl<T> LaneScheduler<T> {
         }
     }
 
-    /// The same lanes, for an engine whose batches may have so many sets.
+    /// Sets the maximum number of write sets in a batch, which depends on the storage engine.
     pub fn with_sets_max(self, sets_max: usize) -> Self {
         Self { sets_max, ..self }
     }
@@ -121,17 +121,17 @@ impl<T> LaneScheduler<T> {
         None
     }
 
-    /// The next batch of a lane, if a set is [ready](LaneScheduler::ready) and the lane has no batch under way.
+    /// The next batch of a lane, if a set is [ready](LaneScheduler::ready) and the lane has no batch in flight.
     pub fn next_batch(&mut self, lane: usize) -> Option<WriteBatch> {
         let lane = self.lanes.get_mut(lane).filter(|lane| lane.in_flight.is_empty())?;
         let mut sets = Vec::new();
-        let mut passed = Vec::new();
+        let mut skipped = Vec::new();
         let mut bytes = 0;
         let mut busy = self.busy.clone();
         while sets.len() < self.sets_max && bytes < BATCH_BYTES_MAX {
             let Some((tag, slot, set)) = self.waiting.pop_front() else { break };
             if busy.hold_back(slot, &set) {
-                passed.push((tag, slot, set));
+                skipped.push((tag, slot, set));
                 continue;
             }
             bytes += set.writes.iter().map(StoreWrite::bytes).sum::<usize>();
@@ -142,8 +142,8 @@ impl<T> LaneScheduler<T> {
             lane.offers.extend(set.offer_made().cloned());
             sets.push(set);
         }
-        for passed in passed.into_iter().rev() {
-            self.waiting.push_front(passed);
+        for skipped in skipped.into_iter().rev() {
+            self.waiting.push_front(skipped);
         }
         if sets.is_empty() {
             return None;
@@ -166,16 +166,16 @@ impl<T> LaneScheduler<T> {
         for (slot, _) in lane.in_flight.iter() {
             self.busy.set(*slot, false);
         }
-        let mut summarize: Vec<_> =
+        let mut outcomes: Vec<_> =
             lane.in_flight.drain(..).map(|(_, commit_outcome)| commit_outcome).collect();
         let offers = lane.offers.drain(..);
         if rejected.is_empty() {
-            return summarize;
+            return outcomes;
         }
         self.rejected.extend(rejected.iter().cloned());
         let result_for =
             |owner: &EntityKey| self.rejected.get(owner).map_or(Ok(()), |error| Err(error.clone()));
-        for commit_outcome in summarize.iter_mut() {
+        for commit_outcome in outcomes.iter_mut() {
             commit_outcome.result = result_for(&commit_outcome.owner);
         }
         for offer in offers.filter(|offer| result_for(offer.sender()).is_err()) {
@@ -184,10 +184,10 @@ impl<T> LaneScheduler<T> {
         for (tag, slot, set) in std::mem::take(&mut self.waiting) {
             match result_for(&set.owner) {
                 Ok(()) => self.waiting.push_back((tag, slot, set)),
-                Err(error) => summarize.push(reject(tag, set, error)),
+                Err(error) => outcomes.push(reject(tag, set, error)),
             }
         }
-        summarize
+        outcomes
     }
 
     /// The number of sets that wait.

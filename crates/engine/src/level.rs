@@ -1,7 +1,7 @@
 //! The format level: one number for what a server may store, and what it may send to other members.
 //!
-//! A program reads all data of [`FormatLevel::READABLE`], whichever level is in force. The level only limits what it writes
-//! and sends. So the previous program can run beside it, and in its place, until the operator raises the level.
+//! A program reads all data of [`FormatLevel::READABLE`], whichever level is in force. The level only limits what it
+//! writes and sends. So the previous version can run beside it, or replace it, until the operator raises the level.
 
 use core::fmt;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct FormatLevel(u16);
 
 impl FormatLevel {
-    /// The level of the last program that knew nothing of levels.
+    /// The level of the last version that predates format levels.
     pub const V1: Self = Self(1);
     /// Adds stored domains and certificates, tokens, the audit log, and the records of imports and operations.
     pub const V2: Self = Self(2);
@@ -76,7 +76,7 @@ impl fmt::Display for FormatLevelRange {
     }
 }
 
-/// Something has to wait for a higher level. Nothing was changed.
+/// An operation needs a higher format level. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{what} needs format level {needed}, and the store has level {level}: run `stentor cluster upgrade finish` once \

@@ -2,10 +2,10 @@
 //! writes on which it depends are durable.
 //!
 //! An [`Entity`] is a plain struct with no I/O, no clock and no randomness. It takes one [`EntityEvent`] at a time, and
-//! answers with [`Effects`]. A [`Shell`] stands around it and obeys one rule: an event's sends wait for its writes,
-//! and later sends wait behind earlier ones. A [`EntitySupervisor`] loads the entity, and ends it. [`LaneScheduler`] gathers the
+//! returns [`Effects`]. A [`Shell`] wraps it and enforces one rule: an event's sends wait for its writes, and later
+//! sends wait behind earlier ones. An [`EntitySupervisor`] loads and stops the entity. [`LaneScheduler`] gathers the
 //! writes of many entities into batches. The server runs all of these with actors, and the simulator with a loop.
-//! Neither implements any of it again.
+//! Neither reimplements any of it.
 
 mod attachment;
 mod backoff;

@@ -2,7 +2,7 @@
 
 /// Inbound stanzas that a session keeps until its user confirms them; then it stops reading.
 pub const INBOUND_STANZAS_MAX: usize = 64;
-/// The size of these stanzas in bytes.
+/// The total size in bytes of the unconfirmed inbound stanzas that a session keeps.
 pub const INBOUND_BYTES_MAX: usize = 256 * 1024;
 /// Milliseconds that a session waits for the user to which it attaches again, and that a user waits for the sessions
 /// of the lost one. Then the connection is closed, so that the client notices the problem.
@@ -10,10 +10,10 @@ pub const TAKEOVER_ATTACH_TIMEOUT: u64 = 10_000;
 /// Log entries that a session remembers because its client has them. As many may stay in the log for the account's
 /// other clients. If there are more, the client may get the oldest again after its user was lost.
 pub const DELIVERED_IDS_MAX: usize = 1_024;
-/// Stanzas from sessions and from other entities that may be under way to one entity.
+/// Stanzas from sessions and from other entities that may be in flight to one entity.
 pub const ENTITY_EVENTS_MAX: u32 = 4_096;
-/// The number of panics after which an entity is not loaded again, as long as it has sessions. They would send it the
-/// stanza again that causes the panic.
+/// The number of panics after which an entity that has sessions is not loaded again. The sessions would resend the
+/// stanza that causes the panic.
 pub const PANICS_MAX: u32 = 5;
 /// Bytes of the contact by which a log entry can be found. A longer address is cut.
 pub const CONTACT_BYTES_MAX: usize = 1_000;

@@ -1,8 +1,9 @@
 //! Lets the sender and the recipient of a message share one commit (`docs/decisions/0043-one-commit.md`).
 //!
-//! A forward waits for its sender's write set. Meanwhile it is *offered* to a recipient on the same member. The set of a
-//! recipient that takes it *follows* the sender's: it is committed in the same batch or a later one, and refused if the
-//! sender's is. An offer may be dropped anywhere on its way. The forward then leaves after the commit, like any effect.
+//! A forward waits for its sender's write set. Meanwhile it is *offered* to a recipient on the same member. The set of
+//! a recipient that takes it *follows* the sender's: it is committed in the same batch or a later one, and refused if
+//! the sender's is. An offer may be dropped anywhere on its way. The forward is then sent after the commit, like any
+//! effect.
 
 use crate::{EntityKey, ForwardedStanza, WriteBatch, WriteSet};
 use std::collections::BTreeSet;
@@ -64,7 +65,7 @@ impl PartialEq for CommitOffer {
 
 impl Eq for CommitOffer {}
 
-/// The part of a write set in an offer.
+/// The role of a write set in an offer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OfferRole {
     /// It is the sender's set. The store must have it before the offer is sent.
@@ -86,7 +87,7 @@ impl WriteSet {
 }
 
 impl WriteBatch {
-    /// The owners that an engine must refuse beside those for which `is_rejected` holds.
+    /// The owners that an engine must refuse in addition to those for which `is_rejected` holds.
     ///
     /// If one sender is refused, these are all owners that have taken an offer. Refusals are rare, and this rule needs
     /// no search along chains of offers.

@@ -1,5 +1,5 @@
-//! Messages between the entity of a remote domain and its connections. The runtime passes orders to the code that
-//! makes connections. News return to the entity that gave the order. Neither leaves the member.
+//! Messages between the entity of a remote domain and its connections. The runtime passes commands to the code that
+//! makes connections. Events return to the entity that sent the command. Neither leaves the member.
 
 use std::fmt;
 use stentor_xmpp::{Stanza, StanzaError};
@@ -14,10 +14,10 @@ impl fmt::Display for PeerConnectionId {
     }
 }
 
-/// An order of a remote domain for a connection.
+/// A command from a remote domain's entity to a connection.
 #[derive(Debug)]
 pub enum PeerCommand {
-    /// Find the domain's servers, connect to one, and prove to it the name of this served domain. Answered by
+    /// Find the domain's servers, connect to one, and authenticate as this served domain. The response is
     /// [`PeerEvent::Ready`] or [`PeerEvent::Disconnected`].
     Connect(PeerConnectionId, Box<str>),
     /// Send this stanza after all earlier ones.
@@ -26,7 +26,7 @@ pub enum PeerCommand {
     Close(PeerConnectionId),
 }
 
-/// News about a connection to another server.
+/// A status change of a connection to another server.
 #[derive(Clone, Debug)]
 pub enum PeerEvent {
     /// The peer accepts stanzas.
@@ -49,10 +49,10 @@ pub enum PeerEvent {
 pub enum PeerDisconnect {
     /// It was unused, or the peer closed it normally.
     Closed,
-    /// It broke without being closed. The peer may have failed at a stanza, or the network. This is the error for a
-    /// stanza at which it breaks each time.
+    /// It broke without being closed, because of a stanza or of the network. The error is returned for a stanza that
+    /// breaks the connection every time.
     Interrupted(StanzaError),
-    /// The problem may be temporary. This is the error for everybody who waits for the domain.
+    /// The problem may be temporary. The error is returned to all senders that wait for the domain.
     Failed(StanzaError),
     /// The peer refused the last stanza that it was sent.
     StanzaRejected(StanzaError),

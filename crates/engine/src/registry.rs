@@ -1,15 +1,15 @@
-//! Questions of members to the shared store, about leases and the routing table. The store decides. Gossip only makes
-//! this faster.
+//! Requests from members to the shared store, about leases and the routing table. The store is authoritative. Gossip
+//! only spreads changes faster.
 
 use crate::{MemberId, MemberInfo, RoutingTable, RoutingTableChange, RoutingTableDiff};
 
-/// A question to the register.
+/// A request to the cluster registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegistryRequest {
-    /// Adds a member, with a lane, and a lease whose counter is 1. Answered by [`RegistryResponse::Joined`] or
+    /// Adds a member, with a lane, and a lease whose counter is 1. The response is [`RegistryResponse::Joined`] or
     /// [`RegistryResponse::NameInUse`].
     Join(MemberInfo),
-    /// Adds one to the counter of a lease. Answered by [`RegistryResponse::Renewed`] or [`RegistryResponse::Fenced`].
+    /// Increments a lease's counter. The response is [`RegistryResponse::Renewed`] or [`RegistryResponse::Fenced`].
     Renew(MemberId),
     /// The counters of all leases: [`RegistryResponse::Leases`].
     Leases,
@@ -21,10 +21,10 @@ pub enum RegistryRequest {
     Change(RoutingTableChange),
 }
 
-/// The answer.
+/// The response of the cluster registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegistryResponse {
-    /// It is a member, with an id that no member had before. The table has it from this version on.
+    /// The member has joined, with an id that no member had before. The table has it from this version on.
     Joined {
         /// Its id, until its lease is fenced.
         member: MemberId,
@@ -54,7 +54,7 @@ pub enum RegistryResponse {
     },
     /// The table.
     Table(RoutingTable),
-    /// The table, without the slots that have not moved since the version in the question.
+    /// The table, without the slots that have not moved since the version in the request.
     Difference(RoutingTableDiff),
     /// The change is the table's next version.
     Changed {
@@ -66,6 +66,6 @@ pub enum RegistryResponse {
         /// The table's version.
         version: u64,
     },
-    /// The store did not answer. A change may have been made or not.
+    /// The store did not respond. A change may or may not have been made.
     Failed(String),
 }

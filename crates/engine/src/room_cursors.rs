@@ -1,9 +1,9 @@
-//! A client's stays in rooms, each with the last message that the client got. The client's user and its session both
-//! remember them. So the user that replaces a lost one knows where each room has to continue. A client's *cursor* in a
-//! room to which its account subscribes is kept in the same way.
+//! A client's occupant sessions, each with the last message that the client received in that room. Both the client's
+//! user and its session keep them, so the replacement of a lost user knows where to continue in each room. A client's
+//! *cursor* in a room to which its account subscribes is kept in the same way.
 //!
-//! The stays are kept as the text in which user and session hand them to each other: a line for each, sorted by room.
-//! Both share it until one changes it. So handing it over costs the same for any number of stays.
+//! They are kept as the text that user and session exchange: one line each, sorted by room. Both share the text until
+//! one changes it, so the cost of a handover does not depend on the number of rooms.
 
 use crate::ResourceProperties;
 use core::cmp::Ordering;
@@ -11,17 +11,17 @@ use core::ops::Range;
 use memchr::{memchr, memchr_iter, memrchr, memrchr_iter};
 use std::sync::Arc;
 
-/// Stays and cursors of one client. It can be in a third as many rooms, and subscribe to as many. A stay lasts until
-/// its room has confirmed the end.
+/// Occupant sessions and cursors of one client. It can be in a third as many rooms, and subscribe to as many. An
+/// occupant session lasts until its room has confirmed the end.
 const CURSORS_MAX: usize = 3_000;
-/// The end of a cursor's name, behind the room's address.
+/// The suffix of a cursor's name, after the room's address.
 const SUBSCRIPTION_SUFFIX: char = '/';
 /// The longest id that is remembered. Those of this server's rooms are shorter.
 const ID_MAX: usize = 64;
-/// The name of the switch in which user and session hand the stays to each other.
+/// The name of the resource property in which user and session exchange the cursors.
 const PROPERTY_NAME: &str = "stays";
 
-/// See the module. A line has the fields of a [`OccupantSession`], with spaces between them.
+/// A client's positions in rooms, as text. Each line has the fields of an [`OccupantSession`], separated by spaces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoomCursors(Arc<String>);
 
@@ -30,10 +30,10 @@ pub struct RoomCursors(Arc<String>);
 pub struct OccupantSession<'a> {
     /// The room's address.
     pub room: &'a str,
-    /// A number that no other stay of the account has.
+    /// A number that no other occupant session of the account has.
     pub id: u64,
-    /// The room's name for the last message that the client got, or for the position at which the stay began. `None`
-    /// until the room has let the client in.
+    /// The room's id for the last message that the client received, or for the position at which the occupant session
+    /// began. `None` until the room has admitted the client.
     pub last: Option<&'a str>,
 }
 
@@ -45,12 +45,12 @@ impl<'a> OccupantSession<'a> {
 }
 
 impl RoomCursors {
-    /// Removes it from the switches, and returns it. `None` if the client has no stay.
+    /// Removes the cursors from the properties, and returns them. `None` if the client has no occupant session.
     pub fn take_from(properties: &mut ResourceProperties) -> Option<Self> {
         properties.take(PROPERTY_NAME).map(Self)
     }
 
-    /// Writes it into the switches.
+    /// Writes the cursors into the properties.
     pub fn store_in(&self, properties: &mut ResourceProperties) {
         if !self.0.is_empty() {
             properties.set_shared(PROPERTY_NAME, Arc::clone(&self.0));
@@ -67,26 +67,29 @@ impl RoomCursors {
         parse_room_message(stanza).or_else(|| parse_wrapped_message(stanza))
     }
 
-    /// Notes a stanza for the client, if it is a message of a room in which the client has a stay or a cursor.
+    /// Records a stanza for the client, if it is a message of a room in which it has an occupant session or a cursor.
     pub fn record_stanza(&mut self, stanza: &[u8]) {
-        let of_stay = parse_room_message(stanza).map(|(room, id)| (self.position_range(room), id));
+        let of_occupant = parse_room_message(stanza).map(|(room, id)| (self.position_range(room), id));
         let of_cursor = || {
             let (room, id) = parse_wrapped_message(stanza)?;
             Some((self.position_range(&[room, &[SUBSCRIPTION_SUFFIX as u8]].concat()), id))
         };
-        if let Some((Some(last), id)) = of_stay.or_else(of_cursor).filter(|(_, id)| is_position(id)) {
+        if let Some((Some(last), id)) = of_occupant.or_else(of_cursor).filter(|(_, id)| is_position(id)) {
             self.replace(last, id);
         }
     }
 
-    /// Moves the stay in this room from one position to the next. Returns false if it is not at `after`.
+    /// Advances the occupant session in this room to the position `to`. Returns false if it is not at `after`.
     pub fn advance(&mut self, room: &str, after: &str, to: &str) -> bool {
-        let last =
-            self.position_range(room.as_bytes()).filter(|last| self.0.get(last.clone()) == Some(after));
-        last.filter(|_| is_position(to)).map(|last| self.replace(last, to)).is_some()
+        let Some(last) = self.position_range(room.as_bytes()) else { return false };
+        if self.0.get(last.clone()) != Some(after) || !is_position(to) {
+            return false;
+        }
+        self.replace(last, to);
+        true
     }
 
-    /// All stays.
+    /// All occupant sessions.
     pub fn iter(&self) -> impl Iterator<Item = OccupantSession<'_>> {
         self.0
             .lines()
@@ -94,13 +97,13 @@ impl RoomCursors {
             .filter(|session| !session.room.ends_with(SUBSCRIPTION_SUFFIX))
     }
 
-    /// The stay in this room.
+    /// The occupant session in this room.
     pub fn get(&self, room: &str) -> Option<OccupantSession<'_>> {
         OccupantSession::parse(self.0.get(self.find_line(room.as_bytes()).ok()?)?)
     }
 
-    /// Begins a stay. It replaces an earlier one in the room, whose messages still count until the room has answered.
-    /// Returns false if there are too many stays.
+    /// Begins an occupant session. It replaces an earlier one in the room, whose messages still count until the room
+    /// has responded. Returns false if there are too many occupant sessions.
     pub fn begin(&mut self, room: &str, id: u64) -> bool {
         let earlier = self.get(room);
         if earlier.is_none() && memchr_iter(b'\n', self.0.as_bytes()).count() >= CURSORS_MAX {
@@ -111,7 +114,7 @@ impl RoomCursors {
         true
     }
 
-    /// Sets the position of the stay in this room, if there is one.
+    /// Sets the position of the occupant session in this room, if there is one.
     pub fn set_last(&mut self, room: &str, last: Option<&str>) {
         if let Some(session) = self.get(room) {
             let line = line(OccupantSession { last: last.filter(|last| is_position(last)), ..session });
@@ -119,12 +122,12 @@ impl RoomCursors {
         }
     }
 
-    /// Forgets the stay in this room.
+    /// Removes the occupant session in this room.
     pub fn end(&mut self, room: &str) {
         self.replace_line(room, "");
     }
 
-    /// Replaces the room's line, including its end.
+    /// Replaces the room's line, including its newline.
     fn replace_line(&mut self, room: &str, line: &str) {
         let with_end = |old: Range<usize>| old.start..self.0.len().min(old.end + 1);
         let range = self.find_line(room.as_bytes()).map_or_else(|at| at..at, with_end);
@@ -140,7 +143,7 @@ impl RoomCursors {
         }
     }
 
-    /// The place of the position in the room's line.
+    /// The byte range of the position field in the room's line.
     fn position_range(&self, room: &[u8]) -> Option<Range<usize>> {
         let line = self.find_line(room).ok()?;
         let id = line.start + room.len() + 1;
@@ -148,7 +151,7 @@ impl RoomCursors {
         Some(id + digits + 1..line.end)
     }
 
-    /// The place of the room's line, without its end. As an error, the place at which a new one belongs.
+    /// The byte range of the room's line, without its newline. The error is the offset at which to insert a new line.
     fn find_line(&self, room: &[u8]) -> Result<Range<usize>, usize> {
         let text = |range: Range<usize>| self.0.as_bytes().get(range).unwrap_or_default();
         let mut low = 0;
@@ -194,7 +197,8 @@ fn parse_room_message(stanza: &[u8]) -> Option<(&[u8], &str)> {
     Some((room, str::from_utf8(id).ok()?))
 }
 
-/// The same for a message that is wrapped for a subscriber (MucSub). Only the room sends from its bare address.
+/// The room's address and the message's id in a message that is wrapped for a subscriber (MucSub). Only the room
+/// sends from its bare address.
 fn parse_wrapped_message(stanza: &[u8]) -> Option<(&[u8], &str)> {
     const EVENT: &[u8] =
         b"><event xmlns='http://jabber.org/protocol/pubsub#event'><items node='urn:xmpp:mucsub:";

@@ -1,4 +1,4 @@
-//! The rule of the engine: nothing leaves before the writes on which it depends are on disk.
+//! The rule of the engine: no effect is sent before the writes on which it depends are on disk.
 
 use crate::{
     CommandReply, CommitOffer, Effects, Entity, EntityEvent, EntityKey, Epoch, InjectedBugs, Now, OfferRole,
@@ -17,11 +17,12 @@ pub enum ShellOutput {
     Send(OutgoingEffect),
     /// Return the token as an event after this many milliseconds.
     Timer(u64, u64),
-    /// Answer these questions by [`Shell::on_loaded`].
+    /// Run these queries, and pass the results to [`Shell::on_loaded`].
     Load(Vec<StoreQuery>),
 }
 
-/// An entity with the rule around it. It has no clock and no store, and knows no other entity.
+/// Wraps an entity, and holds back its effects until their writes are durable. It has no clock and no store, and
+/// knows no other entity.
 #[derive(Debug)]
 pub struct Shell<E> {
     key: EntityKey,
@@ -36,15 +37,15 @@ pub struct Shell<E> {
     offer: Option<Arc<CommitOffer>>,
     /// A refusal also costs others in the batch a reload. So after one, the entity neither makes nor takes offers.
     is_reloaded: bool,
-    /// Stanzas that were handled, but whose effects still wait for a write. Nobody else would repeat them.
+    /// Relayed stanzas that were handled, but whose effects still wait for a write. No sender would retry them.
     relayed: VecDeque<(u64, Stanza)>,
     queries: QueryTokens,
-    /// Set when the entity was told to finish. An entity that is still being loaded must be informed too.
+    /// Set when the entity was asked to retire. An entity that is still being loaded must be notified too.
     retire_reason: Option<RetireReason>,
 }
 
 impl<E: Entity> Shell<E> {
-    /// A shell around an entity that is not loaded yet. `epoch` is that of its slot. The questions that load it are
+    /// A shell around an entity that is not loaded yet. `epoch` is that of its slot. The queries that load it are
     /// added to `out`.
     pub fn new(key: EntityKey, epoch: Epoch, context: &E::Context, out: &mut Vec<ShellOutput>) -> Self {
         let (entity, queries) = E::new(key.clone(), epoch, context);
@@ -75,7 +76,7 @@ impl<E: Entity> Shell<E> {
         &self.entity
     }
 
-    /// Handles the answers to [`ShellOutput::Load`]. The entity restores its state, and handles the events that waited.
+    /// Handles the results of [`ShellOutput::Load`]. The entity restores its state, and handles the queued events.
     pub fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, out: &mut Vec<ShellOutput>) {
         let Some(waiting) = self.loading.take() else { return };
         let mut effects = Effects::new();
@@ -90,7 +91,7 @@ impl<E: Entity> Shell<E> {
         }
     }
 
-    /// Handles one event. The entity does so at once, even while commits are under way.
+    /// Handles one event. The entity does so at once, even while commits are in flight.
     pub fn handle(&mut self, now: Now, event: EntityEvent, out: &mut Vec<ShellOutput>) {
         if let Some(waiting) = &mut self.loading {
             waiting.push_back(event);
@@ -104,11 +105,13 @@ impl<E: Entity> Shell<E> {
         let mut effects = Effects::new();
         self.entity.handle(now, event, &mut effects);
         if let Some(why) = self.retire_reason {
-            // Nobody would do later what the entity has left to do after this event.
+            // The entity must finish any work that this event has deferred, because there is no later chance.
             self.entity.retire(now, why, &mut effects);
         }
         self.apply_effects(effects, None, out);
-        if let Some(stanza) = relayed.filter(|_| !self.is_durable()) {
+        if !self.is_durable()
+            && let Some(stanza) = relayed
+        {
             self.relayed.push_back((self.issued, stanza));
         }
     }
@@ -129,13 +132,13 @@ impl<E: Entity> Shell<E> {
         self.entity.reconfigure(context);
     }
 
-    /// All write sets up to `ticket` are on disk. The effects that waited for them leave.
+    /// All write sets up to `ticket` are on disk. Releases the effects that waited for them.
     pub fn on_committed(&mut self, ticket: u64, out: &mut Vec<ShellOutput>) {
         self.durable = self.durable.max(ticket);
         let free = self.held.partition_point(|(after, _)| *after <= self.durable);
         out.reserve(free);
         for (_, effect) in self.held.drain(..free) {
-            let offer = self.offer.take_if(|_| matches!(effect, OutgoingEffect::Event(..)));
+            let offer = if matches!(effect, OutgoingEffect::Event(..)) { self.offer.take() } else { None };
             if !offer.is_some_and(|offer| offer.close()) {
                 out.push(ShellOutput::Send(effect));
             }
@@ -144,11 +147,12 @@ impl<E: Entity> Shell<E> {
         // One login or one entry to a room holds dozens of messages back. An idle entity should not keep memory for
         // them.
         if self.is_durable() {
-            (self.held, self.relayed) = Default::default();
+            self.held = VecDeque::new();
+            self.relayed = VecDeque::new();
         }
     }
 
-    /// The entity finishes what is under way. If it is not loaded yet, it does so after that.
+    /// Makes the entity finish its in-flight work. If it is not loaded yet, it does so after loading.
     pub fn retire(&mut self, now: Now, why: RetireReason, out: &mut Vec<ShellOutput>) {
         self.retire_reason = Some(why);
         if self.loading.is_none() {
@@ -171,7 +175,7 @@ impl<E: Entity> Shell<E> {
     }
 
     /// Loads the entity again, after a write set was refused, or a bug stopped it. All effects that still wait are
-    /// dropped. Sessions attach to the next entity, and repeat their open questions.
+    /// dropped. Sessions attach to the next entity, and retry their pending requests.
     pub fn reload(&mut self, context: &E::Context, out: &mut Vec<ShellOutput>) {
         let mut load = Vec::new();
         let mut fresh = Self::new(self.key.clone(), self.epoch, context, &mut load);
@@ -191,12 +195,12 @@ impl<E: Entity> Shell<E> {
         out.append(&mut load);
     }
 
-    /// True if the entity may be dropped. Nothing may be under way, and nothing would be lost.
+    /// True if the entity may be dropped: nothing is in flight, and nothing would be lost.
     pub fn may_stop(&self) -> bool {
         self.is_drained() && self.entity.is_idle()
     }
 
-    /// True if nothing is under way. The entity is loaded, no effect waits, no question is open, and all writes are
+    /// True if nothing is in flight: the entity is loaded, no effect waits, no query is pending, and all writes are
     /// on disk.
     pub fn is_drained(&self) -> bool {
         self.loading.is_none() && self.held.is_empty() && self.is_durable() && self.queries.open.is_empty()
@@ -233,7 +237,7 @@ impl<E: Entity> Shell<E> {
         Some(OfferRole::Leader(Arc::clone(self.offer.insert(CommitOffer::new(to.clone(), forward.clone())))))
     }
 
-    /// With a tie, there is a write set even without writes. The effects then wait for the sender's set.
+    /// With an `offer_role`, a write set is issued even without writes. The effects then wait for the sender's set.
     fn apply_effects(&mut self, effects: Effects, offer_role: Option<OfferRole>, out: &mut Vec<ShellOutput>) {
         if !effects.writes.is_empty() || offer_role.is_some() {
             let offer_role = offer_role.or_else(|| self.make_offer(&effects.outgoing));
@@ -270,8 +274,8 @@ impl<E: Entity> Shell<E> {
     }
 }
 
-/// Queries that have no answer yet. Each has a number that no entity in this shell uses twice. This is because a
-/// reloaded entity starts its tokens again, and must not get the answer to a query of the lost entity.
+/// The pending queries. Each has a number that no entity in this shell uses twice, because a reloaded entity restarts
+/// its tokens, and must not get the result of a query of the lost entity.
 #[derive(Debug, Default)]
 struct QueryTokens {
     last: u64,
@@ -324,7 +328,7 @@ impl LostEntityCleanup {
 
     fn handle_outgoing(&mut self, effect: OutgoingEffect, out: &mut Vec<ShellOutput>) {
         match effect {
-            // A resource is offline, whatever the store says, and nobody would repeat this notice.
+            // The resource is offline regardless of the commit's outcome, and this presence would not be sent again.
             OutgoingEffect::Event(_, EntityEvent::Relay(ref stanza)) if is_unavailable(stanza) => {
                 out.push(ShellOutput::Send(effect))
             }

@@ -1,4 +1,4 @@
-//! The two forms of data in the store, records and logs, with the questions of entities and their answers.
+//! The two forms of data in the store, records and logs, with the queries of entities and their results.
 
 use crate::{EntityKey, Epoch, OfferRole};
 use bytes::Bytes;
@@ -18,7 +18,8 @@ impl LogId {
 impl LogId {
     /// Greater than any id, and within the range of every engine.
     pub const END: Self = Self(i64::MAX as u64);
-    /// The low bits of an id. The others are a time in milliseconds since 1970 UTC, which is not before that of its entry.
+    /// The number of low bits of an id that are a serial number. The others are a time in milliseconds since 1970 UTC,
+    /// which is not before that of its entry.
     pub const SERIAL_BITS: u32 = 10;
 
     /// The day of its time, counted from 1970 UTC.
@@ -29,13 +30,14 @@ impl LogId {
 
 /// Records about an owner's log that the store itself reads: [`OPEN_RECORD`], [`IDLE_RECORD`] and [`CHECKED_RECORD`].
 pub const LOG: Collection = Collection("log");
-/// The record of [`LOG`] that names the entries that are not settled: an [`UnsettledRanges`]. Without it, all entries count
-/// as open.
+/// The record of [`LOG`] that names the entries that are not settled: an [`UnsettledRanges`]. Without it, all entries
+/// count as open.
 pub const OPEN_RECORD: &str = "open";
 /// The record of [`LOG`] that exists while no entry has to be sent. An owner with this record is not loaded at start.
 pub const IDLE_RECORD: &str = "quiet";
 /// The record of [`LOG`] that says how far old entries were removed: `{"v":1,"before":ID}`. The entries before this id
-/// have to stay for now, so their age does not make the owner due for [`EntityCommand::Expire`](crate::EntityCommand::Expire).
+/// have to stay for now, so their age does not make the owner due for
+/// [`EntityCommand::Expire`](crate::EntityCommand::Expire).
 pub const CHECKED_RECORD: &str = "checked";
 
 /// The entries of a log that are not settled, as they are stored.
@@ -134,14 +136,14 @@ pub struct WriteSet {
     pub ticket: u64,
     /// The writes, in order.
     pub writes: Vec<StoreWrite>,
-    /// Its part in an offer, if it has one.
+    /// Its role in an offer, if it has one.
     pub offer_role: Option<OfferRole>,
 }
 
 /// Why an owner's write sets were not committed. None of the owner's sets in the batch was.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
-    /// A record did not meet its [`Precondition`], or a log id was not greater than the last. So somebody else has written.
+    /// Another writer came first: a record did not meet its [`Precondition`], or a log id was not above the last.
     #[error("another writer was there before")]
     Conflict,
     /// Another member owns the slot, or this member was fenced. These writes are lost.
@@ -155,7 +157,7 @@ pub enum CommitError {
     Store(String),
 }
 
-/// A question to the store about one owner. The answer includes all earlier writes of the entity.
+/// A query to the store about one owner. The result reflects all earlier writes of the entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreQuery {
     /// One record: [`QueryResult::Record`].
@@ -187,7 +189,7 @@ pub enum StoreQuery {
         /// At most this many.
         limit: u32,
     },
-    /// Those of the named records that exist, in the order of `keys`: [`QueryResult::Records`].
+    /// The named records that exist, in the order of `keys`: [`QueryResult::Records`].
     RecordsByKey {
         /// The collection.
         collection: Collection,
@@ -228,9 +230,9 @@ pub enum StoreQuery {
     },
     /// The greatest log id that this owner has ever used, even if its entry was removed: [`QueryResult::Tail`].
     Tail,
-    /// A question about another owner. The answer includes the writes on which that owner's messages have waited.
+    /// A query about another owner. The result reflects the writes for which that owner's messages have waited.
     ForOwner(EntityKey, Box<Self>),
-    /// One of many pages that a search for words reads. The store paces these, so that they leave time for other work.
+    /// One of many pages that a full-text search reads. The store paces these, so that they leave time for other work.
     Throttled(Box<Self>),
 }
 
@@ -254,7 +256,7 @@ pub struct LogRow {
     pub value: Bytes,
 }
 
-/// The answer to a [`StoreQuery`].
+/// The result of a [`StoreQuery`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QueryResult {
     /// To [`StoreQuery::Record`].
@@ -265,6 +267,6 @@ pub enum QueryResult {
     Log(Vec<LogRow>),
     /// To [`StoreQuery::Tail`]; zero if the log was never written.
     Tail(LogId),
-    /// The engine failed, so there is no answer.
+    /// The engine failed, so there is no result.
     Failed(String),
 }

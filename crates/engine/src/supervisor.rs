@@ -1,4 +1,4 @@
-//! The work of an entity's actor, without its mailbox. It passes mail to the entity's shell, and loads the entity
+//! The logic of an entity's actor, without its mailbox. It passes messages to the entity's shell, and loads the entity
 //! again after a failure. It ends the entity when it is idle, or when its slot is to move.
 
 use crate::limits::PANICS_MAX;
@@ -9,7 +9,7 @@ use crate::{
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// Mail for the actor of an entity.
+/// A message for the actor of an entity.
 #[derive(Debug)]
 pub enum SupervisorMessage {
     /// An event, and whether the gate has counted it.
@@ -20,9 +20,9 @@ pub enum SupervisorMessage {
     Loaded(Vec<QueryResult>),
     /// The store's result for the write set with this ticket.
     Committed(u64, Result<(), CommitError>),
-    /// Ends the entity if nothing came since it became idle: see [`SupervisorAction::Idle`].
+    /// Ends the entity if it has received nothing since it became idle: see [`SupervisorAction::Idle`].
     StopIfIdle,
-    /// The slot is to move to another member. The entity ends when none of its work is under way.
+    /// The slot is to move to another member. The entity ends when none of its work is in flight.
     Retire,
     /// The process is about to end. The entity now writes what its successor needs.
     Shutdown,
@@ -30,7 +30,7 @@ pub enum SupervisorMessage {
     Reconfigure,
 }
 
-/// A failure, for the log. The keeper has already dealt with its consequences.
+/// A failure, for the log. The supervisor has already dealt with its consequences.
 #[derive(Debug)]
 pub enum EntityFailure {
     /// The entity panicked, which is a bug. The field counts the panics so far.
@@ -41,10 +41,10 @@ pub enum EntityFailure {
     TooManyPanics(EntityEvent),
 }
 
-/// The next step for an entity after it has handled mail.
+/// The next step for an entity after it has handled a message.
 #[derive(Debug)]
 pub enum SupervisorAction {
-    /// It stays.
+    /// The entity keeps running.
     Continue,
     /// The entity is idle. Send it [`SupervisorMessage::StopIfIdle`] after a while.
     Idle {
@@ -65,17 +65,17 @@ pub struct EntitySupervisor<E> {
     /// `None` before the entity is loaded, and after it has panicked too often.
     shell: Option<Shell<E>>,
     panics: u32,
-    /// Results that are still to come for write sets of a former shell. Each set gets one result, in order.
+    /// The number of outstanding results for write sets of a former shell. Each set gets one result, in order.
     stale_results: u64,
     /// The number of events since the entity became idle. `None` if it is not idle.
     events_since_idle: Option<u32>,
-    /// The entity has been idle for the whole waiting time.
+    /// The entity has been idle for the whole idle timeout.
     is_idle_expired: bool,
     is_retiring: bool,
 }
 
 impl<E: Entity> EntitySupervisor<E> {
-    /// A keeper for an entity in this epoch of its slot, behind this gate.
+    /// A supervisor for an entity in this epoch of its slot, behind this gate.
     pub fn new(key: EntityKey, epoch: Epoch, gate: Arc<MailboxGate>) -> Self {
         let shell = None;
         let events_since_idle = None;
@@ -92,7 +92,7 @@ impl<E: Entity> EntitySupervisor<E> {
         }
     }
 
-    /// Whose it is.
+    /// The key of the entity.
     pub fn key(&self) -> &EntityKey {
         &self.key
     }
@@ -117,7 +117,7 @@ impl<E: Entity> EntitySupervisor<E> {
         self.shell = Some(Shell::new(self.key.clone(), self.epoch, context, out));
     }
 
-    /// Handles mail. Carry out everything in `out` before you call [`EntitySupervisor::next_action`].
+    /// Handles a message. Carry out everything in `out` before you call [`EntitySupervisor::next_action`].
     pub fn handle(
         &mut self,
         message: SupervisorMessage,
@@ -138,9 +138,9 @@ impl<E: Entity> EntitySupervisor<E> {
                 if failure.is_some() && self.shell.is_some() {
                     // The session's request is lost with the event, whether or not the entity had read it. So the
                     // session attaches again.
-                    let again =
+                    let reattach =
                         |session| ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach));
-                    out.extend(session.map(again));
+                    out.extend(session.map(reattach));
                 }
                 failure
             }

@@ -45,7 +45,7 @@ pub struct SlotOwner {
     pub epoch: Epoch,
 }
 
-/// See the module. This is one version of the table. Versions only grow.
+/// One version of the routing table: the members, and the owner of each slot. Versions only grow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoutingTable {
     version: u64,
@@ -173,7 +173,7 @@ impl RoutingTable {
         (0..).zip(&self.slots).filter_map(of_slot).fold(0, |digest, number| digest ^ number)
     }
 
-    /// The difference between this table and an older one, after which these slots have moved.
+    /// The difference between this table and an older one. `moved` are the slots that have moved since then.
     pub fn diff(&self, moved: impl IntoIterator<Item = Slot>) -> RoutingTableDiff {
         let slots = moved.into_iter().map(|slot| (slot, self.owner(slot))).collect();
         RoutingTableDiff {
@@ -196,8 +196,8 @@ impl RoutingTable {
     }
 
     fn set(&mut self, slot: Slot, owner: SlotOwner) {
-        if let Some(place) = self.slots.get_mut(usize::from(slot.number())) {
-            *place = owner;
+        if let Some(entry) = self.slots.get_mut(usize::from(slot.number())) {
+            *entry = owner;
         }
     }
 }
@@ -223,7 +223,7 @@ pub struct StaleChangeError;
 /// One change of the table. It is committed completely, as the next version, or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoutingTableChange {
-    /// The version from which it was made. Any other version refuses it, unless it has `given`.
+    /// The version from which it was made. Any other version refuses it, unless it has `released` slots.
     pub base_version: u64,
     /// If an owner only gives its own slots away: all slots of `moves`, with their present owner. A later version
     /// accepts such a change too, if these slots have not moved, the owner is still a member, and each next owner is a

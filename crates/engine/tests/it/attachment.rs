@@ -71,10 +71,10 @@ fn unmanaged_stream_survives_without_unconfirmed_messages() {
     let mut attachment = attachment();
     attachment.receive(vec![Stanza::presence(PresenceType::Available)]);
     attachment.handled_locally(None);
-    let attach_of = attach(&attachment).expect("presence is copied");
-    assert_eq!((attach_of.attachment, attach_of.confirmed), (1, 0));
+    let handover = attach(&attachment).expect("presence is copied");
+    assert_eq!((handover.attachment, handover.confirmed), (1, 0));
     assert!(matches!(
-        *attach_of.unconfirmed,
+        *handover.unconfirmed,
         [UnconfirmedStanza::Stanza(_), UnconfirmedStanza::HandledLocally(None)]
     ));
     attachment.receive(stanzas(1));
@@ -103,11 +103,14 @@ fn session_hands_over_its_copies_and_counts() {
         attachment.on_sent(&Bytes::from_static(text.as_bytes()), entry.map(LogId), LogId(0));
     }
     attachment.on_ack(StanzaCounter(2)).expect("it was sent");
-    let held = attach(&attachment).expect("it is managed");
-    assert_eq!((held.confirmed, held.unconfirmed.len(), held.acknowledged), (3, 2, StanzaCounter(2)));
-    assert_eq!(held.unacknowledged, [copy("three", Some(6)), copy("four", Some(9))]);
+    let handover = attach(&attachment).expect("it is managed");
     assert_eq!(
-        (held.delivered.as_slice(), held.snapshot.log_position, held.snapshot.since),
+        (handover.confirmed, handover.unconfirmed.len(), handover.acknowledged),
+        (3, 2, StanzaCounter(2))
+    );
+    assert_eq!(handover.unacknowledged, [copy("three", Some(6)), copy("four", Some(9))]);
+    assert_eq!(
+        (handover.delivered.as_slice(), handover.snapshot.log_position, handover.snapshot.since),
         ([LogId(4)].as_slice(), LogId(9), 5)
     );
     attachment.on_attached(12, 4);
@@ -122,7 +125,7 @@ fn unanswered_enable_request_is_repeated() {
     let mut attachment = attachment();
     attachment.receive(vec![Stanza::presence(PresenceType::Available)]);
     attachment.enable(StreamId(7), true, Some(9));
-    // The user had enabled stream management, but was lost before its answer left.
+    // The user had enabled stream management, but was lost before its response was sent.
     let management =
         StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max: 9, unmanaged: 1 };
     attachment.set_snapshot(Box::new(ResourceSnapshot {

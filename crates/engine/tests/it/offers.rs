@@ -9,7 +9,7 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, Stanza};
 
-/// Writes and sends to Romeo at a timer. It answers a forward without a write, as for a repeat.
+/// Writes and sends to Romeo on a timer. It responds to a forward without a write, as for a duplicate.
 struct ForwardingEntity(EntityKey);
 
 impl Entity for ForwardingEntity {
@@ -22,7 +22,10 @@ impl Entity for ForwardingEntity {
     fn on_loaded(&mut self, _: Now, _: Vec<QueryResult>, _: &mut Effects) {}
 
     fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
-        let EntityEvent::Timer(id) = event else { return effects.reply(RequestId(0), CommandReply::Done) };
+        let EntityEvent::Timer(id) = event else {
+            effects.reply(RequestId(0), CommandReply::Done);
+            return;
+        };
         effects.put(Collection("c"), "k", Bytes::new());
         let name = ForwardId { sender: self.0.clone(), id: LogId(id) };
         let stanza = Stanza::parse("<message/>").expect("a stanza");
@@ -44,7 +47,7 @@ fn shell(name: &str) -> Shell<ForwardingEntity> {
     shell
 }
 
-/// The write set of a step. Nothing else may leave.
+/// The write set of a step. Panics if the step has any other output.
 fn written(step: impl FnOnce(&mut Vec<ShellOutput>)) -> Option<WriteSet> {
     let mut out = Vec::new();
     step(&mut out);

@@ -1,4 +1,4 @@
-//! A client's stays in rooms, and the last message that it got in each.
+//! A client's occupant sessions, and the last message that it received in each.
 
 use std::collections::BTreeMap;
 use stentor_engine::{OccupantSession, ResourceProperties, RoomCursors};
@@ -24,7 +24,7 @@ fn last_message_of_each_stay_is_remembered() {
     }
     // The room itself announces a retraction.
     room_cursors.record_stanza(message("x@rooms.b", "x@rooms.b", "3").replace("/from=1>", "").as_bytes());
-    // Nothing of this is a message that a room of this server has named.
+    // None of these is a message with a stanza id from a room of this server.
     room_cursors.record_stanza(message("x@rooms.b", "y@rooms.b", "4").as_bytes());
     room_cursors.record_stanza(message("x@rooms.bb", "x@rooms.b", "4").as_bytes());
     room_cursors
@@ -34,9 +34,10 @@ fn last_message_of_each_stay_is_remembered() {
     );
     room_cursors.record_stanza(b"<message to='a@b/c' from='x@rooms.b' type='groupchat'><subject/></message>");
     room_cursors.record_stanza(b"<presence/>");
-    let stays: Vec<_> = room_cursors.iter().map(|stay| (stay.room, stay.id, stay.last)).collect();
+    let sessions: Vec<_> =
+        room_cursors.iter().map(|session| (session.room, session.id, session.last)).collect();
     assert_eq!(
-        stays,
+        sessions,
         [("a@rooms.b", 2, Some("2")), ("entering@rooms.b", 3, None), ("x@rooms.b", 1, Some("3"))]
     );
 

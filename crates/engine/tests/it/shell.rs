@@ -29,14 +29,22 @@ impl Entity for ScriptedEntity {
             EntityEvent::Session(session, FromSession::Aborted) => {
                 effects.put(Collection("c"), "k", Bytes::new());
                 effects.send_to_session(session, ToSession::Confirmed { attachment: 1, inbound: 1 });
-                return effects.send_to_session(session, ToSession::Confirmed { attachment: 1, inbound: 2 });
+                effects.send_to_session(session, ToSession::Confirmed { attachment: 1, inbound: 2 });
+                return;
             }
             EntityEvent::Session(session, _) => {
-                return effects.send_to_session(session, ToSession::End(StreamCondition::Conflict.into()));
+                effects.send_to_session(session, ToSession::End(StreamCondition::Conflict.into()));
+                return;
             }
             // After a reload, the entity uses the same tokens again, from 1.
-            EntityEvent::ReattachComplete => return effects.query(1, vec![StoreQuery::Tail]),
-            EntityEvent::Rows(token, _) => return effects.reply(RequestId(token), CommandReply::Done),
+            EntityEvent::ReattachComplete => {
+                effects.query(1, vec![StoreQuery::Tail]);
+                return;
+            }
+            EntityEvent::Rows(token, _) => {
+                effects.reply(RequestId(token), CommandReply::Done);
+                return;
+            }
             _ => return,
         };
         self.events += 1;
@@ -120,7 +128,7 @@ fn later_sends_wait_behind_earlier_ones() {
     assert_eq!(replied_ids(&outputs), [] as [u64; 0]);
     assert!(!shell.may_stop());
     shell.on_committed(1, &mut outputs);
-    // The second event wrote nothing. Its answer only waited for the first.
+    // The second event wrote nothing. Its reply only waited for the first.
     assert_eq!(replied_ids(&outputs), [1, 2]);
     shell.on_committed(2, &mut outputs);
     assert_eq!(replied_ids(&outputs), [1, 2, 3]);
@@ -156,20 +164,20 @@ fn sessions_reattach_when_their_entity_is_lost() {
 fn reloaded_entity_ignores_answers_for_the_lost_one() {
     let mut outputs = Vec::new();
     let mut shell = shell(&mut outputs);
-    let mut asked = Vec::new();
+    let mut query_numbers = Vec::new();
     for _ in 0..2 {
         shell.reload(&(), &mut outputs);
         shell.on_loaded(Now::default(), vec![], &mut outputs);
         outputs.clear();
         shell.handle(Now::default(), EntityEvent::ReattachComplete, &mut outputs);
         assert!(!shell.is_drained());
-        asked.extend(outputs.iter().filter_map(|output| match output {
+        query_numbers.extend(outputs.iter().filter_map(|output| match output {
             ShellOutput::Send(OutgoingEffect::Query(number, _)) => Some(*number),
             _ => None,
         }));
     }
     outputs.clear();
-    for (number, expected) in asked.into_iter().zip([&[][..], &[1]]) {
+    for (number, expected) in query_numbers.into_iter().zip([&[][..], &[1]]) {
         shell.handle(Now::default(), EntityEvent::Rows(number, vec![]), &mut outputs);
         assert_eq!(replied_ids(&outputs), expected);
         assert_eq!(shell.is_drained(), !expected.is_empty());
@@ -218,7 +226,9 @@ proptest! {
         let mut outputs = Vec::new();
         let mut shell = shell(&mut outputs);
         shell.on_loaded(Now::default(), vec![], &mut outputs);
-        let (mut event, mut issued, mut durable) = (0, 0, 0);
+        let mut event = 0;
+        let mut issued = 0;
+        let mut durable = 0;
         // For each event: the write that its sends wait for, and the number of sends.
         let mut depends = Vec::new();
         for (script, is_commit) in steps {

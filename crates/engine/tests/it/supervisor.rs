@@ -71,56 +71,59 @@ fn panic_trigger() -> SupervisorMessage {
 
 #[test]
 fn broken_entity_is_loaded_again_and_its_session_attaches() {
-    let mut keeper = supervisor();
-    handle(&mut keeper, write());
-    let (failure, outputs) = handle(&mut keeper, panic_trigger());
+    let mut supervisor = supervisor();
+    handle(&mut supervisor, write());
+    let (failure, outputs) = handle(&mut supervisor, panic_trigger());
     assert!(matches!(failure, Some(EntityFailure::Panicked(1))), "{failure:?}");
-    let is_told = |output: &ShellOutput| matches!(output, ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach)) if *session == SESSION);
-    assert!(outputs.iter().any(is_told), "{outputs:?}");
+    let is_reattach = |output: &ShellOutput| matches!(output, ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach)) if *session == SESSION);
+    assert!(outputs.iter().any(is_reattach), "{outputs:?}");
     assert!(outputs.iter().any(|output| matches!(output, ShellOutput::Load(_))), "{outputs:?}");
 
     // This result belongs to a write of the lost entity.
-    assert!(handle(&mut keeper, SupervisorMessage::Committed(1, Err(CommitError::Conflict))).0.is_none());
-    handle(&mut keeper, SupervisorMessage::Loaded(Vec::new()));
-    handle(&mut keeper, write());
-    let (failure, _) = handle(&mut keeper, SupervisorMessage::Committed(1, Err(CommitError::Conflict)));
+    assert!(handle(&mut supervisor, SupervisorMessage::Committed(1, Err(CommitError::Conflict))).0.is_none());
+    handle(&mut supervisor, SupervisorMessage::Loaded(Vec::new()));
+    handle(&mut supervisor, write());
+    let (failure, _) = handle(&mut supervisor, SupervisorMessage::Committed(1, Err(CommitError::Conflict)));
     assert!(matches!(failure, Some(EntityFailure::CommitRejected(CommitError::Conflict))), "{failure:?}");
 }
 
 #[test]
 fn entity_that_breaks_again_and_again_is_given_up() {
-    let mut keeper = supervisor();
+    let mut supervisor = supervisor();
     for _ in 0..=PANICS_MAX {
-        assert!(matches!(handle(&mut keeper, panic_trigger()).0, Some(EntityFailure::Panicked(_))));
-        handle(&mut keeper, SupervisorMessage::Loaded(Vec::new()));
+        assert!(matches!(handle(&mut supervisor, panic_trigger()).0, Some(EntityFailure::Panicked(_))));
+        handle(&mut supervisor, SupervisorMessage::Loaded(Vec::new()));
     }
     assert!(matches!(
-        handle(&mut keeper, panic_trigger()).0,
+        handle(&mut supervisor, panic_trigger()).0,
         Some(EntityFailure::TooManyPanics(EntityEvent::Session(..)))
     ));
 }
 
 #[test]
 fn entity_ends_after_a_rest_that_nothing_disturbed() {
-    let mut keeper = supervisor();
-    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Idle { is_vacant: false }));
-    handle(&mut keeper, write());
-    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Continue));
-    handle(&mut keeper, SupervisorMessage::Committed(1, Ok(())));
-    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Continue));
-    handle(&mut keeper, SupervisorMessage::StopIfIdle);
-    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Idle { .. }), "something came meanwhile");
-    handle(&mut keeper, SupervisorMessage::StopIfIdle);
-    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Stop(_)));
-    assert!(keeper.gate().enter().is_err(), "nothing more comes in");
+    let mut supervisor = supervisor();
+    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Idle { is_vacant: false }));
+    handle(&mut supervisor, write());
+    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Continue));
+    handle(&mut supervisor, SupervisorMessage::Committed(1, Ok(())));
+    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Continue));
+    handle(&mut supervisor, SupervisorMessage::StopIfIdle);
+    assert!(
+        matches!(supervisor.next_action(|| true), SupervisorAction::Idle { .. }),
+        "something came meanwhile"
+    );
+    handle(&mut supervisor, SupervisorMessage::StopIfIdle);
+    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_)));
+    assert!(supervisor.gate().enter().is_err(), "nothing more comes in");
 }
 
 #[test]
 fn entity_retires_once_its_writes_are_durable() {
-    let mut keeper = supervisor();
-    handle(&mut keeper, write());
-    handle(&mut keeper, SupervisorMessage::Retire);
-    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Continue));
-    handle(&mut keeper, SupervisorMessage::Committed(1, Ok(())));
-    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Stop(_)));
+    let mut supervisor = supervisor();
+    handle(&mut supervisor, write());
+    handle(&mut supervisor, SupervisorMessage::Retire);
+    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Continue));
+    handle(&mut supervisor, SupervisorMessage::Committed(1, Ok(())));
+    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_)));
 }
