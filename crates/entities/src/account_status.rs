@@ -1,8 +1,8 @@
-//! May an account act now? Its entity and every entrance that bypasses it ask here.
+//! Decides whether an account may act now. Its entity and every entry point that bypasses the entity check here.
 //!
-//! A *permit* lets somebody act in the account's name without its password: a login to the console, an upload slot, an
+//! A *grant* lets somebody act in the account's name without its password: a login to the console, an upload slot, an
 //! invitation, a device's token. Disabling, a new password and another person at the provider end the account's
-//! *generation*, and with it all earlier permits. So enabling revives nothing.
+//! *generation*, and with it all earlier grants. So enabling the account again restores none of them.
 
 use crate::stored;
 use crate::user::collection::{ACCOUNT, STATE};
@@ -13,8 +13,8 @@ use stentor_engine::{QueryResult, StoreQuery};
 /// The record of [`AccountGeneration`] in the collection `state`.
 pub(crate) const GENERATION: &str = "generation";
 
-/// When the account's generation began, in milliseconds since 1970 UTC. It is a time, and no counter, because permits
-/// have their time already.
+/// When the account's generation began, in milliseconds since 1970 UTC. It is a time and not a counter, because grants
+/// already have a timestamp.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct AccountGeneration {
     pub v: u8,
@@ -24,9 +24,9 @@ pub(crate) struct AccountGeneration {
 /// Whether an account can be used.
 #[derive(Clone, Copy, Debug)]
 pub struct AccountStatus {
-    /// False if it was removed, or never made.
+    /// False if it was removed, or never created.
     pub exists: bool,
-    /// By an operator, a ban or a provider.
+    /// True if an operator, a ban or a provider has disabled it.
     pub is_disabled: bool,
     /// True if its domain is closed.
     pub is_closed: bool,
@@ -57,22 +57,22 @@ impl AccountStatus {
     }
 }
 
-/// An account's standing and generation, as the store has them.
+/// An account's status and generation, as stored.
 #[derive(Clone, Copy, Debug)]
 pub struct GrantValidity {
-    /// The standing.
+    /// The account's status.
     pub status: AccountStatus,
     since: u64,
 }
 
 impl GrantValidity {
-    /// The questions to the account's store.
+    /// The store queries for the account's status and generation.
     pub fn queries() -> Vec<StoreQuery> {
         let records = [(ACCOUNT, CREDENTIALS), (STATE, DISABLED), (STATE, GENERATION)];
         records.map(|(collection, key)| StoreQuery::Record { collection, key: key.into() }).to_vec()
     }
 
-    /// Reads the answers. `None` if the store has failed.
+    /// Parses the query results. `None` if the store has failed.
     pub fn read(query_result: &[QueryResult], is_closed: bool) -> Option<Self> {
         let [QueryResult::Record(account), QueryResult::Record(disabled), QueryResult::Record(generation)] =
             query_result
@@ -85,7 +85,7 @@ impl GrantValidity {
         Some(Self { status, since: generation.map_or(0, |generation| generation.since) })
     }
 
-    /// True if a permit holds that was given at this time.
+    /// True if a grant that was issued at this time is still valid.
     pub fn is_valid(self, granted_at: u64) -> bool {
         self.status.check_active().is_ok() && granted_at >= self.since
     }

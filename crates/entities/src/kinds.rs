@@ -25,23 +25,25 @@ fn create_entity(key: EntityKey, epoch: Epoch, hosts: &Arc<Hosts>) -> (AnyEntity
     match key {
         EntityKey::User(_) => boxed::<User>(key, epoch, hosts),
         EntityKey::Room(_) => boxed::<Room>(key, epoch, hosts),
-        EntityKey::Service(ref it) if it.local() == Some(groups::LOCALPART) => {
+        EntityKey::Service(ref jid) if jid.local() == Some(groups::LOCALPART) => {
             boxed::<GroupService>(key, epoch, hosts)
         }
-        EntityKey::Node(ref it) if address::node_of_relay(it).is_some() => {
+        EntityKey::Node(ref jid) if address::node_of_relay(jid).is_some() => {
             boxed::<NodeRelay>(key, epoch, hosts)
         }
         EntityKey::Node(_) => boxed::<ServiceNode>(key, epoch, hosts),
-        EntityKey::Service(ref it) if it.as_str() == catalog::ADDRESS => {
+        EntityKey::Service(ref jid) if jid.as_str() == catalog::ADDRESS => {
             boxed::<Ledger<DomainCatalog>>(key, epoch, hosts)
         }
-        EntityKey::Service(ref it) if it.as_str() == registry::ADDRESS => {
+        EntityKey::Service(ref jid) if jid.as_str() == registry::ADDRESS => {
             boxed::<AdminRegistry>(key, epoch, hosts)
         }
-        EntityKey::Service(ref it) if it.as_str() == keystore::ADDRESS => {
+        EntityKey::Service(ref jid) if jid.as_str() == keystore::ADDRESS => {
             boxed::<Ledger<Keystore>>(key, epoch, hosts)
         }
-        EntityKey::Service(ref it) if webhook_name(it).is_some() => boxed::<WebhookQueue>(key, epoch, hosts),
+        EntityKey::Service(ref jid) if webhook_name(jid).is_some() => {
+            boxed::<WebhookQueue>(key, epoch, hosts)
+        }
         EntityKey::Service(ref domain) if hosts.is_pubsub_service(domain.domain()) => {
             boxed::<NodeService>(key, epoch, hosts)
         }
@@ -121,7 +123,7 @@ impl fmt::Debug for AnyEntity {
     }
 }
 
-/// An [`Entity`] whose type is not known. It ends in its box.
+/// A type-erased [`Entity`]. It adds boxed variants of the methods that consume the entity.
 trait DynEntity: Entity<Context = Arc<Hosts>> + Send + fmt::Debug {
     fn abandon_boxed(self: Box<Self>, effects: &mut Effects);
     fn hand_over_boxed(self: Box<Self>, effects: &mut Effects) -> Vec<EntityEvent>;

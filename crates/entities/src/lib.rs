@@ -2,7 +2,7 @@
 //! the room service, the node and the service of publish-subscribe, and the remote domain, which is another server.
 //!
 //! Entities are pure: events in, effects out. The code that drives them is in `stentor_engine`. [`AnyEntity`] is an
-//! entity of any kind; [`RouteTarget`] says which one answers for an address.
+//! entity of any kind; [`RouteTarget`] says which one is responsible for an address.
 
 pub mod account_status;
 pub mod admin_tasks;

@@ -1,7 +1,7 @@
-//! The daily chores of operators, as far as entities do them: the orders, their answers, and how the store is read for
-//! them. `docs/decisions/0034-chores.md` gives the reasons.
+//! The entities' part in routine admin tasks: the commands, their responses, and the store queries for them.
+//! `docs/decisions/0034-chores.md` gives the reasons.
 //!
-//! An [`AdminCommand`] travels as JSON in a request. Each does a bounded portion of work, and can be repeated.
+//! An [`AdminCommand`] is sent as JSON in a request. Each does a bounded batch of work, and can be retried.
 
 pub mod purge;
 pub mod reports;
@@ -22,37 +22,38 @@ use stentor_xmpp::{IqType, Stanza};
 pub use crate::room::room_defaults;
 pub use crate::user::{invitation_id, invitation_probe};
 
-/// An order of an operator to an account, a host or a room.
+/// An operator's command to an account, a host or a room.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AdminCommand {
-    /// To an account: take a message from the server. The answer is [`AnnouncementOutcome`].
+    /// To an account: accept a message from the server. The response is [`AnnouncementOutcome`].
     Announce(Announcement),
-    /// To an account or a room: remove a portion of what somebody has sent. The answer is [`purge::PurgeResult`].
-    /// To another server's entity: refuse his messages that wait in line.
+    /// To an account or a room: remove a batch of a sender's messages. The response is [`purge::PurgeResult`].
+    /// To another server's entity: reject the sender's queued messages.
     Purge(purge::PurgeCommand),
-    /// To an account: drop its messages that wait for other servers. The answer is [`purge::WithholdResult`].
+    /// To an account: drop its pending messages to other servers. The response is [`purge::WithholdResult`].
     Withhold {
         /// Only messages since this time, in milliseconds since 1970 UTC.
         since: u64,
         /// True if they are only counted.
         is_dry: bool,
     },
-    /// To an account or a room: describe the messages with another address. The answer is [`trace::TraceView`].
+    /// To an account or a room: describe the messages with another address. The response is [`trace::TraceView`].
     Trace(trace::TraceCommand),
-    /// To a host: forget the reports with these ids. The answer is the number of those that it had.
+    /// To a host: delete the reports with these ids. The response is the number of those that existed.
     Dismiss(Vec<String>),
-    /// To a host: list its invitations. To an account: list its tokens for new contacts. The answer is [`InvitationPage`].
+    /// To a host: list its invitations. To an account: list its tokens for new contacts. The response is
+    /// [`InvitationPage`].
     #[serde(rename = "invitations")]
     InvitationPage {
         /// Only those in the name of this account.
         contact: Option<String>,
         /// [`InvitationPage::next`] of the page before.
         after: Option<String>,
-        /// The most entries of a host's page.
+        /// The maximum number of entries in a host's page.
         limit: u32,
     },
-    /// To a host or an account: revoke the invitations with these ids. The answer lists those that it had, as
+    /// To a host or an account: revoke the invitations with these ids. The response lists those that existed, as
     /// [`InvitationPage`].
     Revoke(Vec<String>),
 }
@@ -60,7 +61,7 @@ pub enum AdminCommand {
 /// A message from the server to an account.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Announcement {
-    /// Identifies it. An account takes one announcement with this key in a day.
+    /// The dedup key. An account accepts one announcement with this key per day.
     pub key: String,
     /// The text.
     pub text: String,
@@ -76,7 +77,7 @@ impl Announcement {
     }
 }
 
-/// What an account has done with an announcement.
+/// The outcome of an announcement at one account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AnnouncementOutcome {
@@ -113,7 +114,7 @@ pub struct InvitationSummary {
 }
 
 impl AdminCommand {
-    /// The command that carries it.
+    /// Wraps this admin command in an entity command.
     pub fn to_command(&self) -> EntityCommand {
         EntityCommand::Request(Stanza::iq(IqType::Set, "chore").with(&self.to_element()))
     }
@@ -124,17 +125,17 @@ pub fn format_timestamp(unix: u64) -> String {
     xep_0203_delay::timestamp(unix)
 }
 
-/// Reads such a time.
+/// Parses an RFC 3339 time into milliseconds since 1970 UTC.
 pub fn parse_timestamp(text: &str) -> Option<u64> {
     xep_0203_delay::parse_timestamp(text).map(|(unix, _)| unix)
 }
 
-/// The content of the result with which an entity has answered an order.
+/// Decodes the payload of an entity's response to an admin command.
 pub fn parse_response<T: DeserializeOwned>(result: &Stanza) -> Option<T> {
     stored::decode(AdminTaskResponse::from_stanza(result)?.json.as_bytes())
 }
 
-/// The payload of the result for an order.
+/// Builds the payload of the response to an admin command.
 pub(crate) fn response_payload(value: &impl Serialize) -> Element {
     AdminTaskResponse { json: json(value) }.to_element()
 }

@@ -1,7 +1,7 @@
 //! Removes what a spammer has sent, from accounts and rooms.
 //!
-//! Nothing lists a sender's recipients. But each recipient remembers its senders, to recognise repeats. So a few records
-//! show whether an account or a room has to be loaded and asked.
+//! There is no index of a sender's recipients. But each recipient remembers its senders, to detect duplicates. So a few
+//! records show whether an account or a room has to be loaded and sent a command.
 
 use crate::Hosts;
 use crate::delivery::entry::contact;
@@ -13,25 +13,25 @@ use std::collections::BTreeSet;
 use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
 use stentor_xmpp::BareJid;
 
-/// Log entries that one order looks at.
+/// Log entries that one command examines.
 const BATCH_SIZE: u32 = 100;
 
-/// The order to remove a portion of somebody's messages, the newest first.
+/// The command to remove a batch of a sender's messages, the newest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PurgeCommand {
     /// The bare address of the sender.
     pub sender: String,
     /// Only messages since this time, in milliseconds since 1970 UTC.
     pub since: u64,
-    /// [`PurgeResult::next`] of the portion before.
+    /// [`PurgeResult::next`] of the previous batch.
     pub before: Option<u64>,
-    /// The most retractions that a room sends to its occupants. More would flood it again.
+    /// The maximum number of retractions that a room sends to its occupants. More would flood it again.
     pub retractions: u64,
     /// True if they are only counted.
     pub is_dry: bool,
 }
 
-/// What a portion has removed.
+/// The counts of the items that one batch has removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgeResult {
     /// Messages that no client had received.
@@ -42,7 +42,7 @@ pub struct PurgeResult {
     pub requests: u64,
     /// True if the sender is the only owner of the room.
     pub is_sole_owner: bool,
-    /// The position of the next portion, if there is one.
+    /// The position of the next batch, if there is one.
     pub next: Option<u64>,
 }
 
@@ -51,7 +51,7 @@ pub struct PurgeResult {
 pub struct WithholdResult {
     /// Messages for other servers that were dropped.
     pub dropped: u64,
-    /// The domains of these servers. Their entities may have copies in line, and need a [`PurgeCommand`].
+    /// The domains of these servers. Their entities may have queued copies, and need a [`PurgeCommand`].
     pub domains: BTreeSet<String>,
     /// Stanzas that recipients on this server have not confirmed yet.
     #[serde(rename = "under_way")]
@@ -59,26 +59,29 @@ pub struct WithholdResult {
 }
 
 impl PurgeCommand {
-    /// The position behind this portion.
+    /// The exclusive upper bound of this batch.
     pub(crate) fn end(&self) -> LogId {
         self.before.map_or(LogId::END, LogId)
     }
 
-    /// The position before the oldest entry that is meant.
+    /// The position just before the oldest entry in the time range.
     pub(crate) fn start(&self) -> LogId {
         LogId(first_id_at(self.since).0.saturating_sub(1))
     }
 
-    /// Asks for this portion: of the entries with this contact, or of all entries.
+    /// The query for this batch: of the entries with this contact, or of all entries.
     pub(crate) fn query(&self, with: Option<&BareJid>, after: LogId) -> StoreQuery {
         let contact = with.map(|with| contact(&with.to_jid()));
         StoreQuery::LogBetween { contact, after, before: self.end(), is_backward: true, limit: BATCH_SIZE }
     }
 }
 
-/// The position of the portion behind these rows, if they are a full one.
+/// The position of the batch after these rows, if they are a full batch.
 pub(crate) fn next_position(rows: &[LogRow]) -> Option<u64> {
-    rows.last().filter(|_| rows.len() >= BATCH_SIZE as usize).map(|row| row.id.0)
+    if rows.len() < BATCH_SIZE as usize {
+        return None;
+    }
+    rows.last().map(|row| row.id.0)
 }
 
 /// The records that show whether an account or a room knows a sender. See [`is_sender_known`].
@@ -101,14 +104,14 @@ pub fn probe_queries(owner: &EntityKey, sender: &BareJid, hosts: &Hosts) -> Vec<
     queries
 }
 
-/// True if an account or a room may have something of the sender, by the answers to [`probe_queries`].
+/// True if an account or a room may have data from the sender, judging by the results of [`probe_queries`].
 pub fn is_sender_known(owner: &EntityKey, sender: &BareJid, hosts: &Hosts, results: &[QueryResult]) -> bool {
-    // A host that keeps no messages sends none by mail, and its accounts remember no sender.
+    // A host that keeps no messages does not use reliable delivery, and its accounts remember no sender.
     let forgets = |domain: &str| hosts.get(domain).is_some_and(|host| !host.keep);
     forgets(sender.domain()) || forgets(owner.jid().domain()) || has_rows(results)
 }
 
-/// The questions whose answers have a row if an account that [knows](is_sender_known) the sender still has something of his.
+/// Queries that return a row if an account that [knows](is_sender_known) the sender still has data from that sender.
 pub fn second_probe_queries(sender: &BareJid) -> Vec<StoreQuery> {
     let contact = Some(contact(&sender.to_jid()));
     let after = LogId(0);
@@ -120,12 +123,12 @@ pub fn second_probe_queries(sender: &BareJid) -> Vec<StoreQuery> {
     ]
 }
 
-/// True if one of the answers has a row.
+/// True if one of the results has a row.
 pub fn has_rows(results: &[QueryResult]) -> bool {
     results.iter().any(|query_result| match query_result {
         QueryResult::Record(record) => record.is_some(),
         QueryResult::Records(records) => !records.is_empty(),
-        QueryResult::Log(query_result) => !query_result.is_empty(),
+        QueryResult::Log(rows) => !rows.is_empty(),
         QueryResult::Tail(_) | QueryResult::Failed(_) => false,
     })
 }

@@ -1,8 +1,7 @@
 //! The reports of a host's users (XEP-0377), as the host's own entity stores them.
 //!
-//! A report is in two lists: that of all reports, and that of the reported address, or of both its
-//! room and its author. Its id comes from its content and
-//! its time, so a report that arrives twice is stored once. Ids sort the newest first.
+//! A report is in two lists: that of all reports, and that of the reported address, or of both its room and its author.
+//! Its id is derived from its content and its time, so a duplicate report is stored once. Ids sort the newest first.
 
 use crate::delivery::DedupKey;
 use crate::stored;
@@ -33,7 +32,7 @@ pub struct UserReport {
     pub author: Option<String>,
     /// `spam`, `abuse`, `none`, or another reason that the client has named.
     pub reason: String,
-    /// What the user wrote.
+    /// The user's comment.
     pub comment: String,
     /// The times of the reported messages, or their ids if the account does not know them.
     pub messages: Vec<String>,
@@ -41,7 +40,7 @@ pub struct UserReport {
     pub more: u64,
 }
 
-/// The beginning of the keys of a list: of the reports about a bare address, or of all.
+/// The key prefix of a list: of the reports about a bare address, or of all.
 fn key_prefix(about: Option<&str>) -> String {
     about.map_or_else(
         || format!("all{KEY_SEPARATOR}"),
@@ -73,7 +72,7 @@ impl UserReport {
     }
 }
 
-/// Asks a host for the reports behind the id `after` that have not expired: those about a bare address, or all.
+/// The query for a host's unexpired reports after the id `after`: those about a bare address, or all.
 pub fn page_query(about: Option<&str>, after: Option<&str>, limit: u32, now: u64) -> StoreQuery {
     let prefix = key_prefix(about);
     let after = Some(format!("{prefix}{}", after.unwrap_or_default()).into());
@@ -81,7 +80,7 @@ pub fn page_query(about: Option<&str>, after: Option<&str>, limit: u32, now: u64
     StoreQuery::RecordsBetween { collection: REPORTS, after, before, is_backward: false, limit }
 }
 
-/// Asks for some reports that have expired.
+/// The query for up to `limit` expired reports.
 pub(crate) fn expired_query(limit: u32, now: u64) -> StoreQuery {
     let prefix = key_prefix(None);
     let after = format!("{prefix}{}", first_expired_id(now));
@@ -91,7 +90,7 @@ pub(crate) fn expired_query(limit: u32, now: u64) -> StoreQuery {
     StoreQuery::RecordsBetween { collection: REPORTS, after, before, is_backward: true, limit }
 }
 
-/// Asks for the reports with these ids.
+/// The query for the reports with these ids.
 pub(crate) fn query_by_ids(ids: &[String]) -> StoreQuery {
     StoreQuery::RecordsByKey {
         collection: REPORTS,
@@ -99,7 +98,7 @@ pub(crate) fn query_by_ids(ids: &[String]) -> StoreQuery {
     }
 }
 
-/// The reports in an answer of the store, and the id of its last record. Damaged records are left out.
+/// The reports in a query result, and the id of its last record. Damaged records are left out.
 pub fn parse_reports(query_result: &[QueryResult]) -> (Vec<UserReport>, Option<String>) {
     let [QueryResult::Records(records)] = query_result else { return (Vec::new(), None) };
     let last = records.last().and_then(|record| record.key.rsplit(KEY_SEPARATOR).next()).map(str::to_owned);

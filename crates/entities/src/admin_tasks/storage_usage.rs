@@ -1,4 +1,4 @@
-//! Measures what an account or a room has in the store. The store keeps no sums, so its rows are read in portions.
+//! Measures the storage usage of an account or a room. The store keeps no totals, so its rows are read in batches.
 
 use crate::pubsub::model::item::ITEMS;
 use crate::room::collection::AFFILIATIONS;
@@ -11,10 +11,10 @@ const BATCH_SIZE: u32 = 200;
 const ACCOUNT_COLLECTIONS: &[Collection] = &[ROSTER, ITEMS, Collection("vcard"), Collection("private")];
 const ROOM_COLLECTIONS: &[Collection] = &[AFFILIATIONS, Collection("vcard")];
 
-/// The count of one owner, complete or not.
+/// The storage usage of one owner, as counted so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StorageUsage {
-    /// The entries of its log: archived messages, and those that wait.
+    /// The entries of its log: archived and pending messages.
     pub messages: u64,
     /// The size of these entries and of its records, before the store compresses them.
     pub bytes: u64,
@@ -22,7 +22,7 @@ pub struct StorageUsage {
     remaining: Option<Vec<UsageCursor>>,
 }
 
-/// The place at which a part of an owner's data goes on.
+/// The position at which reading continues in one part of an owner's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum UsageCursor {
     /// The log, behind this id.
@@ -32,7 +32,7 @@ enum UsageCursor {
 }
 
 impl StorageUsage {
-    /// The questions for the next portion. There are none once the count is complete.
+    /// The queries for the next batch. There are none once the count is complete.
     pub fn queries(&mut self, owner: &EntityKey) -> Vec<StoreQuery> {
         let collections =
             if matches!(owner, EntityKey::Room(_)) { ROOM_COLLECTIONS } else { ACCOUNT_COLLECTIONS };
@@ -53,25 +53,27 @@ impl StorageUsage {
         self.remaining.get_or_insert_with(all).iter().filter_map(query).collect()
     }
 
-    /// Adds the answers to [`Self::queries`].
+    /// Adds the results of [`Self::queries`].
     pub fn add_results(&mut self, results: &[QueryResult]) {
         let mut remaining = Vec::new();
         for (usage_cursor, query_result) in self.remaining.iter().flatten().zip(results) {
             let is_full = |count: usize| count >= BATCH_SIZE as usize;
             let bytes: usize = match (usage_cursor, query_result) {
-                (UsageCursor::Log(_), QueryResult::Log(query_result)) => {
-                    self.messages = self.messages.saturating_add(query_result.len() as u64);
-                    remaining.extend(
-                        query_result
-                            .last()
-                            .filter(|_| is_full(query_result.len()))
-                            .map(|row| UsageCursor::Log(row.id.0)),
-                    );
-                    query_result.iter().map(|row| row.value.len()).sum()
+                (UsageCursor::Log(_), QueryResult::Log(rows)) => {
+                    self.messages = self.messages.saturating_add(rows.len() as u64);
+                    if is_full(rows.len())
+                        && let Some(row) = rows.last()
+                    {
+                        remaining.push(UsageCursor::Log(row.id.0));
+                    }
+                    rows.iter().map(|row| row.value.len()).sum()
                 }
                 (UsageCursor::Records(at, _), QueryResult::Records(records)) => {
-                    let last = records.last().filter(|_| is_full(records.len()));
-                    remaining.extend(last.map(|record| UsageCursor::Records(*at, Some(record.key.clone()))));
+                    if is_full(records.len())
+                        && let Some(record) = records.last()
+                    {
+                        remaining.push(UsageCursor::Records(*at, Some(record.key.clone())));
+                    }
                     records.iter().map(|record| record.key.len() + record.value.len()).sum()
                 }
                 _ => 0,

@@ -1,5 +1,5 @@
-//! What became of the messages between two addresses. Each side describes what it knows in a [`TraceView`], and [`merge`]
-//! joins both. No type here has a place for the content of a message.
+//! Traces the delivery of messages between two addresses. Each side describes what it knows in a [`TraceView`], and
+//! [`merge`] joins both. No type here has a field for the content of a message.
 //!
 //! A view comes from the log, which has the times of acceptance and storage. An account that was traced also watches
 //! for a while. It then knows the times of pushes and deliveries, and messages that leave nothing in a log.
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{LogId, StoreQuery};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError};
 
-/// The most messages in a view.
+/// The maximum number of messages in a view.
 pub const MESSAGES_MAX: u32 = 200;
 /// Minutes for which an account watches after it was traced.
 pub const WATCH_MINUTES: u64 = 15;
@@ -20,22 +20,22 @@ const REASON_BYTES_MAX: usize = 200;
 /// Milliseconds by which the clocks of two members may differ.
 const CLOCK_TOLERANCE: u64 = 60_000;
 
-/// The order to describe the last messages with another address.
+/// The command to describe the last messages with another address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TraceCommand {
     /// The other bare address.
     pub peer: String,
-    /// The most messages that are wanted.
+    /// The maximum number of messages to describe.
     pub limit: u32,
 }
 
 impl TraceCommand {
-    /// The most sightings in a view. A refused message takes two.
+    /// The maximum number of events in a view. A refused message takes two.
     pub(crate) fn events_max(&self) -> u32 {
         2 * self.limit.clamp(1, MESSAGES_MAX)
     }
 
-    /// Asks for the last archived entries with the peer.
+    /// The query for the last archived entries with the peer.
     pub(crate) fn query(&self, peer: &BareJid) -> StoreQuery {
         let contact = Some(contact(&peer.to_jid()));
         let limit = self.events_max();
@@ -43,13 +43,13 @@ impl TraceCommand {
     }
 }
 
-/// What one side knows.
+/// One side's knowledge of the messages between two addresses.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TraceView {
     /// The oldest first.
     #[serde(rename = "sightings")]
     pub(crate) events: Vec<TraceEvent>,
-    /// The time of the oldest sighting, if there may be older ones.
+    /// The time of the oldest event, if there may be older ones.
     pub(crate) horizon: Option<u64>,
     /// Why this side would refuse a message from the other now.
     pub obstacle: Option<String>,
@@ -73,7 +73,7 @@ pub(crate) struct TraceEvent {
     pub pushed: Option<u64>,
 }
 
-/// The direction of a sighting.
+/// The direction of a trace event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum TraceDirection {
     Sent,
@@ -96,7 +96,7 @@ pub(crate) enum DeliveryState {
 }
 
 impl TraceEvent {
-    /// The sighting of a stanza.
+    /// The trace event for a stanza.
     pub(crate) fn from_stanza(
         direction: TraceDirection,
         stanza: &Stanza,
@@ -113,26 +113,29 @@ impl TraceEvent {
 pub(crate) fn describe_error(error: &StanzaError, is_local: bool) -> String {
     use StanzaCondition::{RemoteServerNotFound, RemoteServerTimeout};
     let is_visible = is_local || matches!(error.condition, RemoteServerNotFound | RemoteServerTimeout);
-    match error.text.as_deref().filter(|_| is_visible) {
-        Some(text) => format!("{}: {}", error.condition.name(), truncate_text(text, REASON_BYTES_MAX)),
-        None => error.condition.name().to_owned(),
+    match &error.text {
+        Some(text) if is_visible => {
+            format!("{}: {}", error.condition.name(), truncate_text(text, REASON_BYTES_MAX))
+        }
+        _ => error.condition.name().to_owned(),
     }
 }
 
-/// The same for an error stanza.
+/// Describes the error in an error stanza. The text of another server's error is left out.
 pub(crate) fn describe_error_stanza(stanza: &Stanza, is_local: bool) -> String {
     describe_error(&stanza.error().unwrap_or_else(|| StanzaCondition::UndefinedCondition.into()), is_local)
 }
 
 impl TraceView {
-    /// The view with the newest of these sightings. `is_truncated`: the log has older ones.
+    /// The view with the newest of these events. `is_truncated`: the log has older ones.
     pub(crate) fn from_events(trace: &TraceCommand, mut events: Vec<TraceEvent>, is_truncated: bool) -> Self {
-        events.sort_by_key(|it| (it.at, it.entry));
+        events.sort_by_key(|event| (event.at, event.entry));
         events
             .dedup_by(|one, other| one.entry.is_some() && (one.entry, one.side) == (other.entry, other.side));
         let excess = events.len().saturating_sub(trace.events_max() as usize);
         events.drain(..excess);
-        let horizon = events.first().filter(|_| is_truncated || excess > 0).map(|oldest| oldest.at);
+        let has_older = is_truncated || excess > 0;
+        let horizon = if has_older { events.first().map(|oldest| oldest.at) } else { None };
         Self { events, horizon, ..Self::default() }
     }
 
@@ -142,7 +145,7 @@ impl TraceView {
     }
 }
 
-/// A stage on the way of a message.
+/// A stage in the delivery of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeliveryStage {
     /// The server has taken it from its sender.
@@ -170,7 +173,7 @@ pub struct TraceStep {
     pub reason: Option<String>,
 }
 
-/// The way of a message.
+/// The delivery history of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageTrace {
     /// True if the owner of the first view has sent it.
@@ -183,8 +186,8 @@ pub struct MessageTrace {
     pub steps: Vec<TraceStep>,
 }
 
-/// The last messages between two addresses, the oldest first, and whether there may be older ones. An address of another
-/// server has no view.
+/// The last messages between two addresses, the oldest first, and whether there may be older ones. An address of
+/// another server has no view.
 pub fn merge(
     first: Option<&TraceView>,
     second: Option<&TraceView>,
@@ -200,7 +203,7 @@ pub fn merge(
     (all, excess > 0 || horizon.is_some())
 }
 
-/// The sightings of one message.
+/// The trace events of one message.
 #[derive(Clone, Copy)]
 struct MessageEvents<'a> {
     first: &'a TraceEvent,
@@ -213,7 +216,7 @@ impl<'a> MessageEvents<'a> {
     }
 }
 
-/// The messages of one direction. Clients may use an id twice, or none. So a sighting belongs to the message with its id
+/// The messages of one direction. Clients may use an id twice, or none. So an event belongs to the message with its id
 /// that is nearest in time.
 fn message_traces(
     sender: Option<&TraceView>,
@@ -226,20 +229,23 @@ fn message_traces(
         (recipient, TraceDirection::Received),
         (sender, TraceDirection::Bounced),
     ] {
-        for event in view.iter().flat_map(|view| &view.events).filter(|it| it.side == direction) {
-            let fits = |it: &&mut MessageEvents<'_>| {
-                it.first.id == event.id
-                    && it.event_for(direction).is_none()
-                    && it.first.at <= event.at.saturating_add(CLOCK_TOLERANCE)
+        for event in view.iter().flat_map(|view| &view.events).filter(|event| event.side == direction) {
+            let fits = |message: &&mut MessageEvents<'_>| {
+                message.first.id == event.id
+                    && message.event_for(direction).is_none()
+                    && message.first.at <= event.at.saturating_add(CLOCK_TOLERANCE)
                     && (direction != TraceDirection::Bounced
-                        || it.event_for(TraceDirection::Received).is_none_or(|it| it.entry.is_none()))
+                        || message
+                            .event_for(TraceDirection::Received)
+                            .is_none_or(|received| received.entry.is_none()))
             };
-            let found = messages.iter_mut().filter(fits).min_by_key(|it| it.first.at.abs_diff(event.at));
+            let found =
+                messages.iter_mut().filter(fits).min_by_key(|message| message.first.at.abs_diff(event.at));
             match found.and_then(|found| found.by_side.get_mut(direction as usize)) {
-                Some(place) => *place = Some(event),
+                Some(side_event) => *side_event = Some(event),
                 None => {
                     let by_side = [TraceDirection::Sent, TraceDirection::Received, TraceDirection::Bounced];
-                    let by_side = by_side.map(|it| Some(event).filter(|_| it == direction));
+                    let by_side = by_side.map(|side| (side == direction).then_some(event));
                     messages.push(MessageEvents { first: event, by_side });
                 }
             }
@@ -260,15 +266,17 @@ fn steps(message: &MessageEvents<'_>, recipient: Option<&TraceView>) -> Vec<Trac
     steps.extend(sent.map(|sent| step(DeliveryStage::Accepted, Some(sent.at), None)));
     let stored = received.filter(|received| received.entry.is_some());
     steps.extend(stored.map(|stored| step(DeliveryStage::Stored, Some(stored.at), None)));
-    steps.extend(received.and_then(|it| it.pushed).map(|at| step(DeliveryStage::Pushed, Some(at), None)));
-    // The recipient knows best, and the sender's error is the next best.
+    steps.extend(
+        received.and_then(|event| event.pushed).map(|at| step(DeliveryStage::Pushed, Some(at), None)),
+    );
+    // Prefer the recipient's event, then the error that the sender received.
     let last = received.or(bounced).unwrap_or(message.first);
     steps.push(match (&last.state, last.side) {
         (DeliveryState::Waiting(reason), _) => step(DeliveryStage::Waiting, None, Some(reason)),
         (DeliveryState::Refused(reason), direction) => {
             let is_vague =
                 direction != TraceDirection::Received && reason == StanzaCondition::ServiceUnavailable.name();
-            let obstacle = recipient.and_then(|view| view.obstacle.as_ref()).filter(|_| is_vague);
+            let obstacle = if is_vague { recipient.and_then(|view| view.obstacle.as_ref()) } else { None };
             let explained = obstacle.map(|obstacle| format!("{reason}: at present, {obstacle}"));
             step(DeliveryStage::Refused, Some(last.at), Some(explained.as_ref().unwrap_or(reason)))
         }

@@ -35,7 +35,7 @@ impl ArchivedMessage {
 pub struct ArchiveIds(ArchiveIdCipher);
 
 impl ArchiveIds {
-    /// Asks for their key.
+    /// The query for the key with which the archive's ids are encrypted.
     pub fn query(owner: &EntityKey) -> StoreQuery {
         let collection = if matches!(owner, EntityKey::Room(_)) {
             room::collection::ROOM
@@ -45,7 +45,7 @@ impl ArchiveIds {
         StoreQuery::Record { collection, key: ID_KEY_RECORD.into() }
     }
 
-    /// Reads the answer.
+    /// Restores the key from the queried record.
     pub fn from_record(record: Option<&StoredRecord>) -> Self {
         Self(record.map(|record| ArchiveIdCipher::recover(&record.value)).unwrap_or_default())
     }

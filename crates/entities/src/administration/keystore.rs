@@ -1,8 +1,8 @@
-//! The keystore: the entity that stores the certificates of the whole server, and its account at an authority.
+//! The keystore: the entity that stores the certificates of the whole server, and its account at a CA.
 //!
 //! It has named records, which it does not read, and a log of the names that changed last. A member reads the records
 //! when it starts, and then follows the log. Like the [catalog](crate::catalog), the entity accepts a change only from
-//! somebody who has seen all earlier ones. The log has no values, so a deleted key is in no later backup.
+//! a caller that has seen all earlier ones. The log has no values, so a deleted key is in no later backup.
 
 use crate::administration::ledger::{self, LedgerContent};
 use crate::stored;
@@ -36,8 +36,8 @@ pub fn key() -> EntityKey {
     KEY.clone()
 }
 
-/// The command that stores a change, if `after` is the last one. The answer is `HandlerResponse::Empty`, or `HandlerResponse::Exists`
-/// if another change came first.
+/// The command that stores a change, if `after` is the last one. The reply is `CommandReply::Done`, or
+/// `CommandReply::Exists` if another change came first.
 pub fn command(after: LogId, writes: &RecordWrites) -> EntityCommand {
     ledger::command::<Keystore>(after, &serde_json::to_string(writes).unwrap_or_default())
 }

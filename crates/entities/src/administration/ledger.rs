@@ -1,4 +1,4 @@
-//! The entity behind the catalog and the keystore. It has records, and a log of the latest changes, which members follow.
+//! The entity behind the catalog and the keystore. It has records, and a log of recent changes that members follow.
 //!
 //! The entity decides nothing. It accepts a change only from a caller that has seen all earlier ones.
 
@@ -60,7 +60,7 @@ pub(crate) struct Ledger<C> {
 impl<C: LedgerContent> Ledger<C> {
     fn apply_change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<CommandReply> {
         let LedgerRequest { after, text, .. } = LedgerRequest::<C>::from_stanza(request)?;
-        let (change, ledger_request) = C::decode(&text)?;
+        let (change, log_entry) = C::decode(&text)?;
         if after != self.position? {
             return Some(CommandReply::Exists);
         }
@@ -69,8 +69,9 @@ impl<C: LedgerContent> Ledger<C> {
             // The log has nothing to send, so no start needs to load this entity.
             effects.put(LOG, IDLE_RECORD, "{\"v\":1}");
         }
-        let id = *self.position.insert(after.next());
-        effects.append(LogAppend { id, contact: None, value: ledger_request });
+        let id = after.next();
+        self.position = Some(id);
+        effects.append(LogAppend { id, contact: None, value: log_entry });
         if id.0 > C::RETAINED_CHANGES_MAX {
             effects.remove(LogId(id.0 - C::RETAINED_CHANGES_MAX));
         }
@@ -92,7 +93,7 @@ impl<C: LedgerContent> Entity for Ledger<C> {
     }
 
     fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
-        let EntityEvent::Command(ask, command) = event else { return };
+        let EntityEvent::Command(request_id, command) = event else { return };
         let reply = match command {
             EntityCommand::Request(request) => {
                 self.apply_change(&request, effects).unwrap_or(CommandReply::Failed)
@@ -100,7 +101,7 @@ impl<C: LedgerContent> Entity for Ledger<C> {
             EntityCommand::Flush => CommandReply::Done,
             _ => CommandReply::NotFound,
         };
-        effects.reply(ask, reply);
+        effects.reply(request_id, reply);
     }
 
     fn is_idle(&self) -> bool {

@@ -1,4 +1,4 @@
-//! What operators store for the whole server, how they read archives, and the stanzas that their backends submit.
+//! Server-wide data of operators, their access to archives, and the stanzas that their backends submit.
 
 pub(crate) mod archived;
 pub mod keystore;

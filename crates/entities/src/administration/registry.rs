@@ -44,7 +44,7 @@ pub enum RegistryRequest {
     Write(Vec<(String, Option<String>)>),
     /// Deletes these records if the first exists. Of several such requests, only one gets [`CommandReply::Done`].
     Take(Vec<String>),
-    /// Appends to the audit log. [`appended_id`] reads the answer.
+    /// Appends to the audit log. [`appended_id`] parses the reply.
     Append {
         /// The domain by which the entry can be found.
         domain: Option<String>,
@@ -62,10 +62,10 @@ impl RegistryRequest {
     }
 }
 
-/// The id of the entry in the answer to [`RegistryRequest::Append`].
+/// The id of the entry in the reply to [`RegistryRequest::Append`].
 pub fn appended_id(reply: &CommandReply) -> Option<u64> {
-    let CommandReply::Response(answer) = reply else { return None };
-    answer.id()?.parse().ok()
+    let CommandReply::Response(response) = reply else { return None };
+    response.id()?.parse().ok()
 }
 
 /// The entity with the records and the audit log.
@@ -73,7 +73,7 @@ pub fn appended_id(reply: &CommandReply) -> Option<u64> {
 pub(crate) struct AdminRegistry {
     /// The last entry. `None` if the store could not be read.
     position: Option<LogId>,
-    /// A member has a limit for its open asks.
+    /// Bounded, because a member limits its pending requests.
     queries: PendingQueries<RegistryQuery>,
     /// The new entries of each domain whose count is being read.
     uncounted: BTreeMap<Box<str>, u64>,
@@ -122,7 +122,8 @@ impl AdminRegistry {
                     // The log has nothing to send, so no start needs to load this entity.
                     effects.put(LOG, IDLE_RECORD, "{\"v\":1}");
                 }
-                let id = *self.position.insert(position.next());
+                let id = position.next();
+                self.position = Some(id);
                 let domain: Box<str> = domain.as_deref().unwrap_or(SERVER_SCOPE).into();
                 effects.append(LogAppend { id, contact: Some(domain.clone()), value: value.into() });
                 self.query_count(domain, id, effects);
@@ -143,7 +144,7 @@ impl AdminRegistry {
         )
     }
 
-    /// A domain has a new entry. Asks for its count and its oldest entries, unless that is under way.
+    /// Called for a domain's new entry. Queries its count and its oldest entries, unless that query is in flight.
     fn query_count(&mut self, domain: Box<str>, before: LogId, effects: &mut Effects) {
         let uncounted = self.uncounted.entry(domain.clone()).or_default();
         *uncounted += 1;
@@ -204,14 +205,19 @@ impl Entity for AdminRegistry {
 
     fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
         match event {
-            EntityEvent::Command(ask, EntityCommand::Request(request)) => {
-                self.handle_request(ask, &request, effects)
-                    .unwrap_or_else(|| effects.reply(ask, CommandReply::Failed));
+            EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
+                if self.handle_request(request_id, &request, effects).is_none() {
+                    effects.reply(request_id, CommandReply::Failed);
+                }
             }
-            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
-            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
+            EntityEvent::Command(request_id, EntityCommand::Flush) => {
+                effects.reply(request_id, CommandReply::Done)
+            }
+            EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             EntityEvent::Rows(token, rows) => match self.queries.complete(token) {
-                Some(RegistryQuery::Take(ask, names)) => Self::on_take_result(ask, names, &rows, effects),
+                Some(RegistryQuery::Take(request_id, names)) => {
+                    Self::on_take_result(request_id, names, &rows, effects)
+                }
                 Some(RegistryQuery::AuditEntryCount(domain)) => self.on_count_result(&domain, &rows, effects),
                 None => {}
             },
@@ -221,8 +227,8 @@ impl Entity for AdminRegistry {
 
     fn abandon(self, effects: &mut Effects) {
         for registry_query in self.queries.into_all() {
-            if let RegistryQuery::Take(ask, _) = registry_query {
-                effects.reply(ask, CommandReply::Failed);
+            if let RegistryQuery::Take(request_id, _) = registry_query {
+                effects.reply(request_id, CommandReply::Failed);
             }
         }
     }
@@ -231,7 +237,7 @@ impl Entity for AdminRegistry {
         self.queries.is_empty()
     }
 
-    /// It is loaded by one question to the store, so it need not stay in memory.
+    /// Loading takes only one store query, so the entity need not stay in memory.
     fn is_vacant(&self) -> bool {
         self.queries.is_empty()
     }
@@ -242,7 +248,7 @@ mod tests {
     use super::*;
     use stentor_engine::{LogRow, OutgoingEffect, StoredRecord};
 
-    fn ask(registry: &mut AdminRegistry, number: u64, request: &RegistryRequest) -> Effects {
+    fn send_request(registry: &mut AdminRegistry, number: u64, request: &RegistryRequest) -> Effects {
         let mut effects = Effects::new();
         registry.handle(
             Now::default(),
@@ -257,16 +263,16 @@ mod tests {
         let mut registry = AdminRegistry { position: Some(LogId(9)), ..AdminRegistry::default() };
         let request =
             RegistryRequest::Append { domain: Some("a.example".into()), value: "\u{ffff}<&".to_owned() };
-        let first = ask(&mut registry, 1, &request);
+        let first = send_request(&mut registry, 1, &request);
         let entry =
             LogAppend { id: LogId(10), contact: Some("a.example".into()), value: "\u{ffff}<&".into() };
         assert_eq!(first.writes(), [StoreWrite::Append(entry)]);
         let [OutgoingEffect::Query(token, queries), _] = first.outgoing() else { panic!("{first:?}") };
         assert!(
-            matches!(&queries[1], StoreQuery::LogBetween { contact: Some(it), .. } if &**it == "a.example")
+            matches!(&queries[1], StoreQuery::LogBetween { contact: Some(domain), .. } if &**domain == "a.example")
         );
         for number in 2..=3 {
-            assert_eq!(ask(&mut registry, number, &request).outgoing().len(), 1);
+            assert_eq!(send_request(&mut registry, number, &request).outgoing().len(), 1);
         }
 
         let value = stored::encode(&AuditEntryCount { v: 1, entries: AUDIT_ENTRIES_MAX - 1 }).into();
@@ -291,9 +297,9 @@ mod tests {
     fn record_is_taken_only_once() {
         let mut registry = AdminRegistry { position: Some(LogId(0)), ..AdminRegistry::default() };
         let request = RegistryRequest::Take(vec!["a".to_owned()]);
-        assert!(matches!(ask(&mut registry, 1, &request).outgoing(), [OutgoingEffect::Query(0, _)]));
+        assert!(matches!(send_request(&mut registry, 1, &request).outgoing(), [OutgoingEffect::Query(0, _)]));
         assert!(matches!(
-            ask(&mut registry, 2, &request).outgoing(),
+            send_request(&mut registry, 2, &request).outgoing(),
             [OutgoingEffect::Reply(RequestId(2), CommandReply::NotFound)]
         ));
         let record = StoredRecord { key: "a".into(), version: 1, value: "{}".into() };

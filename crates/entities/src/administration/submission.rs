@@ -1,7 +1,7 @@
 //! Stanzas that a backend submits by the API: a message of an account, a post in a room, a publication at a node.
 //!
 //! The entity that decides about the stanza stores a *receipt* in the same write. The API reads the receipt before it
-//! submits, and so recognises a repeat. Two members can both find no receipt, so the entity also remembers its latest
+//! submits, and so detects a duplicate. Two members can both find no receipt, so the entity also remembers its latest
 //! ones. The store refuses a second receipt too, but that ends the entity, and with it the first write if both are in
 //! one batch.
 
@@ -17,7 +17,7 @@ pub const RECEIPTS: Collection = Collection("receipts");
 
 /// How long an entity remembers a receipt, in milliseconds. It is far above the time of a commit.
 const RECEIPT_CACHE_TTL: u64 = 60_000;
-/// How many it remembers at most. The limits for running operations keep fewer than this under way.
+/// The maximum number of cached receipts. The limits for running operations keep fewer than this in flight.
 const CACHED_RECEIPTS_MAX: usize = 4_096;
 
 /// The latest receipts of an entity, oldest first: the time on the monotonic clock, and the name.
@@ -42,9 +42,9 @@ pub struct SubmissionReceipt {
     v: u8,
     /// Milliseconds since 1970 UTC.
     pub at: u64,
-    /// The digest of the request, which a repeat must have too.
+    /// The digest of the request, which a retry must have too.
     pub digest: String,
-    /// The id with which the request was answered.
+    /// The id in the response to the request.
     pub id: String,
 }
 
@@ -72,8 +72,8 @@ impl StanzaSubmission {
         EntityCommand::Request(self.to_iq())
     }
 
-    /// Answers a submission. `accept` gets its stanza, and returns the id for the answer. A repeat of one of
-    /// the entity's `receipts` receipts gets [`CommandReply::Exists`], which leaves once that receipt is on disk.
+    /// Handles a submission. `accept` gets its stanza, and returns the id for the response. A duplicate of one of the
+    /// entity's recent `receipts` gets [`CommandReply::Exists`], which is sent once that receipt is on disk.
     pub(crate) fn process<E>(
         self,
         entity: &mut E,
@@ -87,7 +87,7 @@ impl StanzaSubmission {
         if receipts(entity)
             .as_ref()
             .zip(receipt.as_ref())
-            .is_some_and(|(it, (name, _))| it.contains(now, name))
+            .is_some_and(|(recent, (name, _))| recent.contains(now, name))
         {
             return CommandReply::Exists;
         }
@@ -99,7 +99,7 @@ impl StanzaSubmission {
                 return request.error_reply(error).map_or(CommandReply::Failed, CommandReply::Response);
             }
         };
-        let answer = Stanza::iq(IqType::Result, &id);
+        let response = Stanza::iq(IqType::Result, &id);
         for name in expired {
             effects.delete(RECEIPTS, name);
         }
@@ -109,6 +109,6 @@ impl StanzaSubmission {
             let key = name.into();
             effects.write(StoreWrite::Put { collection: RECEIPTS, key, value, expect: Precondition::Absent });
         }
-        CommandReply::Response(answer)
+        CommandReply::Response(response)
     }
 }

@@ -1,5 +1,5 @@
-//! The ids that imported messages had at their old server. Clients have them in replies, read marks and as positions
-//! for paging, so these messages keep them. The entry has its alias, and a record leads from the alias to the entry.
+//! The ids that imported messages had at their old server. Clients use them in replies, read markers and as positions
+//! for paging, so these messages keep them. The entry has its alias, and a record maps the alias to the entry.
 
 use super::ArchiveIdCipher;
 use crate::delivery::entry::LogEntry;
@@ -20,7 +20,7 @@ pub(crate) fn is_valid(alias: &str) -> bool {
     (1..=BYTES_MAX).contains(&alias.len()) && !alias.contains(char::is_control)
 }
 
-/// Stores the way from an alias to its entry.
+/// Stores the mapping from an alias to its entry.
 pub(crate) fn put(alias: &str, id: LogId, effects: &mut Effects) {
     effects.put(ALIASES, alias, id.0.to_string());
 }
@@ -32,12 +32,12 @@ pub(super) fn delete(row: &LogRow, effects: &mut Effects) {
     }
 }
 
-/// Asks for the entries with these aliases.
+/// The query for the entries with these aliases.
 pub(crate) fn query(keys: Vec<Box<str>>) -> StoreQuery {
     StoreQuery::RecordsByKey { collection: ALIASES, keys }
 }
 
-/// The entry that a record of the answer names.
+/// The id of the entry that an alias record points to.
 pub(crate) fn parse_entry_id(record: &StoredRecord) -> Option<LogId> {
     stored::decode(&record.value).map(LogId)
 }

@@ -1,7 +1,7 @@
-//! Names of log entries for clients (XEP-0313 3, XEP-0359 6). A name is the number of the entry, encrypted, with a
-//! tag that only the log's key can make. So it reveals nothing about the entry, and nobody can guess one.
+//! Public ids of log entries (XEP-0313 3, XEP-0359 6). A public id is the number of the entry, encrypted, with a tag
+//! that only the log's key can make. So it reveals nothing about the entry, and nobody can guess one.
 //!
-//! The key is a record, so names stay valid after a move to another server. It is created with the first entry.
+//! The key is a record, so ids stay valid after a move to another server. It is created with the first entry.
 
 use crate::stored;
 use base64::Engine;
@@ -59,12 +59,12 @@ impl ArchiveIdCipher {
         serde_json::to_vec(&stored).ok()
     }
 
-    /// The key for a reader of the log, which can read each name that [`Self::encode`] writes.
+    /// The key for a reader of the log, which can decode each id that [`Self::encode`] writes.
     pub(crate) fn for_reader(&self) -> Self {
         Self(Some(self.0.unwrap_or_default()))
     }
 
-    /// The name of an entry.
+    /// The public id of an entry.
     pub(crate) fn encode(&self, id: LogId) -> String {
         let [tagging, hiding] = self.0.unwrap_or_default();
         let tag = keyed_hash(tagging, id.0);
@@ -72,7 +72,7 @@ impl ArchiveIdCipher {
         URL_SAFE_NO_PAD.encode((u128::from(tag) << 64 | u128::from(hidden)).to_be_bytes())
     }
 
-    /// The entry with this name. `None` if this log never created the name.
+    /// The entry with this public id. `None` if this log never issued it.
     pub(crate) fn decode(&self, name: &str) -> Option<LogId> {
         let [tagging, hiding] = self.0?;
         let name: [u8; 16] = URL_SAFE_NO_PAD.decode(name).ok()?.try_into().ok()?;

@@ -28,7 +28,8 @@ impl MetadataQuery {
     pub(super) fn resume(self, archive: &impl ArchiveSource, rows: &[LogRow]) -> ArchiveStep {
         let found = rows.iter().find(|row| archive.message(row, None).is_some());
         let found = found.map(|row| (aliases::public_id(row, archive.ids()), LogEntry::time(&row.value)));
-        let last = rows.last().filter(|_| rows.len() == BATCH_SIZE as usize).map(|row| row.id);
+        let is_full = rows.len() == BATCH_SIZE as usize;
+        let last = if is_full { rows.last().map(|row| row.id) } else { None };
         match (found, last, self.first.clone()) {
             (Some(last), _, Some(first)) => metadata(Some((first, last))),
             (Some(first), ..) => ArchiveStep::Query(
@@ -48,7 +49,7 @@ fn between(from: LogId, is_backward: bool) -> StoreQuery {
     StoreQuery::LogBetween { contact: None, after, before, is_backward, limit: BATCH_SIZE }
 }
 
-/// The answer. It is empty if the archive is empty.
+/// Builds the response. It is empty if the archive is empty.
 fn metadata(edges: Option<(ArchiveBound, ArchiveBound)>) -> ArchiveStep {
     let mut metadata = ElementBuilder::new("metadata", ns::ARCHIVE);
     for (name, (id, at)) in edges.into_iter().flat_map(|(first, last)| [("start", first), ("end", last)]) {

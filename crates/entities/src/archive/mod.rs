@@ -1,5 +1,5 @@
-//! The archive of a log as clients read it (XEP-0313). Accounts and rooms answer the same queries in the same way.
-//! Each of them decides what is archived, and who may ask.
+//! The archive of a log as clients read it (XEP-0313). Accounts and rooms handle the same queries in the same way.
+//! Each of them decides what is archived, and who may query it.
 
 pub(crate) mod aliases;
 mod ids;
@@ -27,16 +27,16 @@ pub(crate) const FEATURES: &[&str] =
 
 /// A log that clients can query.
 pub(crate) trait ArchiveSource {
-    /// The key of the names that clients use for its entries.
+    /// The cipher for the public ids of its entries.
     fn ids(&self) -> &ArchiveIdCipher;
 
     /// True if the log was imported, so that entries may have aliases.
     fn has_aliases(&self) -> bool;
 
-    /// The most milliseconds by which the id of an entry is ahead of its time.
+    /// The maximum number of milliseconds by which the id of an entry is ahead of its time.
     fn max_id_skew(&self) -> u64;
 
-    /// The message of an entry, as the client that asks may see it. `None` if the entry is not in the archive, or has
+    /// The message of an entry, as the requesting client may see it. `None` if the entry is not in the archive, or has
     /// nothing to do with the address `with`.
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza>;
 
@@ -48,7 +48,7 @@ pub(crate) trait ArchiveSource {
     /// The text by which the log finds entries with this address. `None` if each entry has to be checked.
     ///
     /// # Errors
-    /// The client that asks may not know what this address wrote.
+    /// The requesting client may not know what this address wrote.
     fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, StanzaCondition> {
         Ok(Some(contact(with)))
     }
@@ -66,7 +66,7 @@ pub(crate) enum ArchiveQuery {
 
 /// The next step of a query.
 pub(crate) enum ArchiveStep {
-    /// Ask the store this.
+    /// Send these queries to the store.
     Query(ArchiveQuery, Vec<StoreQuery>),
     /// Send these messages to the client, and then this result.
     Respond(Vec<ArchiveResult>, Element),
@@ -137,7 +137,7 @@ impl ArchiveQuery {
         Ok(ArchiveStep::Query(Self::Search(Box::new(search)), queries))
     }
 
-    /// Continues with the answer of the store.
+    /// Continues with the results from the store.
     ///
     /// # Errors
     /// The store failed, or an id in the query is not in the archive.
@@ -150,14 +150,14 @@ impl ArchiveQuery {
             return Self::search(payload, archive, aliases);
         }
         let log = |query_result| {
-            if let QueryResult::Log(query_result) = query_result { Some(query_result) } else { None }
+            if let QueryResult::Log(rows) = query_result { Some(rows) } else { None }
         };
         let pages: Option<Vec<Vec<LogRow>>> = query_result.into_iter().map(log).collect();
         let pages = pages.ok_or(StanzaCondition::InternalServerError)?;
         match self {
             Self::Aliases(_) => Err(StanzaCondition::InternalServerError.into()),
             Self::Search(search) => search.resume(archive, pages),
-            Self::Metadata(edges) => Ok(edges.resume(archive, &pages.concat())),
+            Self::Metadata(metadata_query) => Ok(metadata_query.resume(archive, &pages.concat())),
         }
     }
 }

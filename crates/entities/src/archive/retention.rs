@@ -1,6 +1,6 @@
 //! Removes messages that are older than the archive should keep them (XEP-0313 3.2), the oldest first and a few at a
 //! time. Entries that are not settled stay. The store knows who has such messages, and the runtime sends those entities
-//! [`AdHocCommand::Expire`](stentor_engine::EntityCommand::Expire). So no entity needs a timer for it.
+//! [`EntityCommand::Expire`](stentor_engine::EntityCommand::Expire). So no entity needs a timer for it.
 
 use crate::ArchiveRetention;
 use crate::delivery::{ReliableDelivery, first_id_at};
@@ -13,10 +13,10 @@ const BATCH_SIZE: u32 = 100;
 const BATCH_INTERVAL: u64 = 100;
 const DAY: u64 = 24 * 3_600 * 1_000;
 
-/// The entity's questions, and what it continues with when old entries were read.
+/// The entity's pending queries, and the continuation to run once the old entries are read.
 type RetentionQueries<'a, T> = (&'a mut PendingQueries<T>, T);
 
-/// The removal of old entries from an entity's log, while one is under way.
+/// The state of a running removal of old entries from an entity's log.
 #[derive(Debug, Default)]
 pub(crate) struct ArchiveExpiry(Option<Box<ExpiryRun>>);
 
@@ -52,7 +52,7 @@ impl ArchiveRetention {
 }
 
 impl ArchiveExpiry {
-    /// Begins to remove the entries before the first that is kept. This replaces a removal under way.
+    /// Begins to remove the entries before the first that is kept. This replaces a running removal.
     pub(crate) fn begin<T>(
         &mut self,
         oldest_retained: LogId,
@@ -69,7 +69,7 @@ impl ArchiveExpiry {
         }
     }
 
-    /// Removes no further entry. A command that waits is answered.
+    /// Stops removing entries, and replies to a pending command.
     pub(crate) fn cancel(&mut self, effects: &mut Effects) {
         let Some(run) = &mut self.0 else { return };
         run.before = LogId(0);
@@ -81,7 +81,7 @@ impl ArchiveExpiry {
         }
     }
 
-    /// The timer has run out: asks the store for the next entries.
+    /// Queries the store for the next entries when the timer fires.
     pub(crate) fn on_timer<T>(&mut self, (queries, then): RetentionQueries<'_, T>, effects: &mut Effects) {
         let Some(run) = self.0.as_mut().filter(|run| run.phase == RetentionPhase::Pausing) else { return };
         run.phase = RetentionPhase::Reading;
@@ -107,21 +107,20 @@ impl ArchiveExpiry {
         let mut removed = Vec::new();
         let reply = match query_result {
             _ if run.phase == RetentionPhase::Outdated => None,
-            [QueryResult::Log(query_result)] => {
-                // An answer to an earlier entity with this address can have later entries.
-                let ids: Vec<LogId> =
-                    query_result.iter().map(|row| row.id).filter(|id| *id < run.before).collect();
+            [QueryResult::Log(rows)] => {
+                // A result meant for an earlier entity with this address can have later entries.
+                let ids: Vec<LogId> = rows.iter().map(|row| row.id).filter(|id| *id < run.before).collect();
                 for range in ids.split(|id| is_in_flight(*id)) {
                     let Some((&first, &last)) = range.first().zip(range.last()) else { continue };
                     effects.write(StoreWrite::Trim { first, last });
                     removed.extend(range);
                 }
-                let gone = query_result.iter().filter(|row| removed.binary_search(&row.id).is_ok());
+                let gone = rows.iter().filter(|row| removed.binary_search(&row.id).is_ok());
                 for row in gone {
                     super::aliases::delete(row, effects);
                 }
-                run.after = query_result.last().map_or(run.after, |row| row.id);
-                (query_result.len() < BATCH_SIZE as usize).then_some(CommandReply::Done)
+                run.after = rows.last().map_or(run.after, |row| row.id);
+                (rows.len() < BATCH_SIZE as usize).then_some(CommandReply::Done)
             }
             _ => Some(CommandReply::Failed),
         };

@@ -1,6 +1,6 @@
 //! XEP-0313 Message Archive Management, version 1.1.3, section 4: filters (4.1), pages (XEP-0059) and results (4.2).
 //!
-//! Log entries that are not in the archive are skipped, so a page may need several questions to the store.
+//! Log entries that are not in the archive are skipped, so a page may need several store queries.
 
 use super::xep_0431_fulltext::{FIELDS, FullTextFilter};
 use super::{ArchiveQuery, ArchiveResult, ArchiveSource, ArchiveStep, aliases};
@@ -22,17 +22,17 @@ const PAGE_BYTES_MAX: usize = 256 * 1024;
 const IDS_MAX: usize = 250;
 /// The number of entries to read next if the first ones did not fill the page, or if messages are only counted.
 const NEXT_BATCH_SIZE: u32 = 100;
-/// The number of entries that are read at most to count messages. If there are more, the answer has no count.
+/// The maximum number of entries that are read to count messages. If there are more, the response has no count.
 const COUNTED_MAX: usize = 10_000;
 
-/// A query that is under way.
+/// An archive query in progress.
 pub(crate) struct ArchiveSearch {
     query_id: Option<String>,
     /// The address to search for, and the text by which the log finds it.
     with: Option<Jid>,
     contact: Option<Box<str>>,
     words: FullTextFilter,
-    /// For a search for words: the id of the last entry that was read. The client continues from there.
+    /// For a full-text search: the id of the last entry that was read. The client continues from there.
     cursor: Option<String>,
     /// Only entries between these.
     after: LogId,
@@ -56,7 +56,7 @@ pub(crate) struct ArchiveSearch {
 }
 
 impl ArchiveSearch {
-    /// 4.1: reads the query, and asks for its first entries. Each id in the query must exist.
+    /// 4.1: parses the query, and returns the store queries for its first entries. Each id in the query must exist.
     pub(super) fn parse(
         payload: &Element,
         archive: &impl ArchiveSource,
@@ -114,7 +114,9 @@ impl ArchiveSearch {
             limit: 1,
         };
         let mut queries: Vec<StoreQuery> = search.unverified_ids.iter().map(one).collect();
-        queries.extend(search.ids.is_empty().then(|| search.query()));
+        if search.ids.is_empty() {
+            queries.push(search.query());
+        }
         Ok((search, queries))
     }
 
@@ -165,7 +167,7 @@ impl ArchiveSearch {
         Ok(())
     }
 
-    /// Asks for the next entries.
+    /// The store query for the next entries.
     fn query(&self) -> StoreQuery {
         let contact = self.contact.clone();
         let is_backward = self.page.is_backward;
@@ -178,7 +180,7 @@ impl ArchiveSearch {
         }
     }
 
-    /// Continues with the answer of the store. It begins with the entry of each id in the query.
+    /// Continues with the results from the store. They begin with the entry of each id in the query.
     pub(super) fn resume(
         mut self: Box<Self>,
         archive: &impl ArchiveSource,
@@ -214,7 +216,7 @@ impl ArchiveSearch {
         Ok(self.add_rows(archive, &of_ids, true))
     }
 
-    /// Adds entries to the page, and then asks for more or answers. `is_end`: there are no more entries.
+    /// Adds entries to the page, and then queries more or responds. `is_end`: there are no more entries.
     fn add_rows(
         mut self: Box<Self>,
         archive: &impl ArchiveSource,
@@ -225,8 +227,10 @@ impl ArchiveSearch {
         let times = self.times.clone();
         let mut words = std::mem::take(&mut self.words);
         let message = |row: &LogRow| {
-            let at =
-                Some(LogEntry::time(&row.value)).filter(|at| times.contains(at) && words.may_match(row))?;
+            let at = LogEntry::time(&row.value);
+            if !times.contains(&at) || !words.may_match(row) {
+                return None;
+            }
             Some((archive.message(row, with.as_ref()).filter(|message| words.matches(message))?, at))
         };
         if self.page.max == 0 {
@@ -247,7 +251,10 @@ impl ArchiveSearch {
             self.bytes += forwarded.size();
             self.found.push((row.id, aliases::public_id(row, archive.ids()), forwarded));
         }
-        let Some(last) = rows.last().filter(|_| !is_end) else { return self.respond(true) };
+        if is_end {
+            return self.respond(true);
+        }
+        let Some(last) = rows.last() else { return self.respond(true) };
         if !words.is_empty() && !words.consume_budget(rows) && self.page.max > 0 {
             let position = rows.iter().rfind(|row| archive.is_position(row));
             self.cursor = position.map(|row| aliases::public_id(row, archive.ids()));
@@ -268,18 +275,15 @@ impl ArchiveSearch {
 
     /// 4.2, 4.3: the messages for the client, and then the result of the query.
     fn respond(self: Box<Self>, is_complete: bool) -> ArchiveStep {
-        let Self { found: mut archive_result, page, is_flipped, query_id, cursor, .. } = *self;
+        let Self { mut found, page, is_flipped, query_id, cursor, .. } = *self;
         if page.is_backward {
-            archive_result.reverse();
+            found.reverse();
         }
-        let edge = |archive_result: Option<&(LogId, String, ForwardedMessage)>| {
-            archive_result.map(|(_, name, _)| name.clone())
-        };
-        let [first, last] = [archive_result.first(), archive_result.last()]
-            .map(|archive_result| edge(archive_result).or(cursor.clone()));
+        let first = found.first().map(|(_, name, _)| name.clone()).or(cursor.clone());
+        let last = found.last().map(|(_, name, _)| name.clone()).or(cursor.clone());
         let edges = if page.is_backward { cursor.or(first).zip(last) } else { first.zip(cursor.or(last)) };
         if is_flipped {
-            archive_result.reverse();
+            found.reverse();
         }
         let mut attributes = String::new();
         if let Some(query_id) = query_id {
@@ -293,10 +297,7 @@ impl ArchiveSearch {
             start_tag.push_str("'>");
             ArchiveResult { id, start_tag, forwarded }
         };
-        ArchiveStep::Respond(
-            archive_result.into_iter().map(result).collect(),
-            fin(is_complete, set(edges, None)),
-        )
+        ArchiveStep::Respond(found.into_iter().map(result).collect(), fin(is_complete, set(edges, None)))
     }
 }
 

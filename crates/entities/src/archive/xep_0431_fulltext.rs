@@ -6,10 +6,10 @@ use stentor_xmpp::{Stanza, folded};
 
 /// The names of the field: the specification's, ejabberd's and MongooseIM's.
 pub(super) const FIELDS: [&str; 3] = ["{urn:xmpp:fulltext:0}fulltext", "withtext", "full-text-search"];
-/// Entries that one request reads, and their bytes.
+/// The maximum number of entries that one request reads, and their maximum size in bytes.
 const ENTRIES_MAX: usize = 5_000;
 const BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Words of one search.
+/// The maximum number of words in one search.
 const WORDS_MAX: usize = 32;
 
 /// The words of a search, and how much it has read.
@@ -24,7 +24,7 @@ impl FullTextFilter {
     /// The words of this text.
     ///
     /// # Errors
-    /// They are too many.
+    /// The text has too many words.
     pub fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<_> = folded(text).split_whitespace().take(WORDS_MAX + 1).map(Into::into).collect();
         match words.len() > WORDS_MAX {
@@ -55,7 +55,7 @@ impl FullTextFilter {
         self.words.iter().all(|word| text.contains(word))
     }
 
-    /// The question for a page of entries. Those of a search are paced from the second on.
+    /// The store query for a page of entries. The pages of a full-text search are throttled from the second on.
     pub fn throttle(&self, page: StoreQuery) -> StoreQuery {
         if self.is_empty() || self.entries == 0 { page } else { StoreQuery::Throttled(Box::new(page)) }
     }

@@ -1,8 +1,8 @@
 //! Recognises messages that a client sends again on another stream, because it never learned that they were accepted.
 //! The comparison uses recipient, origin-id (XEP-0359) and payload, for one day.
 //!
-//! Each message has a mark, which is a hash. While the message is in the log, its entry has the mark. The write that
-//! removes the entry stores the mark in a record (`docs/decisions/0015-marks-of-sent-messages.md`).
+//! Each message has a dedup key, which is a hash. While the message is in the log, its entry has the key. The write
+//! that removes the entry stores the key in a record (`docs/decisions/0015-marks-of-sent-messages.md`).
 
 use super::ReliableDelivery;
 use crate::lazy_box::ConstEmpty;
@@ -13,19 +13,19 @@ use std::fmt;
 use stentor_engine::{Collection, Effects, Now, StoredRecord};
 use stentor_xmpp::{Jid, Stanza, ns};
 
-/// Records with marks. Each has several.
+/// Records with dedup keys. Each has several.
 pub(crate) const SENT: Collection = Collection("sent");
-/// Milliseconds of an hour. The marks of one hour are stored together.
+/// Milliseconds of an hour. The dedup keys of one hour are stored together.
 const HOUR: u64 = 3_600 * 1_000;
-/// Hours for which marks are kept, besides the current one.
+/// Hours for which dedup keys are kept, besides the current one.
 const RETENTION_HOURS: u64 = 24;
-/// Marks of one account. If it sends more messages in a day, the oldest marks are forgotten. A message without its
-/// mark is delivered twice if it is sent again.
+/// Dedup keys of one account. If it sends more messages in a day, the oldest keys are evicted. A message whose key
+/// was evicted is delivered twice if it is sent again.
 const DEDUP_KEYS_MAX: usize = 16_384;
-/// Marks in one record. The record is written again with every few marks.
+/// Dedup keys in one record. The record is rewritten with every few keys.
 const KEYS_PER_RECORD: usize = 64;
-/// The number of messages of one account that are remembered because an error came after they had arrived. They are
-/// kept only in memory.
+/// The number of messages of one account that are remembered because an error was received after their delivery. They
+/// are kept only in memory.
 const REJECTED_MAX: usize = 64;
 /// Records of one account: the full ones, and one for each hour that is not full.
 const RECORDS_MAX: usize = DEDUP_KEYS_MAX / KEYS_PER_RECORD + RETENTION_HOURS as usize + 1;
@@ -37,15 +37,15 @@ pub(crate) struct DedupKey(u64);
 /// Messages that were accepted in the last day.
 #[derive(Debug, Default)]
 pub(crate) struct DedupCache {
-    /// Their marks, oldest first. The queue never grows beyond its limit of 128 KiB.
+    /// Their dedup keys, oldest first. The queue never grows beyond its limit of 128 KiB.
     dedup_keys: VecDeque<u64>,
-    /// The number of marks in each hour, oldest first.
+    /// The number of dedup keys in each hour, oldest first.
     hours: VecDeque<(u64, usize)>,
     /// The records, oldest first: the hour, and the number within that hour.
     records: VecDeque<(u64, u32)>,
-    /// The marks in the last record.
+    /// The dedup keys in the last record.
     last_record: Vec<u64>,
-    /// The marks of errors that came later ([`rejection_key`]).
+    /// The keys of errors that were received after delivery ([`rejection_key`]).
     rejected: VecDeque<DedupKey>,
 }
 
@@ -67,7 +67,7 @@ struct StoredDedupKeys {
 }
 
 impl DedupKey {
-    /// Reads what `Display` wrote.
+    /// Parses the format that `Display` writes.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text, 16).ok().map(Self)
     }
@@ -83,7 +83,7 @@ impl DedupKey {
         Some(Self::from_parts(header.into_iter().chain(payload)))
     }
 
-    /// A mark of these texts, computed with FNV-1a.
+    /// The dedup key of these texts, computed with FNV-1a.
     pub(crate) fn from_parts<'a>(texts: impl IntoIterator<Item = &'a str>) -> Self {
         let bytes = texts.into_iter().flat_map(|text| text.bytes().chain([0xff]));
         Self(bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
@@ -92,12 +92,12 @@ impl DedupKey {
     }
 }
 
-/// The mark that a message and its error have in common: the other address, and the id.
+/// The key that a message and its error have in common: a hash of the other address and the id.
 pub(crate) fn exchange_key(other: Option<&Jid>, id: Option<&str>) -> Option<DedupKey> {
     Some(DedupKey::from_parts([other?.bare(), id?]))
 }
 
-/// The mark of an error for a message that had arrived: the other address, and the id.
+/// The key of an error for a message that was already delivered: a hash of the other address and the id.
 pub(super) fn rejection_key(other: Option<&Jid>, id: Option<&str>) -> Option<DedupKey> {
     Some(DedupKey::from_parts(["refused", other?.bare(), id?]))
 }
@@ -109,27 +109,27 @@ impl fmt::Display for DedupKey {
 }
 
 impl ReliableDelivery {
-    /// Restores the marks from the records of [`SENT`].
+    /// Restores the dedup keys from the records of [`SENT`].
     pub(crate) fn recover_dedup_keys(&mut self, records: &[StoredRecord]) {
         if !records.is_empty() {
             self.dedup_cache.recover(records);
         }
     }
 
-    /// Restores the mark of a message in the log. `at` is when the message was accepted, in milliseconds since 1970
-    /// UTC.
+    /// Restores the dedup key of a message in the log. `at` is when the message was accepted, in milliseconds since
+    /// 1970 UTC.
     pub(crate) fn recover_dedup_key(&mut self, at: u64, dedup_key: DedupKey) {
         self.dedup_cache.add(at, dedup_key);
     }
 }
 
 impl DedupCache {
-    /// True if a message with this mark was accepted in the last day.
+    /// True if a message with this dedup key was accepted in the last day.
     pub(crate) fn contains(&self, now: Now, dedup_key: DedupKey) -> bool {
         let since = (now.unix / HOUR).saturating_sub(RETENTION_HOURS);
-        let over: usize =
+        let expired: usize =
             self.hours.iter().take_while(|(hour, _)| *hour < since).map(|(_, count)| count).sum();
-        self.dedup_keys.iter().skip(over).any(|other| *other == dedup_key.0)
+        self.dedup_keys.iter().skip(expired).any(|other| *other == dedup_key.0)
     }
 
     /// Remembers an accepted message. `at` is in milliseconds since 1970 UTC.
@@ -159,7 +159,7 @@ impl DedupCache {
         }
     }
 
-    /// Notes an error for a message that had already arrived.
+    /// Records an error for a message that was already delivered.
     pub(crate) fn on_late_error(&mut self, error: &Stanza) {
         let Some(rejected) = rejection_key(error.from(), error.id()) else { return };
         if self.rejected.len() >= REJECTED_MAX {
@@ -168,7 +168,7 @@ impl DedupCache {
         self.rejected.push_back(rejected);
     }
 
-    /// True if an error came for this message after it had arrived. It may then be sent again, once for each error.
+    /// True if an error was received for this message after its delivery. It may then be resent, once for each error.
     pub(crate) fn take_rejected(&mut self, stanza: &Stanza) -> bool {
         let Some(rejected) = rejection_key(stanza.to(), stanza.id()) else { return false };
         let at = self.rejected.iter().position(|other| *other == rejected);
@@ -182,7 +182,7 @@ impl DedupCache {
         while self.take(dedup_key) {}
     }
 
-    /// Removes the oldest entry with this mark. Returns whether there was one.
+    /// Removes the oldest entry with this dedup key. Returns whether there was one.
     pub(super) fn take(&mut self, dedup_key: DedupKey) -> bool {
         let Some(at) = self.dedup_keys.iter().position(|other| *other == dedup_key.0) else { return false };
         self.dedup_keys.remove(at);
@@ -199,7 +199,7 @@ impl DedupCache {
         true
     }
 
-    /// Restores the marks from the records. A record that cannot be read is ignored. Outdated records are deleted
+    /// Restores the dedup keys from the records. A record that cannot be read is ignored. Outdated records are deleted
     /// with the next write.
     pub(crate) fn recover(&mut self, records: &[StoredRecord]) {
         for record in records {
@@ -216,7 +216,7 @@ impl DedupCache {
         }
     }
 
-    /// Stores the marks of messages that leave the log.
+    /// Stores the dedup keys of messages that are removed from the log.
     pub(crate) fn record(&mut self, now: Now, dedup_keys: &[DedupKey], effects: &mut Effects) {
         let Some(last) = dedup_keys.len().checked_sub(1) else { return };
         for (index, dedup_key) in dedup_keys.iter().enumerate() {
@@ -275,7 +275,7 @@ mod tests {
         DedupKey(number.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
-    /// The records after these effects.
+    /// Applies the writes of these effects to the records.
     fn apply(records: &mut Vec<StoredRecord>, effects: &Effects) {
         for write in effects.writes() {
             match write {
@@ -290,8 +290,8 @@ mod tests {
         records.sort_by(|one, other| one.key.cmp(&other.key));
     }
 
-    /// The stored marks equal those in memory, whatever the clock does, and however many are added at once. They last
-    /// for a day, up to the limit.
+    /// The stored dedup keys equal those in memory, whatever the clock does, and however many are added at once. They
+    /// last for a day, up to the limit.
     #[test]
     fn records_restore_remembered_messages() {
         let steps: &[&[u64]] = &[&[0, 1], &[100, 90, 101], &[u64::MAX / HOUR, 3], &[5, 5, 5, 29, 30]];
@@ -306,8 +306,8 @@ mod tests {
                     let dedup_keys: Vec<DedupKey> = (sent..sent + batch).map(dedup_key).collect();
                     sent += batch;
                     let mut effects = Effects::new();
-                    for mark in dedup_keys.iter() {
-                        dedup_cache.add(at(*hour).unix, *mark);
+                    for key in dedup_keys.iter() {
+                        dedup_cache.add(at(*hour).unix, *key);
                     }
                     dedup_cache.record(at(*hour), &dedup_keys, &mut effects);
                     apply(&mut records, &effects);
@@ -335,8 +335,8 @@ mod tests {
         for first in (0..sent).step_by(16) {
             let mut effects = Effects::new();
             let dedup_keys: Vec<DedupKey> = (first..first + 16).map(dedup_key).collect();
-            for mark in dedup_keys.iter() {
-                dedup_cache.add(at(1).unix, *mark);
+            for key in dedup_keys.iter() {
+                dedup_cache.add(at(1).unix, *key);
             }
             dedup_cache.record(at(1), &dedup_keys, &mut effects);
             apply(&mut records, &effects);
@@ -354,7 +354,7 @@ mod tests {
         let mut loaded = DedupCache::default();
         loaded.recover(&records);
         assert!(has(&loaded, DEDUP_KEYS_MAX));
-        // After a day, only the last mark is left.
+        // After a day, only the last dedup key is left.
         let mut effects = Effects::new();
         dedup_cache.add(at(26).unix, dedup_key(sent));
         dedup_cache.record(at(26), &[dedup_key(sent)], &mut effects);

@@ -6,8 +6,9 @@
 //!
 //! - `way='own'`: both, a message to oneself.
 //! - `way='said' by='…'`: a message in this room, and its author.
-//! - `answers='…'`: the entry is the error for the message with this mark, or that message as a listener has changed it.
-//! - `archive='1'`: the entry stays after it is settled, and clients may ask for it.
+//! - `answers='…'`: the entry is the error for the message with this dedup key, or that message as a listener has
+//!   changed it.
+//! - `archive='1'`: the entry stays after it is settled, and clients may query it.
 //! - `same='…'`: the entry with this number has the same message, for another client.
 //! - `alias='…'`: the id that an imported message had at its old server, percent-encoded.
 //! - `watch='1'`: a webhook gets an event if no client acknowledges the message.
@@ -57,7 +58,7 @@ pub(crate) struct LogEntry {
     pub at: u64,
     /// The direction: from this user, or for this user.
     pub direction: EntryDirection,
-    /// For an error: the mark of the message that it answers. For a changed message: the mark of the original.
+    /// For an error: the dedup key of the message that it rejects. For a changed message: that of the original.
     pub original_key: Option<DedupKey>,
     /// True if the entry stays in the log after it is settled.
     pub is_archived: bool,
@@ -150,7 +151,7 @@ impl LogEntry {
         }
     }
 
-    /// The error for the message with this mark. It goes to the client that sent the message.
+    /// The error for the message with this dedup key. It is sent to the client that sent the message.
     pub(crate) fn error_reply(now: Now, error: Stanza, dedup_key: Option<DedupKey>) -> Self {
         Self {
             original_key: dedup_key,
@@ -167,23 +168,24 @@ impl LogEntry {
         }
     }
 
-    /// As it is appended to the log.
+    /// The write that appends this entry to the log.
     pub(crate) fn to_append(&self, id: LogId) -> LogAppend {
         let contact = self.is_archived.then(|| self.contact()).flatten();
         LogAppend { id, contact, value: self.to_bytes() }
     }
 
-    /// As it is stored.
+    /// Serialises the entry for the store.
     pub(crate) fn to_bytes(&self) -> Bytes {
         let mut out = Vec::with_capacity(self.stanza.size() + 224);
-        let (direction, whom, stream_position) = match &self.direction {
+        let (direction, targets, stream_position) = match &self.direction {
             EntryDirection::Out(stream_position) => ("out", None, *stream_position),
-            EntryDirection::In(whom) => ("in", Some(*whom), None),
-            EntryDirection::ToSelf(whom, stream_position) => ("own", Some(*whom), *stream_position),
+            EntryDirection::In(targets) => ("in", Some(*targets), None),
+            EntryDirection::ToSelf(targets, stream_position) => ("own", Some(*targets), *stream_position),
             EntryDirection::Groupchat(_) => ("said", None, None),
         };
-        let mut push = |parts: &[&str]| parts.iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
-        push(&["<log:entry xmlns:log='", NS, "' xmlns='", ns::CLIENT, "' v='1'"]);
+        for part in ["<log:entry xmlns:log='", NS, "' xmlns='", ns::CLIENT, "' v='1'"] {
+            out.extend_from_slice(part.as_bytes());
+        }
         // No value has a character that would have to be escaped, and a bare JID neither (RFC 7622 3.3.1).
         let mut attribute = |name: &str, value: Option<&dyn Display>| {
             let Some(value) = value else { return };
@@ -193,7 +195,7 @@ impl LogEntry {
             let _ = write!(out, "{value}");
             out.push(b'\'');
         };
-        let whom = whom.map(|whom| match whom {
+        let targets = targets.map(|targets| match targets {
             TargetResources::Any => "any",
             TargetResources::Addressed => "named",
             TargetResources::Device => "device",
@@ -201,7 +203,7 @@ impl LogEntry {
         attribute("at", Some(&self.at));
         attribute("way", Some(&direction));
         attribute("archive", self.is_archived.then_some(&"1"));
-        attribute("to", as_display(&whom));
+        attribute("to", as_display(&targets));
         attribute(
             "by",
             if let EntryDirection::Groupchat(person) = &self.direction { Some(person) } else { None },
@@ -233,7 +235,7 @@ impl LogEntry {
         unescape(raw_attribute(bytes, "alias")?)
     }
 
-    /// Reads what `to_bytes` wrote.
+    /// Parses the format that `to_bytes` writes.
     ///
     /// # Errors
     /// The bytes are no entry, or have an unknown version.
@@ -248,7 +250,7 @@ impl LogEntry {
         let at = entry_header.at.and_then(|at| at.parse().ok()).ok_or(EntryParseError)?;
         let stream = entry_header.stream.and_then(StreamId::parse);
         let stream_position = stream.zip(entry_header.count.and_then(|count| count.parse().ok()));
-        let whom = match entry_header.to {
+        let targets = match entry_header.to {
             Some("any") => Ok(TargetResources::Any),
             Some("named") => Ok(TargetResources::Addressed),
             Some("device") => Ok(TargetResources::Device),
@@ -256,8 +258,8 @@ impl LogEntry {
         };
         let direction = match entry_header.way {
             Some("out") => EntryDirection::Out(stream_position),
-            Some("in") => EntryDirection::In(whom?),
-            Some("own") => EntryDirection::ToSelf(whom?, stream_position),
+            Some("in") => EntryDirection::In(targets?),
+            Some("own") => EntryDirection::ToSelf(targets?, stream_position),
             Some("said") => EntryDirection::Groupchat(
                 entry_header.by.and_then(|by| BareJid::parse(by).ok()).ok_or(EntryParseError)?,
             ),

@@ -1,5 +1,5 @@
-//! The last forward that was decided for each sender. A forward is decided once, and each repeat gets the same
-//! answer.
+//! The last forward that was decided for each sender. A forward is decided once, and each duplicate gets the same
+//! outcome.
 
 use super::ReliableDelivery;
 use crate::{Hosts, stored};
@@ -15,8 +15,8 @@ use stentor_xmpp::{Jid, StanzaCondition};
 pub(crate) const SEEN: Collection = Collection("seen");
 /// Senders whose last forward is remembered.
 const SENDERS_MAX: usize = 10_000;
-/// The number of refusals that are remembered for one sender. An account can have fewer messages under way, so it
-/// never asks again about older ones.
+/// The number of refusals that are remembered for one sender. An account's limit of messages in flight is lower, so it
+/// never retries older ones.
 const REJECTED_MAX: usize = 2_048;
 
 /// The last decided forward of each sender.
@@ -30,12 +30,12 @@ pub(super) struct ForwardHistory {
 struct LastForward {
     v: u8,
     id: u64,
-    /// Refused forwards whose sender may not have the answer yet. A repeat gets the same answer.
+    /// Refused forwards whose sender may not have the outcome yet. A duplicate gets the same outcome.
     refused: Vec<(u64, String)>,
 }
 
 impl ForwardHistory {
-    /// Removes and returns the senders with the oldest ids, which are the least likely to repeat. If one does, a
+    /// Removes and returns the senders with the oldest ids, which are the least likely to retry. If one does, a
     /// message arrives twice, but none is lost.
     fn evict_oldest(&mut self) -> Vec<EntityKey> {
         let last = eviction_threshold(self.last.values().map(|last| last.id).collect());
@@ -46,8 +46,8 @@ impl ForwardHistory {
 /// The greatest of the oldest tenth of these ids. If a full list of senders loses that many at once, and not one for
 /// each new sender, few new senders cost a pass over the list.
 pub(crate) fn eviction_threshold(mut ids: Vec<u64>) -> u64 {
-    let place = ids.len() / 10;
-    if ids.is_empty() { 0 } else { *ids.select_nth_unstable(place).1 }
+    let index = ids.len() / 10;
+    if ids.is_empty() { 0 } else { *ids.select_nth_unstable(index).1 }
 }
 
 impl ReliableDelivery {
@@ -64,7 +64,7 @@ impl ReliableDelivery {
         }
     }
 
-    /// The answer to a forward that must not be decided, since it was decided before, or the one before it is
+    /// The outcome for a forward that must not be decided, since it was decided before, or the one before it is
     /// missing. `None` if the forward is to be decided.
     pub(crate) fn known_outcome(&self, name: &ForwardId, previous: Option<LogId>) -> Option<ForwardOutcome> {
         if self.injected_bugs.is_enabled(InjectedBugs::SKIP_THE_DEDUPE) {
@@ -95,7 +95,7 @@ impl ReliableDelivery {
         self.confirm(name, outcome, effects);
     }
 
-    /// Only stores the outcome.
+    /// Stores the outcome of a forward without sending it.
     pub(crate) fn record_outcome(
         &mut self,
         name: &ForwardId,
@@ -118,7 +118,7 @@ impl ReliableDelivery {
         }
         if let ForwardOutcome::Rejected(error) = outcome {
             // This record is written with each message. Without a limit it would grow for a sender that always has
-            // messages under way.
+            // messages in flight.
             let excess = (last.refused.len() + 1).saturating_sub(REJECTED_MAX);
             last.refused.drain(..excess);
             last.refused.push((name.id.0, error.condition.name().to_owned()));
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(decide(SENDERS_MAX + 1), (SENDERS_MAX - tenth, false, true));
     }
 
-    /// Also for a sender that always has messages under way.
+    /// The limit also holds for a sender that always has messages in flight.
     #[test]
     fn refusals_are_bounded() {
         let user = |jid| EntityKey::User(BareJid::parse(jid).unwrap());

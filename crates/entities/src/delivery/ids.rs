@@ -1,8 +1,8 @@
-//! The ids of a log. They always grow, also when the clock goes back or the entity is removed and made again, since
-//! recipients recognise a repeat by its id.
+//! The ids of a log. They always grow, even when the clock goes back or the entity is removed and recreated, since
+//! recipients detect a duplicate by its id.
 //!
-//! An id is never less than the [first](first_id_at) of its entry's time, so that the store can find entries by time. But
-//! it is not that time: after a clock was ahead, ids stay ahead. The log has a record of the greatest *lead*.
+//! An id is never less than the [first](first_id_at) of its entry's time, so that the store can find entries by time.
+//! But it is not that time: after a clock was ahead, ids stay ahead. The log has a record of the greatest *skew*.
 
 use super::ReliableDelivery;
 use crate::stored;
@@ -12,16 +12,16 @@ use stentor_engine::{Effects, LOG, LogAppend, LogId};
 
 /// The last millisecond that has ids. It is after the year 10,000.
 const TIME_MAX: u64 = 1 << 48;
-/// The record of [`LOG`] with the lead.
+/// The record of [`LOG`] with the skew.
 pub(super) const SKEW_RECORD: &str = "lead";
-/// A lead in milliseconds that needs no record. The clocks of members differ a little.
+/// A skew in milliseconds that needs no record. The clocks of members differ a little.
 const SKEW_TOLERANCE: u64 = 1_024;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LogIdAllocator {
     /// The last id used.
     tail: LogId,
-    /// No id is ahead of its entry's time by more than two to the power of this, in milliseconds. Zero without a record.
+    /// The maximum skew is two to the power of this, in milliseconds. Zero without a record.
     skew_bits: u8,
     is_skew_changed: bool,
     /// True if somebody may remember an id.
@@ -41,7 +41,7 @@ struct StoredIdSkew {
     milliseconds: u64,
 }
 
-/// The least power of two that is not less than this number.
+/// The exponent of the least power of two that is not less than this number.
 fn bits(milliseconds: u64) -> u8 {
     milliseconds.min(TIME_MAX).next_power_of_two().ilog2() as u8
 }
@@ -57,9 +57,9 @@ impl ReliableDelivery {
         self.ids.tail = self.ids.tail.next().max(first_id_at(unix));
         self.ids.is_used = true;
         self.unsettled.is_used = true;
-        let lead = id_timestamp(self.ids.tail).saturating_sub(unix);
-        if lead > self.max_id_skew() {
-            self.ids.skew_bits = bits(lead);
+        let skew = id_timestamp(self.ids.tail).saturating_sub(unix);
+        if skew > self.max_id_skew() {
+            self.ids.skew_bits = bits(skew);
             self.ids.is_skew_changed = true;
         }
         self.ids.tail
@@ -87,7 +87,7 @@ impl ReliableDelivery {
         }
     }
 
-    /// The most milliseconds by which an id is ahead of its entry's time.
+    /// The maximum number of milliseconds by which an id is ahead of its entry's time.
     pub(crate) fn max_id_skew(&self) -> u64 {
         SKEW_TOLERANCE.max(1 << self.ids.skew_bits)
     }
@@ -97,7 +97,7 @@ impl ReliableDelivery {
             bits(stored::decode::<StoredIdSkew>(value).map_or(TIME_MAX, |id_skew| id_skew.milliseconds));
     }
 
-    /// Stores the lead if it has grown. An entity with an archive calls this at the end of each event.
+    /// Stores the skew if it has grown. An entity with an archive calls this at the end of each event.
     pub(crate) fn record_skew(&mut self, effects: &mut Effects) {
         if std::mem::take(&mut self.ids.is_skew_changed) {
             let id_skew = StoredIdSkew { v: 1, milliseconds: self.max_id_skew() };

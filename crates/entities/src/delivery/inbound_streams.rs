@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use stentor_engine::{CommandReply, Effects, InboundDelivery, InjectedBugs, StoreWrite};
 use stentor_xmpp::Jid;
 
-/// Domains that are remembered. If the one that has been silent longest still repeats a stanza, that arrives twice.
+/// Domains that are remembered. If the least recently active one is evicted and retries a stanza, that arrives twice.
 const DOMAINS_MAX: usize = 2_000;
 /// Streams of one domain that are remembered. A server has one at a time, and an older one that is being finished.
 /// A component can have as many connections.
@@ -32,7 +32,7 @@ impl ConstEmpty for InboundStreams {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct DomainStreams {
     v: u8,
-    /// The name of each stream, and the number of its last stanza. The stream that was used last comes last.
+    /// The id of each stream, and the number of its last stanza. The most recently used stream is last.
     streams: Vec<(u64, u64)>,
     /// [`InboundStreams::count`] at its last stanza.
     #[serde(skip)]
@@ -53,14 +53,14 @@ impl ReliableDelivery {
         }
     }
 
-    /// The answer to a stanza that must not be handled, since it was handled before, or the one before it is missing.
+    /// The reply to a stanza that must not be handled, since it was handled before, or the one before it is missing.
     /// If it is `None`, handle the stanza, and call [`ReliableDelivery::record_inbound`].
     pub(crate) fn check_inbound(&self, delivery: &InboundDelivery) -> Option<CommandReply> {
         if self.injected_bugs.is_enabled(InjectedBugs::SKIP_THE_DEDUPE) {
             return None;
         }
         let mut streams =
-            self.inbound_streams.domains.get(domain(delivery)).into_iter().flat_map(|it| &it.streams);
+            self.inbound_streams.domains.get(domain(delivery)).into_iter().flat_map(|known| &known.streams);
         let last = streams.find(|(stream, _)| *stream == delivery.stream).map_or(0, |(_, last)| *last);
         if delivery.number <= last {
             return Some(CommandReply::Done);
@@ -68,7 +68,7 @@ impl ReliableDelivery {
         delivery.previous.is_some_and(|previous| previous > last).then_some(CommandReply::Failed)
     }
 
-    /// Remembers a stanza that was handled with these effects. Returns the answer to its stream.
+    /// Records a stanza that was handled with these effects. Returns the reply to its stream.
     pub(crate) fn record_inbound(
         &mut self,
         delivery: &InboundDelivery,
@@ -79,9 +79,9 @@ impl ReliableDelivery {
         let InboundStreams { domains, count } = &mut *self.inbound_streams;
         let domain = domain(delivery);
         if !domains.contains_key(domain) {
-            let oldest =
-                domains.iter().filter(|_| domains.len() >= DOMAINS_MAX).min_by_key(|(_, it)| it.last_used);
-            if let Some(oldest) = oldest.map(|(oldest, _)| oldest.clone())
+            if domains.len() >= DOMAINS_MAX
+                && let Some(oldest) =
+                    domains.iter().min_by_key(|(_, streams)| streams.last_used).map(|(name, _)| name.clone())
                 && domains.remove(&oldest).is_some_and(|streams| streams.is_stored)
             {
                 effects.delete(SEEN, oldest);

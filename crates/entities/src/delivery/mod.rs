@@ -1,15 +1,15 @@
-//! Reliable mail between entities. A message stays in the sender's log until the recipient has confirmed it. Until
-//! then it is forwarded again. The recipient accepts it only once.
+//! Reliable delivery between entities. A message stays in the sender's log until the recipient has confirmed it. Until
+//! then it is retransmitted. The recipient accepts it only once.
 //!
-//! An entity has one [`ReliableDelivery`]. It passes events to it, and gets back what it has to decide. The mail never calls the
-//! entity. It manages:
+//! An entity has one [`ReliableDelivery`]. It passes events to it, and gets back what it has to decide.
+//! `ReliableDelivery` never calls the entity. It manages:
 //!
 //! - the ids of the entity's log ([`ids`])
 //! - which entries are not settled ([`unsettled`])
 //! - sent messages that are not confirmed ([`outbox`])
 //! - the last message that was decided for each sender ([`forward_history`])
 //! - the last stanza that was handled from each stream of another server ([`inbound_streams`])
-//! - marks, which identify messages that clients send again ([`dedup`])
+//! - dedup keys, which identify messages that clients send again ([`dedup`])
 
 mod dedup;
 pub(crate) mod entry;
@@ -46,7 +46,7 @@ pub(crate) struct ReliableDelivery {
 }
 
 impl ReliableDelivery {
-    /// The mail of the entity with this key, before its first message.
+    /// The delivery state of the entity with this key, before its first message.
     pub(crate) fn new(key: EntityKey, injected_bugs: InjectedBugs) -> Self {
         let outbox = Outbox::default();
         let dedup_cache = LazyBox::default();
@@ -66,7 +66,7 @@ impl ReliableDelivery {
         }
     }
 
-    /// Empty mail for an entity that starts again after its end. Its log is empty, but new messages must not reuse
+    /// Empty state for an entity that starts again after its end. Its log is empty, but new messages must not reuse
     /// the ids of old ones: their receivers remember those ids, and the clock may stand still or go back.
     pub(crate) fn reset(&self) -> Self {
         Self { ids: self.ids.reset(), ..Self::new(self.key.clone(), self.injected_bugs) }

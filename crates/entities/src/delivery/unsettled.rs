@@ -5,7 +5,7 @@
 //! further write. The runs shrink with the writes that settle entries.
 //!
 //! A third record says how far retention has checked the log. So an old entry that cannot be removed yet does not make
-//! its owner due again each day. When such an entry is settled, the record goes.
+//! its owner due again each day. When such an entry is settled, the record is deleted.
 
 use super::ReliableDelivery;
 use super::ids::SKEW_RECORD;
@@ -69,7 +69,7 @@ impl ReliableDelivery {
                 CHECKED_RECORD => {
                     let before = stored::decode::<serde_json::Value>(&record.value);
                     self.unsettled.checked =
-                        LogId(before.and_then(|it| it.get("before")?.as_u64()).unwrap_or_default());
+                        LogId(before.and_then(|json| json.get("before")?.as_u64()).unwrap_or_default());
                 }
                 SKEW_RECORD => self.recover_skew(&record.value),
                 OPEN_RECORD => {
@@ -84,7 +84,7 @@ impl ReliableDelivery {
     }
 
     /// Marks an archived entry as settled. It stays in the log, but is not loaded again. `has_open` reports open
-    /// entries that the mail does not manage.
+    /// entries that reliable delivery does not manage.
     pub(crate) fn mark_settled(&mut self, id: LogId, has_open: impl Fn(&RangeInclusive<LogId>) -> bool) {
         let outbox = &self.outbox;
         self.unsettled.close(id, |range| has_open(&range) || outbox.has_open(&range));
@@ -123,7 +123,7 @@ impl ReliableDelivery {
         }
     }
 
-    /// True if an entry of the outbox is under way, or its end is not stored yet.
+    /// True if an entry of the outbox is in flight, or its confirmation is not stored yet.
     pub(crate) fn is_unsettled(&self, id: LogId) -> bool {
         self.outbox.has_open(&(id..=id))
     }

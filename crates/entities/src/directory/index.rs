@@ -1,7 +1,7 @@
 //! The records that are derived from a directory's listings: the public list, further indexes, and the counts.
 //!
-//! Older stores have only the listings. The index is then built in portions, in the order of the names. Each portion
-//! is one write, which also stores the position. A listing beyond the position is indexed when its portion comes.
+//! Older stores have only the listings. The index is then built in batches, in the order of the names. Each batch is
+//! one write, which also stores the position. A listing beyond the position is indexed with its batch.
 
 use super::{LISTINGS, PUBLIC_LISTINGS, parse_listings, query_after};
 use crate::stored;
@@ -14,12 +14,13 @@ use stentor_engine::{Collection, Effects, StoreQuery, StoredRecord};
 const STATE: (Collection, &str) = (Collection("directory"), "state");
 /// Listings that one write indexes.
 const BATCH_SIZE: usize = 200;
-/// The token of the timer that continues the build after the store has failed. The entity then calls [`DirectoryIndex::resume`].
+/// The token of the timer that continues the build after the store has failed. The entity then calls
+/// [`DirectoryIndex::resume`].
 pub(crate) const BUILD_TIMER: u64 = 0;
-/// Milliseconds until then.
+/// Milliseconds until the build is retried after the store has failed.
 const BUILD_RETRY_DELAY: u64 = 10_000;
 
-/// How a room or a node is listed.
+/// The directory listing of a room or a node.
 pub(crate) trait DirectoryEntry: Serialize + DeserializeOwned + PartialEq {
     /// True if everybody may see it.
     fn is_public(&self) -> bool;
@@ -49,7 +50,7 @@ pub(crate) struct DirectoryIndex {
 }
 
 impl DirectoryIndex {
-    /// The questions whose answers [`DirectoryIndex::recover`] needs.
+    /// The queries whose results [`DirectoryIndex::recover`] needs.
     pub(crate) fn queries() -> [StoreQuery; 2] {
         [
             StoreQuery::RecordsByKey { collection: STATE.0, keys: vec![STATE.1.into()] },
@@ -69,7 +70,7 @@ impl DirectoryIndex {
         self.state.is_built
     }
 
-    /// True if the build is under way, and not paused.
+    /// True if the build is in progress, and not paused.
     pub(crate) fn is_building(&self) -> bool {
         !self.state.is_built && !self.is_paused
     }
@@ -89,18 +90,19 @@ impl DirectoryIndex {
         self.state.is_built.then_some(self.state.public)
     }
 
-    /// The question for the next portion of the build, if it is under way.
+    /// The query for the next batch of the build, if it is in progress.
     pub(crate) fn next_batch_query(&self) -> Option<StoreQuery> {
         self.is_building().then(|| query_after(LISTINGS, self.state.built_to.as_deref(), BATCH_SIZE))
     }
 
-    /// Indexes the answer to [`DirectoryIndex::next_batch_query`]. No listing may have changed since that question.
+    /// Indexes the result of [`DirectoryIndex::next_batch_query`]. No listing may have changed since that query.
     pub(crate) fn index_batch<L: DirectoryEntry>(&mut self, batch: &[StoredRecord], effects: &mut Effects) {
         for (name, listing) in parse_listings::<L>(batch) {
             self.write_derived(&name, None, Some(&listing), effects);
         }
         self.state.is_built = batch.len() < BATCH_SIZE;
-        self.state.built_to = batch.last().filter(|_| !self.state.is_built).map(|last| last.key.clone());
+        self.state.built_to =
+            if self.state.is_built { None } else { batch.last().map(|last| last.key.clone()) };
         self.is_changed = true;
     }
 
@@ -158,11 +160,12 @@ impl DirectoryIndex {
         self.state.all = (all + usize::from(after.is_some())).saturating_sub(before.is_some().into());
         self.state.public = (public + usize::from(!new.is_empty())).saturating_sub((!old.is_empty()).into());
         self.is_changed |= (all, public) != (self.state.all, self.state.public);
-        for (collection, key) in old.keys().filter(|place| !new.contains_key(place)) {
+        for (collection, key) in old.keys().filter(|location| !new.contains_key(location)) {
             effects.delete(*collection, key.as_str());
         }
-        for (place, value) in new.into_iter().filter(|(place, value)| old.get(place) != Some(value)) {
-            effects.put(place.0, place.1, value);
+        for (location, value) in new.into_iter().filter(|(location, value)| old.get(location) != Some(value))
+        {
+            effects.put(location.0, location.1, value);
         }
     }
 

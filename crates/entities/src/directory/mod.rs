@@ -1,9 +1,9 @@
 //! The parts that the directories of rooms and of nodes share. A directory is in the store, and its service loads
 //! none of it. Each request and each report reads the records that it touches.
 //!
-//! - [`ReportQueue`] collects the mail of rooms or nodes in batches. One question reads what a batch replaces.
+//! - [`ReportQueue`] collects the reports of rooms or nodes in batches. One query reads what a batch replaces.
 //! - [`DirectoryIndex`] keeps the list of public entries and the counts. It builds them for a store that has none.
-//! - [`RequestQueue`] holds requests until the reports before them are applied, and the store has answered.
+//! - [`RequestQueue`] holds requests until the reports before them are applied, and the store has responded.
 //! - [`DirectoryPager`] reads one page.
 
 mod index;
@@ -25,7 +25,7 @@ pub(crate) const LISTINGS: Collection = Collection("listed");
 /// Copies of the public ones. So a page of these costs the same, however many are hidden.
 pub(crate) const PUBLIC_LISTINGS: Collection = Collection("public");
 
-/// The question for these records. `None` if there are no names.
+/// The query for these records. `None` if there are no names.
 pub(crate) fn query_by_names<T: Into<Box<str>>>(
     collection: Collection,
     keys: impl IntoIterator<Item = T>,
@@ -36,14 +36,14 @@ pub(crate) fn query_by_names<T: Into<Box<str>>>(
     (!keys.is_empty()).then_some(StoreQuery::RecordsByKey { collection, keys })
 }
 
-/// The question for the first records between two names.
+/// The query for the first records between two names.
 pub(crate) fn query_between(collection: Collection, after: &str, before: &str, limit: usize) -> StoreQuery {
     let after = Some(after.into());
     let before = Some(before.into());
     StoreQuery::RecordsBetween { collection, after, before, is_backward: false, limit: query_limit(limit) }
 }
 
-/// The question for the first records, or for those after a name.
+/// The query for the first records, or for those after a name.
 pub(crate) fn query_after(collection: Collection, after: Option<&str>, limit: usize) -> StoreQuery {
     StoreQuery::Records { collection, after: after.map(Into::into), limit: query_limit(limit) }
 }
@@ -52,7 +52,7 @@ fn query_limit(limit: usize) -> u32 {
     u32::try_from(limit).unwrap_or(u32::MAX)
 }
 
-/// The records of each answer. `None` if the store has failed.
+/// The records of each query result. `None` if the store has failed.
 pub(crate) fn records(query_result: Vec<QueryResult>) -> Option<Vec<Vec<StoredRecord>>> {
     let records = |query_result| match query_result {
         QueryResult::Records(records) => Some(records),

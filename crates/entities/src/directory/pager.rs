@@ -32,7 +32,7 @@ impl PageSource {
 #[derive(Debug)]
 pub(crate) struct DirectoryPager<L> {
     source: PageSource,
-    /// The bounds move with each portion.
+    /// The bounds move with each batch.
     page: RsmRequest<Box<str>>,
     /// True if the request has no lower bound, and no upper bound.
     is_unbounded: (bool, bool),
@@ -47,12 +47,12 @@ impl<L: DirectoryEntry> DirectoryPager<L> {
         Self { source, page: rsm_request, is_unbounded, entries: Vec::new(), has_more: false }
     }
 
-    /// One more than fits shows whether there are others.
+    /// The query limit. Reading one more than fits in the page shows whether there are further entries.
     fn limit(&self) -> usize {
         if self.source == PageSource::Filtered { BATCH_SIZE } else { self.page.max + 1 }
     }
 
-    /// The next question to the store.
+    /// The next store query.
     pub(crate) fn query(&self) -> StoreQuery {
         let collection = match self.source {
             PageSource::Indexed(collection) => collection,
@@ -65,7 +65,7 @@ impl<L: DirectoryEntry> DirectoryPager<L> {
         StoreQuery::RecordsBetween { collection, after, before, is_backward, limit }
     }
 
-    /// Takes the answer to [`DirectoryPager::query`]. Returns whether the page is complete.
+    /// Adds the result of [`DirectoryPager::query`]. Returns whether the page is complete.
     pub(crate) fn add_records(&mut self, records: &[StoredRecord]) -> bool {
         let read = records
             .iter()
@@ -79,7 +79,7 @@ impl<L: DirectoryEntry> DirectoryPager<L> {
         self.has_more || records.len() < self.limit()
     }
 
-    /// True if the list goes on beyond the page.
+    /// True if the list continues beyond the page.
     pub(crate) fn has_more(&self) -> bool {
         self.has_more
     }
@@ -93,7 +93,8 @@ impl<L: DirectoryEntry> DirectoryPager<L> {
         // 2.2: the position of a page is optional. In the middle of the list, it would take a walk from its start.
         let is_first = self.is_unbounded.0 && !(self.page.is_backward && self.has_more);
         let is_last = self.is_unbounded.1 && (self.page.is_backward || !self.has_more);
-        let before_last = count.filter(|_| is_last).map(|count| count.saturating_sub(self.entries.len()));
+        let before_last =
+            if is_last { count.map(|count| count.saturating_sub(self.entries.len())) } else { None };
         let mut set = ElementBuilder::new("set", RESULT_SETS);
         if let Some(((first, _), (last, _))) = self.entries.first().zip(self.entries.last()) {
             set = set.open("first", RESULT_SETS);

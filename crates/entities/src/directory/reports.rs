@@ -1,8 +1,8 @@
-//! Mail that waits for the store. A service must know what a report replaces, and whether it is a repeat. It reads
-//! both for a batch of reports, and applies them in one write. Only one batch is under way, so its rows are current.
+//! Reports that wait for the store. A service must know what a report replaces, and whether it is a duplicate. It reads
+//! both for a batch of reports, and applies them in one write. Only one batch is in flight, so its rows are current.
 //!
 //! The record of a sender's last report stays when the room or node ends, like the last id of its log. Otherwise, a
-//! late repeat could list it again.
+//! late duplicate could list it again.
 
 use super::{query_by_names, records};
 use crate::delivery::{ReliableDelivery, SEEN};
@@ -11,10 +11,10 @@ use stentor_engine::{ForwardedStanza, QueryResult, StoreQuery, StoredRecord};
 
 /// Reports in one batch.
 const BATCH_MAX: usize = 256;
-/// Reports that wait for a batch. Further ones are not confirmed, so their senders repeat them.
+/// Reports that wait for a batch. Further ones are not confirmed, so their senders retry them.
 const QUEUED_MAX: usize = 16_384;
 
-/// The reports that wait, and the batch that is under way.
+/// The queued reports, and the batch in flight.
 #[derive(Debug, Default)]
 pub(crate) struct ReportQueue {
     queued: VecDeque<ForwardedStanza>,
@@ -26,7 +26,7 @@ pub(crate) struct ReportQueue {
 #[derive(Debug)]
 struct ReportBatch {
     reports: Vec<ForwardedStanza>,
-    /// For each question of the service: whether it was asked.
+    /// For each of the service's optional queries: whether it was sent.
     is_queried: Vec<bool>,
     seen: Vec<StoredRecord>,
 }
@@ -39,12 +39,12 @@ impl ReportQueue {
         }
     }
 
-    /// True if nothing waits, and no batch is under way.
+    /// True if nothing is queued, and no batch is in flight.
     pub(crate) fn is_empty(&self) -> bool {
         self.queued.is_empty() && self.batch.is_none()
     }
 
-    /// True if a batch is under way.
+    /// True if a batch is in flight.
     pub(crate) fn is_busy(&self) -> bool {
         self.batch.is_some()
     }
@@ -65,7 +65,7 @@ impl ReportQueue {
         self.queued.iter().take(BATCH_MAX)
     }
 
-    /// Begins the next batch, with the service's own questions. No batch may be under way. Returns all questions.
+    /// Begins the next batch, with the service's own queries. No batch may be in flight. Returns all queries.
     pub(crate) fn begin_batch<const N: usize>(
         &mut self,
         queries: [Option<StoreQuery>; N],
@@ -77,17 +77,20 @@ impl ReportQueue {
         queries.into_iter().flatten().chain(seen).collect()
     }
 
-    /// Takes the store's answer. Returns the records for each of the service's questions that was asked. `None` if the
+    /// Takes the query results. Returns the records for each of the service's queries that was sent. `None` if the
     /// store has failed.
     pub(crate) fn on_query_result<const N: usize>(
         &mut self,
         query_result: Vec<QueryResult>,
     ) -> Option<[Option<Vec<StoredRecord>>; N]> {
         let batch = self.batch.as_mut()?;
-        let mut answers = records(query_result)?.into_iter();
-        let own: Vec<_> =
-            batch.is_queried.iter().map(|is_queried| is_queried.then(|| answers.next()).flatten()).collect();
-        batch.seen = answers.next().unwrap_or_default();
+        let mut results = records(query_result)?.into_iter();
+        let own: Vec<_> = batch
+            .is_queried
+            .iter()
+            .map(|is_queried| if *is_queried { results.next() } else { None })
+            .collect();
+        batch.seen = results.next().unwrap_or_default();
         own.try_into().ok()
     }
 
@@ -97,16 +100,16 @@ impl ReportQueue {
         self.finished += reports.len() as u64;
         delivery.unload_history();
         for sender in reports.iter().map(|stanza| &stanza.name.sender) {
-            // The question had the names in order.
-            let place = seen.binary_search_by(|record| (*record.key).cmp(sender.jid().as_str()));
-            if let Some(record) = place.ok().and_then(|place| seen.get(place)) {
+            // The query had the names in sorted order.
+            let index = seen.binary_search_by(|record| (*record.key).cmp(sender.jid().as_str()));
+            if let Some(record) = index.ok().and_then(|index| seen.get(index)) {
                 delivery.recover_sender(sender.clone(), &record.value);
             }
         }
         reports
     }
 
-    /// Ends the batch after the store has failed. The senders repeat its reports.
+    /// Ends the batch after the store has failed. The senders retry its reports.
     pub(crate) fn discard_batch(&mut self) {
         self.finished += self.batch.take().map_or(0, |batch| batch.reports.len() as u64);
     }

@@ -11,14 +11,14 @@ pub(crate) const QUEUED_MAX: usize = 1_000;
 /// Requests that read at a time. Logins need the same readers.
 const CONCURRENT_READS_MAX: usize = 16;
 
-/// What a service continues with when the store has answered.
+/// The continuation that a service runs when the store has responded.
 pub(crate) enum DirectoryQuery<R, S> {
     Request(R),
     /// A step of the service's own work.
     Internal(S),
 }
 
-/// The requests that wait for their turn, and all questions of the service to the store.
+/// The queued requests, and all pending store queries of the service.
 #[derive(Debug)]
 pub(crate) struct RequestQueue<R, S> {
     /// Each with the number of reports before it.
@@ -34,9 +34,9 @@ impl<R, S> Default for RequestQueue<R, S> {
 
 impl<R, S> RequestQueue<R, S> {
     fn in_flight(&self) -> impl Iterator<Item = &R> {
-        self.queries
-            .iter()
-            .filter_map(|query| if let DirectoryQuery::Request(it) = query { Some(it) } else { None })
+        self.queries.iter().filter_map(|query| {
+            if let DirectoryQuery::Request(request) = query { Some(request) } else { None }
+        })
     }
 
     /// The number of requests, waiting or reading.
@@ -58,7 +58,9 @@ impl<R, S> RequestQueue<R, S> {
     pub(crate) fn into_requests(self) -> impl Iterator<Item = R> {
         let all = self.queries.into_all();
         let reading =
-            all.filter_map(|query| if let DirectoryQuery::Request(it) = query { Some(it) } else { None });
+            all.filter_map(
+                |query| if let DirectoryQuery::Request(request) = query { Some(request) } else { None },
+            );
         reading.chain(self.queued.into_iter().map(|(_, request)| request))
     }
 
@@ -67,19 +69,19 @@ impl<R, S> RequestQueue<R, S> {
         self.queued.push_back((report_queue.received_count(), request));
     }
 
-    /// Removes and returns the next request whose turn has come.
+    /// Removes and returns the next request that is ready to run.
     pub(crate) fn pop_ready(&mut self, report_queue: &ReportQueue) -> Option<R> {
         let has_room = self.in_flight().count() < CONCURRENT_READS_MAX;
         let next = self.queued.pop_front_if(|(before, _)| has_room && *before <= report_queue.finished());
         next.map(|(_, request)| request)
     }
 
-    /// Asks the store for a request whose turn has come.
+    /// Queries the store for a request that is ready to run.
     pub(crate) fn query_for_request(&mut self, request: R, queries: Vec<StoreQuery>, effects: &mut Effects) {
         self.queries.query(DirectoryQuery::Request(request), queries, effects);
     }
 
-    /// Asks the store for a step of the service's own work.
+    /// Queries the store for a step of the service's own work.
     pub(crate) fn query_internal(&mut self, step: S, queries: Vec<StoreQuery>, effects: &mut Effects) {
         self.queries.query(DirectoryQuery::Internal(step), queries, effects);
     }

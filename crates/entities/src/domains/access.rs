@@ -1,7 +1,7 @@
-//! What a closed domain refuses, and what tenants keep from each other.
+//! Access checks for closed domains, and the isolation between tenants.
 //!
 //! People of different tenants can write to each other, as with people of another server. They cannot read each other's
-//! directories, and count as strangers wherever an account of this server has more rights than others.
+//! directories, and count as outsiders wherever an account of this server has more rights than others.
 
 use super::DomainState;
 use crate::Hosts;
@@ -42,19 +42,20 @@ impl Hosts {
         service: &str,
         request: &Stanza,
     ) -> Result<(), StanzaCondition> {
-        let is_apart = request.from().is_some_and(|from| self.are_different_tenants(from.domain(), service));
-        if is_apart { Err(StanzaCondition::Forbidden) } else { Ok(()) }
+        let is_other_tenant =
+            request.from().is_some_and(|from| self.are_different_tenants(from.domain(), service));
+        if is_other_tenant { Err(StanzaCondition::Forbidden) } else { Ok(()) }
     }
 
-    /// For a room, a node or a service at `domain`: if its host is closed, answers a request, or an attempt to enter,
+    /// For a room, a node or a service at `domain`: if its host is closed, rejects a request, or an attempt to enter,
     /// with an error. Returns true if it did.
     pub(crate) fn reject_if_closed(&self, domain: &str, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let asks = match stanza.kind() {
+        let is_request = match stanza.kind() {
             StanzaKind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
             StanzaKind::Presence => stanza.presence_type() == PresenceType::Available,
             StanzaKind::Message => false,
         };
-        let is_refused = asks && self.is_closed(domain);
+        let is_refused = is_request && self.is_closed(domain);
         if is_refused && let Some(reply) = stanza.error_reply(closed_error()) {
             self.send(reply, effects);
         }

@@ -1,7 +1,7 @@
 //! The catalog: the entity that stores the domains of the whole server.
 //!
 //! It has a record for each domain, and a log of the latest changes. A member reads the records when it starts, and
-//! then follows the log. The entity decides nothing. It accepts a change only from somebody who has seen all earlier
+//! then follows the log. The entity decides nothing. It accepts a change only from a caller that has seen all earlier
 //! ones, so the rules can be checked against the member's table.
 
 use super::{DomainRecord, DomainState, HostRules};
@@ -70,8 +70,8 @@ impl CatalogChange {
         stored::decode_checked(value)
     }
 
-    /// The command that stores this change, if `after` is the last one. The answer is `HandlerResponse::Empty`, or
-    /// `HandlerResponse::Exists` if another change came first.
+    /// The command that stores this change, if `after` is the last one. The reply is `CommandReply::Done`, or
+    /// `CommandReply::Exists` if another change came first.
     pub fn command(&self, after: LogId) -> EntityCommand {
         ledger::command::<DomainCatalog>(after, &json(self))
     }

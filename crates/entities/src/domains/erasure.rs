@@ -1,7 +1,8 @@
-//! The request that erases an entity of a domain that is being removed, and the places where its entities are listed.
+//! The request that erases an entity of a domain that is being removed, and the collections that list its entities.
 //!
-//! The request is repeated until the answer is [`CommandReply::Done`]. [`CommandReply::Exists`] means that the entity has more to do.
-//! No entity erases a message that it still has to send. An entity whose domain is not being removed erases nothing.
+//! The request is retried until the reply is [`CommandReply::Done`]. [`CommandReply::Exists`] means that the entity has
+//! more to do. No entity erases a message that it still has to send. An entity whose domain is not being removed erases
+//! nothing.
 
 use super::VirtualHost;
 use crate::delivery::SEEN;
@@ -18,7 +19,7 @@ use stentor_xmpp::{BareJid, Stanza};
 
 /// The collection in which a service has a record for each of its rooms or nodes.
 pub const DIRECTORY: Collection = LISTINGS;
-/// The collections of [`service_keys`] that grow with the domain. They are emptied in portions, before the rest is erased.
+/// The collections of [`service_keys`] that grow with the domain. They are emptied in batches before the rest.
 pub const LARGE_COLLECTIONS: [Collection; 9] = [
     SEEN,
     REMOVED,
@@ -43,7 +44,8 @@ pub fn listed_entity_key(host: &VirtualHost, service: &BareJid, record: &str) ->
 
 /// The entities of a host that are no accounts, rooms or nodes.
 pub fn service_keys(host: &VirtualHost) -> Vec<EntityKey> {
-    let [domain, rooms, nodes] = [&host.domain, &host.rooms, &host.nodes].map(|it| BareJid::parse(it).ok());
+    let [domain, rooms, nodes] =
+        [&host.domain, &host.rooms, &host.nodes].map(|name| BareJid::parse(name).ok());
     let parts = nodes.iter().flat_map(shards::all_keys).chain(domain.as_ref().map(groups::key));
     parts.chain(rooms.map(EntityKey::Service)).chain(domain.map(EntityKey::User)).collect()
 }
@@ -60,15 +62,17 @@ pub fn erase_batch_command(collection: Collection, records: &[&str]) -> EntityCo
     )
 }
 
-/// Answers such a request for an entity at `domain`. `None` if the entity has to erase everything.
+/// Handles an erase request for an entity at `domain`. `None` if the entity has to erase everything.
 pub(crate) fn handle_request(
     hosts: &Hosts,
     domain: &str,
     request: &Stanza,
     effects: &mut Effects,
 ) -> Option<CommandReply> {
-    let erase = EraseEntity::from_stanza(request).filter(|_| hosts.is_being_removed(domain));
-    let Some(erase) = erase else { return Some(CommandReply::Failed) };
+    let Some(erase) = EraseEntity::from_stanza(request) else { return Some(CommandReply::Failed) };
+    if !hosts.is_being_removed(domain) {
+        return Some(CommandReply::Failed);
+    }
     let name = erase.collection?;
     let collection = LARGE_COLLECTIONS.into_iter().find(|collection| collection.0 == name);
     let records = stored::decode::<Vec<String>>(erase.records.as_bytes());

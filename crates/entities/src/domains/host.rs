@@ -3,7 +3,7 @@
 use super::{DomainRecord, DomainState, HostProfile};
 use std::sync::Arc;
 
-/// The beginning of the domain of a host's upload service.
+/// The prefix of the domain of a host's upload service.
 pub(super) const UPLOAD_PREFIX: &str = "upload.";
 /// The tenant of the hosts in the configuration.
 pub const OPERATOR_TENANT: &str = "operator";
@@ -24,7 +24,7 @@ pub struct VirtualHost {
     pub(super) settings: ProfileSource,
 }
 
-/// Where the settings of a host are.
+/// The source of a host's settings.
 #[derive(Clone, Debug)]
 pub(super) enum ProfileSource {
     /// A listed host has its own.
@@ -44,7 +44,7 @@ impl VirtualHost {
         )
     }
 
-    /// A host of the catalog. Its services have the same domains.
+    /// A host of the catalog. Its services are at `rooms.` and `pubsub.`, followed by its domain.
     pub fn from_record(record: &DomainRecord) -> Self {
         let profile_source = ProfileSource::Named(record.profile.as_str().into());
         Self::with_profile_source(&record.domain, record.tenant.as_deref(), record.state, profile_source)

@@ -1,8 +1,8 @@
 //! The domains that this server serves. All parts of the server find them in one table, [`DomainTable`].
 //!
 //! A *host* is a domain with accounts. It has further domains for its rooms, nodes and uploads. Its settings are a
-//! [`HostProfile`]. A host is *listed* in the configuration, or it is *stored* in the [`catalog`], and names a profile of
-//! the configuration. `docs/decisions/0028-domains.md` gives the reasons.
+//! [`HostProfile`]. A host is *listed* in the configuration, or it is *stored* in the [`catalog`], and names a profile
+//! of the configuration. `docs/decisions/0028-domains.md` gives the reasons.
 
 mod access;
 pub mod catalog;

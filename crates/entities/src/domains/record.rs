@@ -13,7 +13,7 @@ pub enum DomainState {
     Adding,
     /// It is served.
     Open,
-    /// Nobody can log in, and messages to it get errors. Its data stays, and its waiting messages still leave.
+    /// Nobody can log in, and messages to it get errors. Its data stays, and its pending messages are still sent.
     Closed,
     /// It is closed, and its data is being erased.
     Removing(RemovalStep),
@@ -33,7 +33,7 @@ impl DomainState {
     }
 }
 
-/// What the removal of a domain is erasing. The steps follow each other in this order.
+/// The kind of data that the removal of a domain is erasing. The steps follow each other in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RemovalStep {

@@ -1,6 +1,6 @@
 //! Rules that operators set while the server runs, and that entities need at once: defaults for new rooms, welcome
-//! messages, banned addresses, blocked servers and block lists. The catalog stores them, so every member has them in its
-//! table of domains.
+//! messages, banned addresses, blocked servers and block lists. The catalog stores them, so every member has them in
+//! its table of domains.
 
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ pub struct HostRules {
     /// The other servers that are blocked. Only [`HostRules::ALL`] has them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub blocked: BTreeSet<String>,
-    /// The entries of each block list, as [`HostRules::block_list_entry`] writes them. Only [`HostRules::LISTS`] has them.
+    /// The entries of each block list, from [`HostRules::block_list_entry`]. Only [`HostRules::LISTS`] has them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lists: BTreeMap<String, BTreeSet<u64>>,
     /// When the lists last changed, in milliseconds since 1970 UTC.
@@ -51,9 +51,10 @@ impl HostRules {
     pub const LISTS: &str = "*lists";
 
     /// The entry for the id of a block list's item. That is the SHA-256 of an address or a domain, or a domain itself.
-    /// Eight bytes of the hash are kept: among 100,000 entries, one address in 10^14 meets another's.
+    /// Eight bytes of the hash are kept: with 100,000 entries, one address in 10^14 collides with one of them.
     pub fn block_list_entry(id: &str) -> u64 {
-        let hash = data_encoding::HEXLOWER_PERMISSIVE.decode(id.as_bytes()).ok().filter(|it| it.len() == 32);
+        let hash =
+            data_encoding::HEXLOWER_PERMISSIVE.decode(id.as_bytes()).ok().filter(|bytes| bytes.len() == 32);
         hash_prefix(&hash.unwrap_or_else(|| Sha256::digest(id.to_lowercase()).to_vec()))
     }
 
@@ -87,12 +88,12 @@ impl Hosts {
     }
 
     /// The name of a block list that has this person, or the person's domain.
-    pub fn find_block_list(&self, who: &Jid) -> Option<&str> {
+    pub fn find_block_list(&self, jid: &Jid) -> Option<&str> {
         let lists = &self.block_lists()?.lists;
-        let entries = [who.bare(), who.domain()].map(|text| hash_prefix(&Sha256::digest(text)));
+        let entries = [jid.bare(), jid.domain()].map(|text| hash_prefix(&Sha256::digest(text)));
         lists
             .iter()
-            .find(|(_, list)| entries.iter().any(|it| list.contains(it)))
+            .find(|(_, list)| entries.iter().any(|entry| list.contains(entry)))
             .map(|(name, _)| name.as_str())
     }
 
@@ -102,15 +103,15 @@ impl Hosts {
         bans(HostRules::ALL) || self.domains.find(domain).is_some_and(|served| bans(&served.host.domain))
     }
 
-    /// True if a stanza would show a banned address of another server what somebody here does: presence, or a
-    /// notification. Farewells pass, so that it does not see him online for ever.
+    /// True if a stanza would reveal local activity to a banned address of another server: presence, or a
+    /// notification. Unavailable presence passes, so that the address does not see the user online for ever.
     pub(crate) fn leaks_to_banned(&self, stanza: &Stanza) -> bool {
-        let is_news = match stanza.kind() {
+        let reveals_activity = match stanza.kind() {
             StanzaKind::Message => stanza.has_child("event", ns::PUBSUB_EVENT),
             StanzaKind::Presence => stanza.presence_type() == PresenceType::Available,
             StanzaKind::Iq => false,
         };
-        is_news
+        reveals_activity
             && stanza
                 .from()
                 .zip(stanza.to())
@@ -119,16 +120,16 @@ impl Hosts {
 
     /// True if a ban stops a stanza of an account on its way to another domain of this server.
     pub(crate) fn is_blocked_by_ban(&self, stanza: &Stanza) -> bool {
-        let leaves = stanza.from().zip(stanza.to()).is_some_and(|(from, to)| {
+        let crosses_domains = stanza.from().zip(stanza.to()).is_some_and(|(from, to)| {
             from.domain() != to.domain() && self.domains.find(to.domain()).is_some()
         });
-        leaves && (self.is_from_banned(stanza) || self.leaks_to_banned(stanza))
+        crosses_domains && (self.is_from_banned(stanza) || self.leaks_to_banned(stanza))
     }
 
-    /// True if a stanza from another server is refused because of a ban. Answers and farewells pass, so that nothing
-    /// here waits for them.
+    /// True if a stanza from another server is refused because of a ban. Responses and unavailable presence pass, so
+    /// that nothing here waits for them.
     pub(crate) fn is_from_banned(&self, stanza: &Stanza) -> bool {
-        let begins_something = || match stanza.kind() {
+        let is_initiating = || match stanza.kind() {
             StanzaKind::Message => !stanza.is_error(),
             StanzaKind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
             StanzaKind::Presence => {
@@ -136,6 +137,6 @@ impl Hosts {
             }
         };
         let addresses = stanza.from().zip(stanza.to());
-        addresses.is_some_and(|(from, to)| self.is_banned(from.bare(), to.domain())) && begins_something()
+        addresses.is_some_and(|(from, to)| self.is_banned(from.bare(), to.domain())) && is_initiating()
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// Entries in one block of a map. A change copies the block.
 const BLOCK_SIZE: usize = 32;
 
-/// What a domain is for its host. Upload services have no role, since a host may have the same domain.
+/// The role of a domain for its host. Upload services have no role, since a host may have the same domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DomainRole {
     /// It has the accounts.
@@ -27,7 +27,7 @@ pub enum DomainRole {
 /// A domain that is served.
 #[derive(Clone, Copy, Debug)]
 pub struct ServedDomain<'a> {
-    /// What the domain is for its host.
+    /// The role of the domain for its host.
     pub role: DomainRole,
     /// Its host.
     pub host: &'a VirtualHost,
@@ -45,7 +45,7 @@ pub struct DomainTable {
     profiles: Arc<ProfileTable>,
     /// The domains of stored hosts. Those of services are here even if the profile has no such service.
     stored: Map<Arc<str>, DomainEntry, BLOCK_SIZE>,
-    /// The stored hosts in a [passing](DomainState::is_transitional) state.
+    /// The stored hosts in a [transitional](DomainState::is_transitional) state.
     transitional: Map<Arc<str>, Arc<VirtualHost>, BLOCK_SIZE>,
     /// The number of stored hosts with each profile.
     profile_counts: BTreeMap<Box<str>, usize>,
@@ -82,7 +82,7 @@ impl ConfiguredHosts {
 #[derive(Debug, Default)]
 struct ProfileTable {
     named: BTreeMap<Box<str>, Arc<HostProfile>>,
-    /// Stands in for one that is [missing](DomainTable::missing_profile), so that its hosts never count as remote.
+    /// Stands in for a profile that is [missing](DomainTable::missing_profile), so its hosts never count as remote.
     fallback: Arc<HostProfile>,
 }
 
@@ -105,8 +105,8 @@ impl DomainTable {
         self.profiles = Arc::new(ProfileTable { named, fallback: Arc::default() });
     }
 
-    /// The table after a reload: this configuration, with the stored hosts of `before`. Until [`Self::commit_reload`], new
-    /// listed hosts are [`DomainState::Adding`], and dropped ones stay.
+    /// The table after a reload: this configuration, with the stored hosts of `before`. Until [`Self::commit_reload`],
+    /// new listed hosts are [`DomainState::Adding`], and dropped ones stay.
     #[must_use]
     pub fn reloaded_from(self, before: &Self) -> Self {
         let continued = |host: &Arc<VirtualHost>| {
@@ -119,7 +119,7 @@ impl DomainTable {
         Self { configured, profiles: self.profiles, ..before.clone() }
     }
 
-    /// All members list the same hosts. Opens the new ones. Returns those that are not served any more.
+    /// Opens the new hosts, once all members list the same ones. Returns the hosts that are not served any more.
     pub fn commit_reload(&mut self) -> Vec<Arc<VirtualHost>> {
         let open = |host: &Arc<VirtualHost>| {
             Arc::new(VirtualHost { state: DomainState::Open, ..VirtualHost::clone(host) })
@@ -251,11 +251,11 @@ impl DomainTable {
 
     /// The host of any kind that has this domain, or reserves it.
     pub fn taken_by(&self, domain: &str) -> Option<&VirtualHost> {
-        let has_it = |host: &&Arc<VirtualHost>| {
+        let has_domain = |host: &&Arc<VirtualHost>| {
             [&host.domain, &host.rooms, &host.nodes].iter().any(|name| ***name == *domain)
                 || domain.strip_prefix(UPLOAD_PREFIX) == Some(&*host.domain)
         };
-        let configured = || self.configured.hosts.iter().chain(&self.configured.dropped).find(has_it);
+        let configured = || self.configured.hosts.iter().chain(&self.configured.dropped).find(has_domain);
         self.reserved_by(domain).or_else(configured).map(Arc::as_ref)
     }
 
@@ -306,9 +306,9 @@ fn name(host: &VirtualHost, role: DomainRole) -> &Arc<str> {
 mod tests {
     use super::*;
 
-    fn listed(domain_table: &[&str]) -> DomainTable {
+    fn listed(domains: &[&str]) -> DomainTable {
         let mut table = DomainTable::new(
-            domain_table.iter().map(|it| VirtualHost::new(it, HostProfile::default())).collect(),
+            domains.iter().map(|domain| VirtualHost::new(domain, HostProfile::default())).collect(),
         );
         let plain = HostProfile { has_rooms: false, ..HostProfile::default() };
         table.set_profiles([("default".into(), HostProfile::default()), ("plain".into(), plain)]);
@@ -358,7 +358,7 @@ mod tests {
     #[test]
     fn reloaded_hosts_change_once_all_agree() {
         let states = |table: &DomainTable| {
-            ["a.example", "b.example", "c.example"].map(|it| Some(table.host(it)?.host.state))
+            ["a.example", "b.example", "c.example"].map(|domain| Some(table.host(domain)?.host.state))
         };
         let table = listed(&["a.example", "c.example"]).reloaded_from(&listed(&["a.example", "b.example"]));
         let mut table = listed(&["a.example", "c.example"]).reloaded_from(&table);
@@ -367,7 +367,7 @@ mod tests {
         assert_eq!(states(&table), [Some(DomainState::Open), None, Some(DomainState::Open)]);
     }
 
-    /// A copied entry holds its host once more.
+    /// Copies are counted by reference: each copied entry adds one to the strong count of its host.
     #[test]
     fn changes_copy_few_entries_at_any_size() {
         for count in [100, 10_000] {

@@ -1,4 +1,4 @@
-//! The request that changes a group, and its answer.
+//! The request that changes a group, and its response.
 
 use crate::protocol::InternalElement;
 use serde::{Deserialize, Serialize};
@@ -9,9 +9,9 @@ use stentor_engine::{CommandReply, EntityCommand};
 pub struct GroupChange {
     /// The group's id, a prepared localpart.
     pub id: String,
-    /// True if a directory asks. It can change only its own groups, and nobody else can change those.
+    /// True if the request is from a directory. It can change only its own groups, and nobody else can change those.
     pub is_directory: bool,
-    /// [`super::GroupRecord::created`] of the group that is meant. Without it, any group with the id is.
+    /// [`super::GroupRecord::created`] of the intended group. Without it, any group with the id matches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,
     /// The change itself.
@@ -32,7 +32,7 @@ pub enum GroupEdit {
         members: Vec<NewGroupMember>,
         /// True if the group must not exist yet.
         is_new: bool,
-        /// Set if an import asks.
+        /// Set if the request is from an import.
         imported: Option<super::GroupImport>,
         /// See [`super::GroupRecord::entry`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ pub enum GroupEdit {
         /// True if it has a room. A room that was destroyed is made again.
         has_room: Option<bool>,
     },
-    /// Adds members. One who is a member already is told again, and keeps its name unless it gets one.
+    /// Adds members. An existing member is notified again, and keeps its name unless a new one is given.
     Add(Vec<NewGroupMember>),
     /// Removes the members with these localparts.
     Remove(Vec<String>),
@@ -64,11 +64,11 @@ pub struct NewGroupMember {
     pub name: Option<String>,
 }
 
-/// The answer to a [`GroupChange`].
+/// The response to a [`GroupChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GroupChangeOutcome {
-    /// The change is on disk. The group has so many members now.
+    /// The change is on disk. Contains the new number of members.
     Stored(usize),
     /// There is no such group.
     NotFound,
@@ -88,9 +88,9 @@ impl GroupChange {
 }
 
 impl GroupChangeOutcome {
-    /// The verdict in the entity's reply. `None` if the entity has failed.
+    /// The outcome in the entity's reply. `None` if the entity has failed.
     pub fn from_reply(reply: &CommandReply) -> Option<Self> {
-        let CommandReply::Response(answer) = reply else { return None };
-        Self::from_stanza(answer)
+        let CommandReply::Response(response) = reply else { return None };
+        Self::from_stanza(response)
     }
 }

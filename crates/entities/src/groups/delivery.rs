@@ -1,6 +1,6 @@
-//! Tells the room and the accounts of a group how it is now, a few at a time, until each has confirmed.
+//! Sends a group's current state to its room and its accounts, a few at a time, until each has confirmed.
 //!
-//! Progress is only in memory. After a crash, everybody whom the unsettled changes concern is told again.
+//! Progress is only in memory. After a crash, everybody affected by the unsettled changes is notified again.
 
 use super::group::LoadedGroup;
 use super::records::StoredGroup;
@@ -13,38 +13,38 @@ use std::ops::Bound::{Excluded, Unbounded};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::BareJid;
 
-/// Milliseconds after which an update without an answer is sent again.
+/// Milliseconds after which an update without a response is sent again.
 pub(super) const RETRY_TIMEOUT: u64 = 5_000;
-/// Accounts of one group that are told at a time. Each may write hundreds of records.
+/// Accounts of one group that are updated at a time. Each may write hundreds of records.
 const CONCURRENT_ACCOUNTS_MAX: usize = 8;
-/// People in one update of a room. The room sends mail to each.
+/// People in one update of a room. The room sends a reliable message to each.
 const ROOM_BATCH_SIZE: usize = 100;
 
-/// Those who have yet to confirm.
+/// The accounts and the room that have yet to confirm an update.
 #[derive(Debug, Default)]
 pub(super) struct PendingUpdates {
     accounts: BTreeSet<String>,
-    /// The accounts whose update is under way, each with its time on the monotonic clock.
+    /// The accounts whose update is in flight, each with its time on the monotonic clock.
     sent_at: BTreeMap<String, u64>,
-    /// The last account that was asked. All others have their turn before it is asked again.
+    /// The last account that was sent an update. All others have their turn before it gets another.
     last: String,
-    /// The people of whom the room has to be told.
+    /// The members about whom the room has to be updated.
     room_members: BTreeSet<String>,
     /// True if the room needs an update, also one without people.
     is_room_pending: bool,
-    /// When the update of the room that is under way was sent.
+    /// When the room's in-flight update was sent.
     room_sent_at: Option<u64>,
 }
 
 impl PendingUpdates {
-    /// Everybody whom the unsettled changes concern.
+    /// The pending updates for everybody affected by the unsettled changes.
     pub(super) fn from_stored(stored: &StoredGroup) -> Self {
-        let mut due = Self::default();
-        due.add_since(stored, stored.head.settled + 1);
-        due
+        let mut pending = Self::default();
+        pending.add_since(stored, stored.head.settled + 1);
+        pending
     }
 
-    /// Adds everybody whom the changes from this version on concern.
+    /// Adds everybody affected by the changes from this version on.
     pub(super) fn add_since(&mut self, stored: &StoredGroup, version: u64) {
         let head = &stored.head;
         self.is_room_pending |= head.room_changed >= version;
@@ -66,16 +66,18 @@ impl PendingUpdates {
         self.is_room_pending || !self.room_members.is_empty()
     }
 
-    /// The number of updates that are under way.
+    /// The number of updates in flight.
     pub(super) fn in_flight_count(&self) -> usize {
         self.sent_at.len() + usize::from(self.room_sent_at.is_some())
     }
 
-    /// Gives up the updates that have waited too long, so that they are sent again.
+    /// Expires the updates that have timed out, so that they are sent again.
     pub(super) fn expire(&mut self, now: Now) {
         let is_late = |sent: u64| sent + RETRY_TIMEOUT <= now.monotonic;
         self.sent_at.retain(|_, sent| !is_late(*sent));
-        self.room_sent_at.take_if(|sent| is_late(*sent));
+        if self.room_sent_at.is_some_and(is_late) {
+            self.room_sent_at = None;
+        }
     }
 
     fn next_account(&mut self, now: Now) -> Option<String> {
@@ -98,15 +100,21 @@ pub(super) struct UpdateContext<'a> {
 }
 
 impl LoadedGroup {
-    /// Sends at most `most` updates. The room comes first, so that a client may enter when it gets its bookmark.
-    pub(super) fn send_updates(&mut self, context: UpdateContext<'_>, most: usize, effects: &mut Effects) {
+    /// Sends at most `limit` updates. The room comes first, so that a client may enter when it gets its bookmark.
+    pub(super) fn send_updates(&mut self, context: UpdateContext<'_>, limit: usize, effects: &mut Effects) {
         let room = context.rooms.and_then(|rooms| BareJid::new(Some(&self.id), rooms).ok());
         match &room {
-            Some(room) if self.pending.has_room_work() => return self.send_to_room(context, room, effects),
+            Some(room) if self.pending.has_room_work() => {
+                self.send_to_room(context, room, effects);
+                return;
+            }
             Some(_) => {}
-            None => (self.pending.is_room_pending, self.pending.room_members) = Default::default(),
+            None => {
+                self.pending.is_room_pending = false;
+                self.pending.room_members.clear();
+            }
         }
-        for _ in 0..most.min(CONCURRENT_ACCOUNTS_MAX.saturating_sub(self.pending.sent_at.len())) {
+        for _ in 0..limit.min(CONCURRENT_ACCOUNTS_MAX.saturating_sub(self.pending.sent_at.len())) {
             let Some(local) = self.pending.next_account(context.now) else { return };
             match BareJid::new(Some(&local), context.host).ok().zip(self.build_update(
                 context,
@@ -114,7 +122,10 @@ impl LoadedGroup {
                 room.as_ref(),
             )) {
                 Some((account, update)) => update.send(EntityKey::User(account), effects),
-                None => drop((self.pending.accounts.remove(&local), self.pending.sent_at.remove(&local))),
+                None => {
+                    self.pending.accounts.remove(&local);
+                    self.pending.sent_at.remove(&local);
+                }
             }
         }
     }
@@ -130,7 +141,7 @@ impl LoadedGroup {
         let membership = (!member.has_left).then(|| GroupMembership {
             created: member.created,
             name: head.name.clone(),
-            room: room.filter(|_| head.has_room).map(BareJid::to_string),
+            room: if head.has_room { room.map(BareJid::to_string) } else { None },
         });
         let mut contacts = Vec::new();
         if !member.has_left && head.has_contacts() {
@@ -162,7 +173,7 @@ impl LoadedGroup {
         update.send(EntityKey::Room(room.clone()), effects);
     }
 
-    /// Takes an account's answer. Returns true if that has changed the group, which then has the version `next`.
+    /// Handles an account's response. Returns true if that has changed the group, which then has the version `next`.
     pub(super) fn on_account_response(
         &mut self,
         response: &GroupUpdateAck,
@@ -188,7 +199,7 @@ impl LoadedGroup {
         false
     }
 
-    /// The same for the room's answer.
+    /// Handles the room's response. Returns true if that has changed the group, which then has the version `next`.
     pub(super) fn on_room_response(
         &mut self,
         response: &GroupRoomUpdateAck,

@@ -22,18 +22,18 @@ use stentor_engine::{
 };
 use stentor_xmpp::Stanza;
 
-/// Updates of all groups that are under way at a time.
+/// Updates of all groups that are in flight at a time.
 const IN_FLIGHT_MAX: usize = 32;
-/// Tasks that wait for their groups to be loaded. Further requests fail, and mail comes again.
+/// Tasks that wait for their groups to be loaded. Further requests fail, and reliable messages are retransmitted.
 const QUEUED_MAX: usize = 4_096;
 
-/// Something that needs its group in memory.
+/// A task that needs its group in memory.
 #[derive(Debug)]
 enum GroupTask {
     Change(RequestId, GroupChange),
-    /// The account that sent this mail was removed. It was created at this time.
+    /// The account that sent this forward was removed. It was created at this time.
     Removed(ForwardId, u64),
-    /// The room that sent this mail has lost the member with this localpart, or has ended.
+    /// The room that sent this forward has lost the member with this localpart, or has ended.
     RoomLoss(ForwardId, Option<String>),
     /// The group has unconfirmed changes from before the entity was loaded.
     Resume,
@@ -58,9 +58,12 @@ pub(crate) struct GroupService {
 impl GroupService {
     fn start_task(&mut self, id: String, task: GroupTask, effects: &mut Effects) {
         if self.cached.contains_key(&id) {
-            return self.run_task(&id, task, effects);
-        } else if self.queued_count >= QUEUED_MAX {
-            return abort_task(task, effects);
+            self.run_task(&id, task, effects);
+            return;
+        }
+        if self.queued_count >= QUEUED_MAX {
+            abort_task(task, effects);
+            return;
         }
         self.queued_count += 1;
         let tasks = self.loading.entry(id).or_insert_with_key(|id| {
@@ -77,7 +80,10 @@ impl GroupService {
         };
         self.queued_count -= tasks.len();
         let Some(stored) = StoredGroup::from_rows(query_result) else {
-            return tasks.into_iter().for_each(|task| abort_task(task, effects));
+            for task in tasks {
+                abort_task(task, effects);
+            }
+            return;
         };
         self.cached.insert(id.clone(), LoadedGroup::new(id.clone(), stored));
         for task in tasks {
@@ -87,7 +93,7 @@ impl GroupService {
 
     fn run_task(&mut self, id: &str, task: GroupTask, effects: &mut Effects) {
         match task {
-            GroupTask::Change(ask, change) => {
+            GroupTask::Change(request_id, change) => {
                 let mut outcome = GroupChangeOutcome::NotFound;
                 let level = self.hosts.level;
                 self.modify_group(id, effects, |group, next, effects| {
@@ -101,16 +107,17 @@ impl GroupService {
                     outcome = GroupChangeOutcome::Stored(group.stored.head.size);
                     is_changed
                 });
-                effects.reply(ask, CommandReply::Response(outcome.to_iq()));
+                effects.reply(request_id, CommandReply::Response(outcome.to_iq()));
             }
             GroupTask::Removed(name, created) => {
                 let local = name.sender.jid().local().unwrap_or_default();
                 self.modify_group(id, effects, |group, next, effects| {
-                    group.stored.member(local).is_some_and(|member| member.created == created) && {
-                        let mut draft = group.draft(next);
-                        draft.remove_member(local);
-                        draft.finish(effects)
+                    if group.stored.member(local).is_none_or(|member| member.created != created) {
+                        return false;
                     }
+                    let mut draft = group.draft(next);
+                    draft.remove_member(local);
+                    draft.finish(effects)
                 });
                 self.confirm(name, effects);
             }
@@ -126,14 +133,16 @@ impl GroupService {
         }
     }
 
-    /// Calls `edit` with a group that is in memory, and with the next version. It returns true if it has used that.
+    /// Calls `edit` with a cached group and the next version. `edit` returns true if it has used that version.
     fn modify_group(
         &mut self,
         id: &str,
         effects: &mut Effects,
         edit: impl FnOnce(&mut LoadedGroup, u64, &mut Effects) -> bool,
     ) {
-        if !self.cached.get_mut(id).is_some_and(|group| edit(group, self.version + 1, effects)) {
+        let Some(group) = self.cached.get_mut(id) else { return };
+        let is_changed = edit(group, self.version + 1, effects);
+        if !is_changed {
             return;
         }
         effects.append(LogAppend { id: LogId(self.version + 1), contact: None, value: "{\"v\":1}".into() });
@@ -147,7 +156,7 @@ impl GroupService {
         }
     }
 
-    /// Mail from a removed account or a room does no harm twice, so no sender is remembered.
+    /// Handles a forward from a removed account or a room. Duplicates are harmless, so no sender is remembered.
     fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
         if let Some(GroupMemberRemoval { id, created }) = GroupMemberRemoval::from_stanza(&stanza.stanza) {
             self.start_task(id, GroupTask::Removed(stanza.name, created), effects);
@@ -165,13 +174,13 @@ impl GroupService {
     }
 
     fn handle_response(&mut self, stanza: &Stanza, effects: &mut Effects) {
-        if let Some(answer) = GroupUpdateAck::from_stanza(stanza) {
-            self.modify_group(&answer.id, effects, |group, next, effects| {
-                group.on_account_response(&answer, next, effects)
+        if let Some(response) = GroupUpdateAck::from_stanza(stanza) {
+            self.modify_group(&response.id, effects, |group, next, effects| {
+                group.on_account_response(&response, next, effects)
             });
-        } else if let Some(answer) = GroupRoomUpdateAck::from_stanza(stanza) {
-            self.modify_group(&answer.id, effects, |group, next, effects| {
-                group.on_room_response(&answer, next, effects)
+        } else if let Some(response) = GroupRoomUpdateAck::from_stanza(stanza) {
+            self.modify_group(&response.id, effects, |group, next, effects| {
+                group.on_room_response(&response, next, effects)
             });
         }
     }
@@ -185,11 +194,8 @@ impl GroupService {
             }
             EntityCommand::Request(request) => match GroupChange::from_stanza(&request) {
                 Some(change) if !self.hosts.is_closed(host) => {
-                    return self.start_task(
-                        change.id.clone(),
-                        GroupTask::Change(request_id, change),
-                        effects,
-                    );
+                    self.start_task(change.id.clone(), GroupTask::Change(request_id, change), effects);
+                    return;
                 }
                 _ => CommandReply::Failed,
             },
@@ -203,7 +209,9 @@ impl GroupService {
     fn erase(&mut self, effects: &mut Effects) -> CommandReply {
         effects.write(StoreWrite::Erase);
         self.abort_all(effects);
-        (self.version, self.busy, self.cached) = Default::default();
+        self.version = 0;
+        self.busy.clear();
+        self.cached.clear();
         CommandReply::Done
     }
 
@@ -215,7 +223,7 @@ impl GroupService {
         }
     }
 
-    /// Repeats what had no answer, and frees the memory of groups without work.
+    /// Retries the updates that have timed out, and frees the memory of groups without work.
     fn tick(&mut self, now: Now, effects: &mut Effects) {
         self.cached.retain(|id, _| self.busy.contains(id));
         for group in self.cached.values_mut() {
@@ -233,12 +241,12 @@ impl GroupService {
         let host = self.key.jid().domain();
         let update_context =
             UpdateContext { now, version: self.version, host, rooms: self.hosts.muc_domain(host) };
-        let most = if self.hosts.is_closed(host) { 0 } else { IN_FLIGHT_MAX };
+        let limit = if self.hosts.is_closed(host) { 0 } else { IN_FLIGHT_MAX };
         let mut in_flight: usize = self.cached.values().map(|group| group.pending.in_flight_count()).sum();
         for group in self.cached.values_mut() {
-            if in_flight < most {
+            if in_flight < limit {
                 let before = group.pending.in_flight_count();
-                group.send_updates(update_context, most - in_flight, effects);
+                group.send_updates(update_context, limit - in_flight, effects);
                 in_flight += group.pending.in_flight_count() - before;
             }
             if group.pending.is_empty() && self.busy.remove(&group.id) {
@@ -257,8 +265,8 @@ impl GroupService {
 }
 
 fn abort_task(task: GroupTask, effects: &mut Effects) {
-    if let GroupTask::Change(ask, _) = task {
-        effects.reply(ask, CommandReply::Failed);
+    if let GroupTask::Change(request_id, _) = task {
+        effects.reply(request_id, CommandReply::Failed);
     }
 }
 
@@ -299,10 +307,11 @@ impl Entity for GroupService {
 
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if !self.is_readable {
-            return self.hosts.reject_unavailable(event, effects);
+            self.hosts.reject_unavailable(event, effects);
+            return;
         }
         match event {
-            EntityEvent::Command(ask, command) => self.handle_command(ask, command, effects),
+            EntityEvent::Command(request_id, command) => self.handle_command(request_id, command, effects),
             EntityEvent::Forward(forward) => self.handle_forward(forward, effects),
             EntityEvent::Relay(stanza) => self.handle_response(&stanza, effects),
             EntityEvent::Rows(token, rows) => self.on_query_result(token, &rows, effects),
@@ -327,7 +336,7 @@ impl Entity for GroupService {
         self.busy.is_empty() && self.loading.is_empty()
     }
 
-    /// It is loaded by one question to the store, so it need not stay in memory.
+    /// Loading takes only one round trip to the store, so the entity need not stay in memory.
     fn is_vacant(&self) -> bool {
         self.is_idle() && self.cached.is_empty()
     }

@@ -15,19 +15,19 @@ pub(super) struct LoadedGroup {
     pub pending: PendingUpdates,
 }
 
-/// A change under way.
+/// A change in progress.
 pub(super) struct GroupDraft<'a> {
     group: &'a mut LoadedGroup,
     before: GroupRecord,
     version: u64,
     /// The members whose records change.
     touched: BTreeSet<String>,
-    /// True if somebody has come or left, or has another name.
+    /// True if a member has joined, left or been renamed.
     is_list_changed: bool,
 }
 
 impl LoadedGroup {
-    /// A group as the store has it. Whatever is not known to be confirmed is due again.
+    /// A group as loaded from the store. Updates that are not known to be confirmed are pending again.
     pub(super) fn new(id: String, stored: StoredGroup) -> Self {
         Self { id, pending: PendingUpdates::from_stored(&stored), stored }
     }
@@ -52,7 +52,8 @@ impl LoadedGroup {
             GroupEdit::Put { members, .. } => localparts(members).len(),
             _ if !head.exists => return Some(GroupChangeOutcome::NotFound),
             GroupEdit::Add(users) => {
-                head.size + localparts(users).iter().filter(|it| self.stored.member(it).is_none()).count()
+                head.size
+                    + localparts(users).iter().filter(|local| self.stored.member(local).is_none()).count()
             }
             GroupEdit::Configure { .. } | GroupEdit::Remove(_) | GroupEdit::Delete => 0,
         };
@@ -69,7 +70,7 @@ impl LoadedGroup {
         }
     }
 
-    /// Stores that everybody has confirmed this version. Those who have left are forgotten, and so is a deleted group.
+    /// Stores that everybody has confirmed this version. Former members are removed, and so is a deleted group.
     pub(super) fn settle(&mut self, version: u64, effects: &mut Effects) {
         for (local, _) in self.stored.members.extract_if(.., |_, member| member.has_left) {
             effects.delete(MEMBERS, format!("{} {local}", self.id));
@@ -126,7 +127,8 @@ impl GroupDraft<'_> {
             }
             GroupEdit::Add(users) => {
                 for mut user in users {
-                    let known = self.group.stored.member(&user.local).filter(|it| it.created == user.created);
+                    let known =
+                        self.group.stored.member(&user.local).filter(|member| member.created == user.created);
                     user.name = user.name.or_else(|| known?.name.clone());
                     self.touched.insert(user.local.clone());
                     self.add_member(user, false);
@@ -168,23 +170,31 @@ impl GroupDraft<'_> {
     }
 
     fn retain_members(&mut self, kept: &BTreeSet<&str>) {
-        let others =
-            self.group.stored.members().map(|(local, _)| local).filter(|it| !kept.contains(it.as_str()));
+        let others = self
+            .group
+            .stored
+            .members()
+            .map(|(local, _)| local)
+            .filter(|local| !kept.contains(local.as_str()));
         for local in others.cloned().collect::<Vec<_>>().iter() {
             self.remove_member(local);
         }
     }
 
-    /// Makes the room get all members.
+    /// Schedules an update of the room with all members.
     pub(super) fn resync_room(&mut self) {
         self.group.stored.head.room_changed = self.version;
     }
 
-    /// Gives the room what it has lost, as far as that is the group's: one member, or everything.
+    /// Schedules an update with the group's data that the room has lost: one member, or everything.
     pub(super) fn restore_room(&mut self, local: Option<String>) {
         match local {
             _ if !self.group.stored.head.has_room => {}
-            Some(local) => self.touched.extend(self.group.stored.member(&local).is_some().then_some(local)),
+            Some(local) => {
+                if self.group.stored.member(&local).is_some() {
+                    self.touched.insert(local);
+                }
+            }
             None => self.resync_room(),
         }
     }
@@ -194,7 +204,7 @@ impl GroupDraft<'_> {
         &mut self.group.stored.head
     }
 
-    /// Stores the change, and notes who has to be told. Returns false if nothing has changed.
+    /// Stores the change, and records who has to be notified. Returns false if nothing has changed.
     pub(super) fn finish(self, effects: &mut Effects) -> bool {
         let Self { group, before, version, touched, is_list_changed } = self;
         let size = group.stored.members().count();
@@ -203,11 +213,11 @@ impl GroupDraft<'_> {
         if *head == before && touched.is_empty() {
             return false;
         }
-        let is_shown_otherwise = (&head.name, head.has_room) != (&before.name, before.has_room);
-        if is_shown_otherwise || is_list_changed && (head.has_contacts() || before.has_contacts()) {
+        let is_display_changed = (&head.name, head.has_room) != (&before.name, before.has_room);
+        if is_display_changed || is_list_changed && (head.has_contacts() || before.has_contacts()) {
             head.changed = version;
         }
-        if is_shown_otherwise && (head.has_room || before.has_room) {
+        if is_display_changed && (head.has_room || before.has_room) {
             head.room_changed = version;
         }
         if before.has_contacts() && !head.has_contacts() {

@@ -1,8 +1,8 @@
 //! Groups: accounts of one host that are on each other's rosters, and may have a room.
 //!
-//! One entity for each host stores its groups ([`records`]), and decides each [`GroupChange`]. Then it tells the room and
-//! the accounts how the group is now (`protocol/groups.rs`). Every such message has a version, so it is safe to repeat, and an old
-//! one does no harm. Decision 0037 has the reasons.
+//! One entity for each host stores its groups ([`records`]), and decides each [`GroupChange`]. Then it sends the
+//! group's current state to the room and the accounts (`protocol/groups.rs`). Every such message has a version, so it
+//! is safe to retry, and an old one does no harm. Decision 0037 has the reasons.
 
 mod change;
 mod delivery;
@@ -21,14 +21,14 @@ pub(crate) use records::{MEMBERS, PENDING_GROUPS, ROOM_RECORD, RoomClaim};
 use stentor_engine::EntityKey;
 use stentor_xmpp::BareJid;
 
-/// Members up to which a group puts them on each other's rosters. That many make 249,500 items.
+/// The largest group whose members are put on each other's rosters. That many members make 249,500 items.
 pub const CONTACTS_MAX: usize = 500;
-/// Members of a group. A room has no more.
+/// The maximum number of members of a group. A room cannot have more.
 pub const MEMBERS_MAX: usize = 10_000;
 /// The localpart of the entity. An account with this name is another entity.
 pub(crate) const LOCALPART: &str = "+groups";
 
-/// The entity with the groups of the host at which an address is.
+/// The key of the entity with the groups of this address's host.
 pub fn key(address: &BareJid) -> EntityKey {
     EntityKey::Service(
         BareJid::new(Some(LOCALPART), address.domain()).unwrap_or_else(|_| address.to_domain()),

@@ -1,7 +1,7 @@
 //! The records of groups. Operations read them straight from the store.
 //!
-//! Each change has a version, which is its id in the entity's log. The records say in which version the accounts and the
-//! room last had to be told, and up to which version all of them were.
+//! Each change has a version, which is its id in the entity's log. The records say in which version the accounts and
+//! the room last needed an update, and up to which version all of them have confirmed.
 
 use super::CONTACTS_MAX;
 use crate::room::collection::ROOM;
@@ -22,7 +22,7 @@ pub(crate) const PENDING_GROUPS: Collection = Collection("busy");
 /// The name of a room's [`RoomClaim`].
 pub(crate) const ROOM_RECORD: &str = "group";
 
-/// What a group keeps of its import.
+/// The data that a group keeps about its import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum GroupImport {
@@ -49,7 +49,7 @@ pub struct GroupRecord {
     /// The import that has made it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub imported: Option<GroupImport>,
-    /// The version that created it. It tells this group from others that had its id. `None` before format level 3.
+    /// The version that created it, which distinguishes it from other groups with its id. `None` before format level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,
     /// The directory's id for it, from format level 3.
@@ -59,7 +59,7 @@ pub struct GroupRecord {
     pub(super) changed: u64,
     /// The last version after which the room needs the name and all members.
     pub(super) room_changed: u64,
-    /// [`RoomClaim::since`] of the room that has the members. Zero before its first answer.
+    /// [`RoomClaim::since`] of the room that has the members. Zero before its first response.
     pub(super) room_since: u64,
     /// The version up to which everybody has confirmed.
     pub(super) settled: u64,
@@ -114,7 +114,7 @@ pub struct StoredGroup {
 }
 
 impl StoredGroup {
-    /// The questions to the store about the group with this id.
+    /// The store queries for the group with this id.
     pub fn queries(id: &str) -> Vec<StoreQuery> {
         let after = Some(format!("{id} ").into());
         let before = Some(format!("{id}!").into());
@@ -130,7 +130,7 @@ impl StoredGroup {
         ]
     }
 
-    /// Reads the answers. `None` if the store has failed, or the group's own record cannot be read.
+    /// Parses the query results. `None` if the store has failed, or the group's own record cannot be read.
     pub fn from_rows(query_result: &[QueryResult]) -> Option<Self> {
         let [QueryResult::Record(group_record), QueryResult::Records(members)] = query_result else {
             return None;
@@ -155,7 +155,7 @@ impl StoredGroup {
         self.members.get(local).filter(|member| !member.has_left)
     }
 
-    /// The localparts of the accounts that the changes under way concern.
+    /// The localparts of the accounts that are affected by unconfirmed changes.
     pub fn pending(&self) -> impl Iterator<Item = &String> {
         let is_pending = |member: &MemberRecord| self.head.changed.max(member.changed) > self.head.settled;
         self.members.iter().filter(move |(_, member)| is_pending(member)).map(|(local, _)| local)
@@ -177,13 +177,13 @@ pub(crate) struct RoomClaim {
 }
 
 impl RoomClaim {
-    /// False if the group with this [`GroupRecord::created`] is younger than the claim, which then is an earlier group's.
+    /// False if the group with this [`GroupRecord::created`] is newer than the claim, which then is an earlier group's.
     pub(crate) fn belongs_to(&self, created: Option<u64>) -> bool {
         created.is_none_or(|created| created <= self.since)
     }
 }
 
-/// The questions to the store about a room, for [`is_room_free`].
+/// The store queries about a room, for [`is_room_free`].
 pub fn room_queries() -> Vec<StoreQuery> {
     ["founded", ROOM_RECORD].map(|name| StoreQuery::Record { collection: ROOM, key: name.into() }).into()
 }
@@ -193,11 +193,11 @@ pub fn is_room_free(query_result: &[QueryResult], created: Option<u64>) -> bool 
     let [QueryResult::Record(Some(_)), QueryResult::Record(claim)] = query_result else { return true };
     claim
         .as_ref()
-        .and_then(|it| stored::decode::<RoomClaim>(&it.value))
-        .is_some_and(|it| it.belongs_to(created))
+        .and_then(|record| stored::decode::<RoomClaim>(&record.value))
+        .is_some_and(|claim| claim.belongs_to(created))
 }
 
-/// The questions to the store about an account, for [`account_created_at`].
+/// The store queries about an account, for [`account_created_at`].
 pub fn account_query() -> Vec<StoreQuery> {
     vec![
         StoreQuery::Record { collection: ACCOUNT, key: CREDENTIALS.into() },

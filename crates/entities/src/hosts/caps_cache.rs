@@ -1,4 +1,4 @@
-//! The meaning of the hashes in the presence of clients (XEP-0115), for all accounts of a process.
+//! A cache of the capability hashes in the presence of clients (XEP-0115), for all accounts of a process.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,8 +9,8 @@ pub(crate) type NotifyInterests = Arc<[Box<str>]>;
 /// Hashes that are remembered, in each of two generations.
 const HASHES_MAX: usize = 1_024;
 
-/// The meaning of hashes, for all users of a process. A few hundred programs have nearly all of them. A lock protects
-/// them. It is held for one look-up, when a client comes online.
+/// Maps capability hashes to notification interests, for all users of a process. A few hundred programs account for
+/// nearly all hashes. The lock is held for one look-up, when a client comes online.
 #[derive(Debug, Default)]
 pub(crate) struct CapsCache(Mutex<CacheGenerations>);
 

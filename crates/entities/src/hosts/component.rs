@@ -24,7 +24,7 @@ impl HostService for ComponentConfig {
     }
 }
 
-/// XEP-0355: a namespace that is delegated to a component. The component answers its requests in place of the host and
+/// XEP-0355: a namespace that is delegated to a component. The component handles its requests in place of the host and
 /// the accounts there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamespaceDelegation {
@@ -34,7 +34,7 @@ pub struct NamespaceDelegation {
     pub host: Box<str>,
     /// The domain of the component to which the requests are forwarded.
     pub component: Box<str>,
-    /// All domains of the component's connection. The server itself answers the requests that come from them.
+    /// All domains of the component's connection. The server itself handles the requests from them.
     pub domains: Vec<Box<str>>,
 }
 
@@ -43,7 +43,7 @@ pub struct NamespaceDelegation {
 pub struct DelegationTable(BTreeMap<Box<str>, Vec<NamespaceDelegation>>);
 
 impl DelegationTable {
-    /// Those of one host.
+    /// The delegations of one host.
     pub(crate) fn for_host(&self, host: &str) -> &[NamespaceDelegation] {
         self.0.get(host).map_or(&[], Vec::as_slice)
     }
@@ -57,8 +57,8 @@ impl DelegationTable {
 impl FromIterator<NamespaceDelegation> for DelegationTable {
     fn from_iter<I: IntoIterator<Item = NamespaceDelegation>>(delegations: I) -> Self {
         let mut all = Self::default();
-        for it in delegations {
-            all.0.entry(it.host.clone()).or_default().push(it);
+        for delegation in delegations {
+            all.0.entry(delegation.host.clone()).or_default().push(delegation);
         }
         all
     }

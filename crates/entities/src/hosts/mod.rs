@@ -27,7 +27,7 @@ use stentor_upload::UploadSigningKey;
 use stentor_xml::Element;
 use stentor_xmpp::BareJid;
 
-/// The beginning of a proxy's domain, before that of its host.
+/// The prefix of a proxy's domain, before that of its host.
 const PROXY_PREFIX: &str = "proxy.";
 
 /// The limits of one account.
@@ -37,29 +37,31 @@ pub struct UserLimits {
     pub resources_max: usize,
     /// Roster items of one account.
     pub roster_items_max: usize,
-    /// Messages that wait until the user is online.
+    /// Offline messages of one account.
     pub offline_messages_max: usize,
-    /// Their size in bytes.
+    /// The total size in bytes of an account's offline messages.
     pub offline_bytes_max: usize,
-    /// Messages on their way to connected clients. If more may wait for an offline user, that limit counts.
+    /// Messages in flight to connected clients. If the limit for offline messages is higher, it applies instead.
     pub online_messages_max: usize,
-    /// The same for their size in bytes.
+    /// The total size in bytes of the messages in flight to connected clients. If the limit for offline messages is
+    /// higher, it applies instead.
     pub online_bytes_max: usize,
     /// Errors for messages of one account that no client has acknowledged. The log has room for them in addition to
-    /// messages that wait or are under way. If there is no room for the error of a refused message, that message
-    /// stays under way.
+    /// offline and in-flight messages. If there is no room for the error of a refused message, that message stays in
+    /// flight.
     pub errors_max: usize,
     /// Messages of one account that their recipients have not confirmed.
     pub outbox_max: usize,
-    /// Their size in bytes.
+    /// The total size in bytes of an account's unconfirmed messages.
     pub outbox_bytes_max: usize,
     /// Seconds for which a stream can be resumed after its connection was lost (XEP-0198).
     pub resume_seconds: u32,
-    /// The same for a client that can be woken (XEP-0357), if it is more.
+    /// Seconds for which the stream of a client that can be woken (XEP-0357) can be resumed, if this is more than
+    /// `resume_seconds`.
     pub push_resume_seconds: u32,
     /// Stanzas that a client has not acknowledged. With more, its stream cannot be resumed.
     pub unacknowledged_stanzas_max: usize,
-    /// Their size in bytes.
+    /// The total size in bytes of the stanzas that a client has not acknowledged.
     pub unacknowledged_bytes_max: usize,
 }
 
@@ -112,7 +114,7 @@ pub struct FederationConfig {
 /// The public HTTP port, which has uploaded files and the pages of invitations.
 #[derive(Clone, Debug)]
 pub struct PublicHttpConfig {
-    /// The beginning of its addresses, in which [`PublicHttpConfig::DOMAIN`] stands for a host's domain.
+    /// The base URL, in which [`PublicHttpConfig::DOMAIN`] stands for a host's domain.
     pub url: Box<str>,
     /// The key that signs upload slots.
     pub key: UploadSigningKey,
@@ -122,7 +124,7 @@ impl PublicHttpConfig {
     /// The placeholder in [`PublicHttpConfig::url`].
     pub const DOMAIN: &str = "{domain}";
 
-    /// The beginning of the addresses for the users of a host: `https://example.org:5443`.
+    /// The base URL for the users of a host: `https://example.org:5443`.
     pub fn url_of(&self, host: &str) -> String {
         self.url.replace(Self::DOMAIN, host)
     }
@@ -164,7 +166,7 @@ pub struct Hosts {
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
     /// takes over.
     pub is_clustered: bool,
-    /// Receivers that get a stanza at once. More get it in portions.
+    /// Receivers that get a stanza at once. More get it in batches.
     pub broadcast_batch_max: usize,
     /// The format level in force. Entities store and send nothing of a higher one.
     pub level: FormatLevel,
@@ -215,7 +217,7 @@ impl Hosts {
 
     /// These settings, with the data of `before` that belongs to the process: its stored domains, its format level, its
     /// start time, its secrets, the known capabilities of clients, the addresses of subscribers, the space for uploads,
-    /// and the figures of scripts.
+    /// and the statistics of scripts.
     pub fn inherit_from(self, before: &Self) -> Self {
         Self {
             scripts: self.scripts_reloaded_from(before),
@@ -231,7 +233,7 @@ impl Hosts {
         }
     }
 
-    /// The `sessionid` for the answer to a command: that of the request, or one that was never used (XEP-0050 3.3).
+    /// The `sessionid` for the response to a command: that of the request, or one that was never used (XEP-0050 3.3).
     pub fn command_session_id(&self, command: Option<&Element>) -> String {
         let given = command.and_then(|command| command.attribute("sessionid")).filter(|id| !id.is_empty());
         let fresh =
@@ -277,8 +279,8 @@ impl Hosts {
         let uploads = uploads.map(|domain| (domain, "HTTP File Upload"));
         let components = self.components.for_host(host).map(|domain| (domain.to_owned(), domain));
         let proxy = Some(format!("{PROXY_PREFIX}{host}"))
-            .filter(|it| self.is_proxy(it))
-            .map(|it| (it, "File Transfer Proxy"));
+            .filter(|domain| self.is_proxy(domain))
+            .map(|domain| (domain, "File Transfer Proxy"));
         rooms.into_iter().chain(nodes).chain(uploads).chain(proxy).chain(components)
     }
 

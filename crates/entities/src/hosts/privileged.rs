@@ -1,5 +1,5 @@
-//! Components with delegated namespaces (XEP-0355) or privileges (XEP-0356): what they are told when they connect, and
-//! for which account their stanzas are.
+//! Components with delegated namespaces (XEP-0355) or privileges (XEP-0356): the advertisements that they get when they
+//! connect, and the account to which their stanzas belong.
 
 use super::{ComponentPrivileges, Hosts, NamespaceDelegation};
 use crate::user::ProtocolFeature;
@@ -7,37 +7,35 @@ use stentor_engine::EntityKey;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaKind, ns};
 
-/// The prefix of the ids of questions to components. The time, a number and the account's address follow.
+/// The prefix of the ids of requests to components. The time, a number and the account's address follow.
 pub(crate) const DELEGATED_ID_PREFIX: &str = "delegated-";
 /// The prefix of the ids of requests in a user's name. The time, a number and the component's domain follow.
 pub(crate) const ON_BEHALF_ID_PREFIX: &str = "on-behalf-";
-/// The requests that components may send in users' names. Bridges need them for bookmarks, read marks and pictures.
+/// The requests that components may send in users' names. Bridges need them for bookmarks, read markers and pictures.
 pub(crate) const REQUESTS_ON_BEHALF: [&str; 3] = [ns::PUBSUB, ns::PUBSUB_OWNER, ns::UPLOAD];
 
 /// XEP-0355 4.2: the stanza that shows a component its namespaces, without addresses. `None` if it has none.
 pub(crate) fn delegation_advertisement(hosts: &Hosts, component: &str) -> Option<Stanza> {
     let delegations = hosts.delegations_of(&hosts.components.get(component)?.host);
-    let mut delegations = delegations.filter(|it| *it.component == *component).peekable();
+    let mut delegations = delegations.filter(|delegation| *delegation.component == *component).peekable();
     delegations.peek()?;
-    let all = delegations.fold(ElementBuilder::new("delegation", ns::DELEGATION), |all, it| {
-        all.open("delegated", ns::DELEGATION).attr("namespace", &it.namespace).close()
+    let all = delegations.fold(ElementBuilder::new("delegation", ns::DELEGATION), |all, delegation| {
+        all.open("delegated", ns::DELEGATION).attr("namespace", &delegation.namespace).close()
     });
     Some(Stanza::message(MessageType::Normal).with(&all.build()))
 }
 
-/// The address of the account in the id of a delegated request, or of its answer.
+/// The address of the account in the id of a delegated request, or of its response.
 pub(crate) fn delegating_account(stanza: &Stanza) -> Option<&str> {
-    stanza
-        .id()
-        .filter(|_| stanza.kind() == StanzaKind::Iq)?
-        .strip_prefix(DELEGATED_ID_PREFIX)?
-        .splitn(3, '-')
-        .nth(2)
+    if stanza.kind() != StanzaKind::Iq {
+        return None;
+    }
+    stanza.id()?.strip_prefix(DELEGATED_ID_PREFIX)?.splitn(3, '-').nth(2)
 }
 
 impl Hosts {
-    /// The account that waits for this answer of a component. The answer is addressed to a host, which sent the
-    /// question.
+    /// The account that waits for this response of a component. The response is addressed to the host that sent the
+    /// request.
     pub(crate) fn delegation_requester(&self, response: &Stanza) -> Option<EntityKey> {
         let account = delegating_account(response)?;
         response.from().filter(|from| self.components.contains_key(from.domain()))?;
@@ -52,7 +50,7 @@ impl Hosts {
         self.delegations.for_host(host).iter()
     }
 
-    /// True if a component answers requests of this specification, so that the server's features of it do not count.
+    /// True if a component handles the requests of this specification, so that the server's own features do not count.
     pub(crate) fn has_delegated(&self, host: &str, feature: &ProtocolFeature) -> bool {
         let namespaces = feature.requests.iter().map(|(_, of, _)| of).chain(feature.namespaces);
         self.delegations_of(host).any(|delegation| namespaces.clone().any(|of| **of == *delegation.namespace))
@@ -89,7 +87,11 @@ impl Hosts {
         let from = request.from()?;
         // Only the server sends from the bare address of an account. Clients send from full addresses.
         let is_of_account = from.is_bare() && from.local().is_some() && self.get(from.domain()).is_some();
-        let id = request.id().filter(|_| is_of_account).and_then(|id| id.strip_prefix(ON_BEHALF_ID_PREFIX));
+        let id = if is_of_account {
+            request.id().and_then(|id| id.strip_prefix(ON_BEHALF_ID_PREFIX))
+        } else {
+            None
+        };
         Some(id.and_then(|id| id.splitn(3, '-').nth(2)).unwrap_or(from.domain()))
     }
 

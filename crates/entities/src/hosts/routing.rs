@@ -1,5 +1,5 @@
-//! The address book: it finds who answers for an address. Every entity that sends something uses it, and so does the
-//! runtime.
+//! Routing: finds the entity that is responsible for an address. Every entity that sends something uses it, and so does
+//! the runtime.
 
 use crate::protocol::InternalElement;
 use crate::protocol::groups::{GroupMemberRemoval, GroupRoomLoss};
@@ -11,19 +11,19 @@ use std::sync::Arc;
 use stentor_engine::{Broadcast, CommandReply, Effects, EntityEvent, EntityKey};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, StanzaErrorType};
 
-/// The entity that answers for an address.
+/// The destination of stanzas to an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RouteTarget {
     /// The server itself: the address is a domain that it serves.
     Server,
     /// This entity.
     Entity(EntityKey),
-    /// Nobody: the domain is not served, and this server does not speak with others.
+    /// No destination: the domain is not served, and federation is off.
     Unroutable,
 }
 
 impl Hosts {
-    /// Sends a stanza to the entity that answers for its address.
+    /// Sends a stanza to the entity that is responsible for its address.
     pub(crate) fn send(&self, stanza: Stanza, effects: &mut Effects) {
         let find = if is_for_operator(&stanza) { Self::entity_or_host } else { Self::entity_of };
         if let Some(key) = stanza.to().and_then(|to| find(self, to)) {
@@ -40,7 +40,8 @@ impl Hosts {
         effects: &mut Effects,
     ) {
         if to.len() > self.broadcast_batch_max {
-            return effects.broadcast(Broadcast::new(stanza.clone(), Arc::clone(to), except.to_vec()));
+            effects.broadcast(Broadcast::new(stanza.clone(), Arc::clone(to), except.to_vec()));
+            return;
         }
         for to in to.iter().filter(|to| !except.contains(to)) {
             if let Some(key) = self.entity_of(to) {
@@ -49,17 +50,17 @@ impl Hosts {
         }
     }
 
-    /// The entity that answers for this address, or that of the host with this domain.
+    /// The entity that is responsible for this address, or that of the host with this domain.
     pub fn entity_or_host(&self, address: &Jid) -> Option<EntityKey> {
         self.entity_of(address)
             .or_else(|| self.get(address.as_str()).map(|_| EntityKey::User(address.to_bare())))
     }
 
-    /// Answers an event with an error, for an entity whose store could not be read. Nothing is changed, so the sender
+    /// Rejects an event with an error, for an entity whose store could not be read. Nothing is changed, so the sender
     /// can try again.
     pub(crate) fn reject_unavailable(&self, event: EntityEvent, effects: &mut Effects) {
         match event {
-            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::Failed),
+            EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::Failed),
             EntityEvent::Relay(stanza) => {
                 // The condition's own type is `cancel`. Clients would then believe that the room or account no longer
                 // exists.
@@ -69,12 +70,12 @@ impl Hosts {
                     self.send(reply, effects);
                 }
             }
-            // A forwarded message gets no answer. It stays in the sender's outbox, which sends it again.
+            // A forwarded message gets no response. It stays in the sender's outbox, which sends it again.
             _ => {}
         }
     }
 
-    /// Returns the entity that answers for this address, whatever its resource.
+    /// Returns the entity that is responsible for this address, whatever its resource.
     pub fn resolve(&self, address: &Jid) -> RouteTarget {
         let domain = address.domain();
         let key = match (self.domains.find(domain).map(|served| served.role), address.local()) {
@@ -86,7 +87,7 @@ impl Hosts {
             (None, _) if self.components.contains_key(domain) => {
                 EntityKey::Domain(address.to_bare().to_domain())
             }
-            // Requests to an upload service or a proxy are answered by the account that sends them.
+            // Requests to an upload service or a proxy are handled by the account that sends them.
             (None, None) if self.is_upload_service(domain) || self.is_proxy(domain) => {
                 return RouteTarget::Server;
             }
@@ -98,7 +99,7 @@ impl Hosts {
         RouteTarget::Entity(key)
     }
 
-    /// The entity that answers for this address, if one does.
+    /// The entity that is responsible for this address, if there is one.
     pub fn entity_of(&self, address: &Jid) -> Option<EntityKey> {
         match self.resolve(address) {
             RouteTarget::Entity(key) => Some(key),
@@ -106,8 +107,9 @@ impl Hosts {
         }
     }
 
-    /// The entity that handles this stanza. `key` answers for the stanza's address. At a publish-subscribe service,
-    /// the node or the part that the stanza names handles it. The report of a removed member goes to the host's groups.
+    /// The entity that handles this stanza. `key` is responsible for the stanza's address. At a publish-subscribe
+    /// service, the node or the shard that the stanza names handles it. The report of a removed member goes to the
+    /// host's groups.
     pub fn handler_key(&self, stanza: &Stanza, key: EntityKey) -> EntityKey {
         match &key {
             EntityKey::Service(service) if self.is_pubsub_service(service.domain()) => {

@@ -1,5 +1,5 @@
-//! Refuses the people on [block lists](crate::HostRules::lists). Accounts spare their contacts, and rooms everybody with an
-//! affiliation. The job that fetches the lists is in the crate `jobs`.
+//! Refuses the people on [block lists](crate::HostRules::lists). Accounts exempt their contacts, and rooms everybody
+//! with an affiliation. The job that fetches the lists is in the crate `jobs`.
 
 use crate::room::{self, JoinTerms, RoomAffiliation, RoomView};
 use crate::state::FilterVerdict;
@@ -12,7 +12,7 @@ fn blocked_error(list: &str) -> StanzaError {
         .with_text(format!("Your address is on the block list {list}."))
 }
 
-/// The part of accounts. A host gets the notifications of the lists' sources.
+/// Applies the block lists to accounts. A host gets the notifications of the lists' sources.
 #[derive(Default)]
 pub(crate) struct AccountBlockLists;
 
@@ -33,27 +33,27 @@ impl user::AccountListener for AccountBlockLists {
         if filter_stage != FilterStage::Last || account.hosts().block_lists().is_none() {
             return FilterStep::Continue;
         }
-        let begins_something = match stanza.kind() {
+        let is_initiating = match stanza.kind() {
             StanzaKind::Message => {
                 !matches!(stanza.message_type(), MessageType::Error | MessageType::Groupchat)
             }
             StanzaKind::Presence => stanza.presence_type() == PresenceType::Subscribe,
             StanzaKind::Iq => false,
         };
-        let list_of = |who: &Jid| {
-            let is_spared = who.bare() == account.jid().as_str()
-                || account.roster().get(&who.to_bare()).is_some_and(|it| it.is_visible());
-            account.hosts().find_block_list(who).filter(|_| !is_spared)
+        let list_of = |sender: &Jid| {
+            let is_exempt = sender.bare() == account.jid().as_str()
+                || account.roster().get(&sender.to_bare()).is_some_and(|item| item.is_visible());
+            if is_exempt { None } else { account.hosts().find_block_list(sender) }
         };
         let senders = || stanza.from().cloned().into_iter().chain(named_author(stanza));
-        let list = begins_something.then(|| senders().find_map(|who| list_of(&who))).flatten();
+        let list = if is_initiating { senders().find_map(|sender| list_of(&sender)) } else { None };
         list.map_or(FilterStep::Continue, |list| {
             FilterStep::Done(ForwardOutcome::Rejected(blocked_error(list)))
         })
     }
 }
 
-/// The part of rooms.
+/// Applies the block lists to rooms.
 #[derive(Default)]
 pub(crate) struct RoomBlockLists {
     /// The revision of the lists by which the occupants were last checked.
@@ -61,15 +61,16 @@ pub(crate) struct RoomBlockLists {
 }
 
 impl RoomView<'_, RoomBlockLists> {
-    fn find_block_list(&self, who: &Jid) -> Option<&str> {
-        self.hosts().find_block_list(who).filter(|_| self.affiliation_of(who) < RoomAffiliation::Member)
+    fn find_block_list(&self, jid: &Jid) -> Option<&str> {
+        let list = self.hosts().find_block_list(jid)?;
+        (self.affiliation_of(jid) < RoomAffiliation::Member).then_some(list)
     }
 
     fn verdict(&self, stanza: &Stanza) -> FilterVerdict {
         stanza
             .from()
             .and_then(|from| self.find_block_list(from))
-            .map_or(FilterVerdict::Pass, |it| FilterVerdict::Reject(blocked_error(it)))
+            .map_or(FilterVerdict::Pass, |list| FilterVerdict::Reject(blocked_error(list)))
     }
 }
 

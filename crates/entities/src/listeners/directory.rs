@@ -28,7 +28,8 @@ impl RoomListener for RoomListingReporter {
             RoomFact::EventHandled if room.config().is_public && room.has_count_changed() => {
                 if room.occupants().is_empty() {
                     room.report_listing();
-                } else if !std::mem::replace(&mut room.is_timed, true) {
+                } else if !room.is_timed {
+                    room.is_timed = true;
                     room.out.set_timer(COUNT_REPORT_DELAY, 0);
                 }
             }

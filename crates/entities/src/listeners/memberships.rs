@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use stentor_engine::EntityKey;
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
-/// The name of their record, in the collection `state`.
+/// The name of the record with the rooms, in the collection `state`.
 const ROOMS_RECORD: &str = "rooms";
 /// Rooms that are remembered. In further rooms, the account stays a member after its removal.
 const ROOMS_MAX: usize = 10_000;
@@ -50,25 +50,26 @@ impl AccountListener for RoomMemberships {
         iq_target: IqTarget,
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
-        let ListAccountRooms {} = (iq_target == IqTarget::Operator).then(|| request.decode().ok())??;
+        if iq_target != IqTarget::Operator {
+            return None;
+        }
+        let ListAccountRooms {} = request.decode().ok()?;
         Some(respond_with(&AddressList {
             addresses: account.rooms.iter().map(ToString::to_string).collect(),
         }))
     }
 
-    /// Takes and stores a room's report that the account belongs to it, or does not any more.
+    /// Handles and stores a room's report that the account belongs to it, or does not any more.
     #[inline]
     fn filter_incoming(
         account: &mut AccountView<'_, Self>,
         filter_stage: FilterStage,
         stanza: &Stanza,
     ) -> FilterStep {
-        let Some(notice) = (filter_stage == FilterStage::Admitted)
-            .then(|| RoomMembershipNotice::from_stanza(stanza))
-            .flatten()
-        else {
+        if filter_stage != FilterStage::Admitted {
             return FilterStep::Continue;
-        };
+        }
+        let Some(notice) = RoomMembershipNotice::from_stanza(stanza) else { return FilterStep::Continue };
         // A room never forwards messages from its bare address, so this comes from the room itself.
         let is_room = |from: &&Jid| from.is_bare() && account.hosts().is_room_service(from.domain());
         let Some(room) = stanza.from().filter(is_room).map(Jid::as_str) else { return FilterStep::Continue };
@@ -77,7 +78,11 @@ impl AccountListener for RoomMemberships {
                 "The limit of rooms that an account remembers is {ROOMS_MAX}. \
                  If your account is removed, it stays a member of {room}."
             ));
-        } else if if notice.is { account.rooms.insert(room.into()) } else { account.rooms.remove(room) } {
+            return FilterStep::CONSUMED;
+        }
+        let is_changed =
+            if notice.is { account.rooms.insert(room.into()) } else { account.rooms.remove(room) };
+        if is_changed {
             account.v = 1;
             let record = json(&**account);
             account.out.put(STATE, ROOMS_RECORD, record);

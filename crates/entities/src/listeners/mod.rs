@@ -1,4 +1,4 @@
-//! The features that accounts and rooms do not know. Each hears facts, and sees its entity only as
+//! The features that accounts and rooms do not know. Each handles facts, and sees its entity only as
 //! [`AccountView`](crate::user::AccountView) or [`RoomView`](crate::room::RoomView). No listener names another one.
 //!
 //! The lists are macros, so that a call to a listener that does nothing costs nothing.
@@ -24,7 +24,7 @@ pub(crate) mod xep_0486_avatar;
 macro_rules! each_of_account {
     ($listener:ident => $body:expr) => {
         $crate::listeners::each!($listener => $body;
-            // First, since a component answers in place of everybody else.
+            // First, since a component handles requests in place of all other listeners.
             components::DelegationListener,
             components::PrivilegeListener,
             block_lists::AccountBlockLists,
@@ -35,7 +35,7 @@ macro_rules! each_of_account {
             // Before the trace, which shows whether a message has woken a phone.
             push::PushListener,
             reports::AbuseReportListener,
-            // Behind all that answer requests, so that a script cannot take one of theirs.
+            // After all listeners that handle requests, so that a script cannot take one of theirs.
             scripts::AccountScripts,
             subscriptions::AccountMucSub,
             trace::TraceListener,
@@ -45,7 +45,7 @@ macro_rules! each_of_account {
     };
 }
 
-/// The same for rooms.
+/// Runs a statement for each listener of rooms, in this order.
 macro_rules! each_of_room {
     ($listener:ident => $body:expr) => {
         $crate::listeners::each!($listener => $body;

@@ -8,7 +8,7 @@ use crate::xep_0115_caps::with_features;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, StanzaCondition, is_guest, ns};
 
-/// Answers for the proxy.
+/// Handles requests to the proxy.
 #[derive(Default)]
 pub(crate) struct BytestreamProxyListener;
 
@@ -21,7 +21,10 @@ impl AccountListener for BytestreamProxyListener {
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
         let is_about_proxy = request.kind == IqType::Get && request.payload.attribute("node").is_none();
-        Some(match (iq_target == IqTarget::Proxy).then(|| request.payload.namespace())? {
+        if iq_target != IqTarget::Proxy {
+            return None;
+        }
+        Some(match request.payload.namespace() {
             ns::DISCO_INFO if is_about_proxy => {
                 let identity = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
                 let query = identity.attr("category", "proxy").attr("type", "bytestreams").close();

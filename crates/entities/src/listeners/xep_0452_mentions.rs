@@ -1,6 +1,6 @@
 //! XEP-0452 MUC Mention Notifications, version 0.2.2. If a message mentions (XEP-0372) a person who belongs to the
-//! room but is not there, the room sends him the message as mail. The mention contains his bare JID, or the room's
-//! address with the nickname that is reserved for him.
+//! room but is not there, the room forwards the message by reliable delivery. The mention contains the person's bare
+//! JID, or the room's address with the person's reserved nickname.
 
 use crate::protocol;
 use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
@@ -25,7 +25,7 @@ impl RoomListener for MentionListener {
 }
 
 impl RoomView<'_, MentionListener> {
-    /// Notifies the people whom a message mentions. `said` is the message as occupants get it.
+    /// Notifies the people whom a message mentions. `message` is the message as occupants get it.
     pub(super) fn notify_mentioned(&mut self, said: &Stanza) {
         if !self.config().forwards_mentions || !said.has_child("reference", REFERENCES) {
             return;
@@ -33,8 +33,10 @@ impl RoomView<'_, MentionListener> {
         let references = said.children().filter(|child| child.is("reference", REFERENCES));
         let mentioned = references.filter_map(|child| {
             let reference = said.element(child);
-            let uri =
-                reference.attribute("uri").filter(|_| reference.attribute("type") == Some("mention"))?;
+            if reference.attribute("type") != Some("mention") {
+                return None;
+            }
+            let uri = reference.attribute("uri")?;
             self.mentioned(&Jid::parse(uri.strip_prefix("xmpp:")?).ok()?)
         });
         let mentioned: BTreeSet<BareJid> =
@@ -42,12 +44,12 @@ impl RoomView<'_, MentionListener> {
         let Some(forwarded) = ForwardedMessage::new(said, Some(self.now.unix)).element() else { return };
         let mentions = ElementBuilder::new("mentions", NS).child(forwarded.root()).build();
         let speaker = said.from().and_then(Jid::resource).and_then(|nick| self.occupants().get(nick));
-        let client = speaker.and_then(|it| Some(it.primary_client()?.jid.clone()));
-        let author = client.as_ref().filter(|_| self.config().is_non_anonymous);
+        let client = speaker.and_then(|occupant| Some(occupant.primary_client()?.jid.clone()));
+        let author = if self.config().is_non_anonymous { client.as_ref() } else { None };
         let mut left_out = 0;
         for user in mentioned {
             let Some(target) = self.hosts().entity_of(&user.to_jid()) else { continue };
-            // If too much waits already, for example because a server is down, he finds the message in the archive.
+            // If the outbox is full, for example because a server is down, the person finds the message in the archive.
             if self.mail().is_full(&self.hosts().limits, &target) {
                 left_out += 1;
                 continue;
@@ -59,12 +61,14 @@ impl RoomView<'_, MentionListener> {
             }
             self.post([(target, told)]);
         }
-        if let Some(client) = client.filter(|_| left_out > 0) {
+        if left_out > 0
+            && let Some(client) = client
+        {
             self.report_skipped_mentions(&client, left_out);
         }
     }
 
-    /// Tells the author of a message that so many people were not notified.
+    /// Notifies the author of a message that `count` people were not notified.
     fn report_skipped_mentions(&mut self, author: &FullJid, count: usize) {
         let messages = self.hosts().limits.outbox_max;
         let bytes = self.hosts().limits.outbox_bytes_max;
@@ -77,13 +81,16 @@ impl RoomView<'_, MentionListener> {
         self.send_to(&notice, Some(author));
     }
 
-    /// The person behind this address, if he belongs to the room.
+    /// The person behind this address, if they belong to the room.
     fn mentioned(&self, address: &Jid) -> Option<BareJid> {
-        let user = match address.resource().filter(|_| address.bare() == self.jid().as_str()) {
-            Some(nick) => self.affiliations().nick_owner(nick)?.clone(),
-            None => address.to_bare(),
+        let user = match address.resource() {
+            Some(nick) if address.bare() == self.jid().as_str() => {
+                self.affiliations().nick_owner(nick)?.clone()
+            }
+            _ => address.to_bare(),
         };
-        let belongs = self.affiliations().get(&user).is_some_and(|it| it.affiliation > RoomAffiliation::None);
+        let belongs =
+            self.affiliations().get(&user).is_some_and(|entry| entry.affiliation > RoomAffiliation::None);
         belongs.then_some(user)
     }
 }

@@ -91,9 +91,9 @@ impl RoomView<'_, RoomAvatar> {
             }
     }
 
-    /// Answers with the vCard, once the store has read it.
+    /// Responds with the vCard, once the store has read it.
     fn read_vcard(&mut self, request: Stanza) -> Result<IqResponse, StanzaError> {
-        let iq_response = move |room: &mut RoomView<'_, RoomAvatar>, query_result: Vec<QueryResult>| {
+        let on_result = move |room: &mut RoomView<'_, RoomAvatar>, query_result: Vec<QueryResult>| {
             let card = match &query_result[..] {
                 [QueryResult::Record(Some(record))] => str::from_utf8(&record.value).ok(),
                 _ => None,
@@ -107,10 +107,9 @@ impl RoomView<'_, RoomAvatar> {
                 room.route(reply);
             }
         };
-        match self.query_store(
-            vec![StoreQuery::Record { collection: VCARD, key: AVATAR_RECORD.into() }],
-            iq_response,
-        ) {
+        match self
+            .query_store(vec![StoreQuery::Record { collection: VCARD, key: AVATAR_RECORD.into() }], on_result)
+        {
             true => Ok(IqResponse::Deferred),
             false => Err(limit::full("requests that wait for a picture", READS_MAX)),
         }

@@ -1,4 +1,4 @@
-//! Requests of sessions and operators to an account, and the marks that accounts put on presence for each other.
+//! Requests of sessions and operators to an account, and the markers that accounts put on presence for each other.
 
 use super::{ChildElements, FlagAttribute, TextContent};
 use stentor_xml::Element;
@@ -9,9 +9,9 @@ elements! { "urn:stentor:clients:1";
         id: String,
         software: Option<String>,
         device: Option<String>,
-        /// The end of the names that the server gives to its resources.
+        /// The suffix of the names that the server gives to its resources.
         resource: Option<String>,
-        /// The number of the token that it has shown, and whether it gives that up.
+        /// The number of the token that it has presented, and whether it invalidates that token.
         used: Option<String>,
         forgets: bool = FlagAttribute("forget", "true"),
         /// The number of its new token, with the mechanism and the digest of the password that the token ends with.
@@ -19,7 +19,7 @@ elements! { "urn:stentor:clients:1";
         mechanism: Option<String>,
         credential: Option<String>,
     }
-    /// When the new token ends, as a time of RFC 3339.
+    /// When the new token expires, as a time of RFC 3339.
     DeviceLoginResponse = "login" { ends: Option<String> }
     /// An installation has bound a resource whose name it has chosen itself.
     RecordBoundResource = "bound" -> () { id: String, resource: String }
@@ -48,9 +48,9 @@ elements! { "urn:stentor:clients:1";
     RemoveDevice = "remove" -> () { id: String }
     /// Disables the account.
     DisableAccount = "disable" -> () { reason: Option<String> }
-    /// Enables it again.
+    /// Enables a disabled account.
     EnableAccount = "enable" -> () {}
-    /// Asks whether it is disabled.
+    /// Asks whether the account is disabled.
     GetAccountState = "state" -> AccountState {}
     /// Since when the account is disabled, in milliseconds since 1970 UTC, and why.
     AccountState = "state" { disabled: Option<u64>, reason: Option<Box<str>> }
@@ -82,7 +82,7 @@ elements! { "urn:stentor:logins:1";
         id: Option<String>,
         /// The source of the id, from format level 3.
         issuer: Option<String>,
-        /// True if the person has just shown a signed token.
+        /// True if the person has just presented a signed token.
         is_confirmed: bool = FlagAttribute("confirm", "true"),
         is_by_operator: bool = FlagAttribute("operator", "true"),
         /// When the person's password last changed. Format level 3.
@@ -98,18 +98,18 @@ elements! { "urn:stentor:logins:1";
     }
     /// The account can be used.
     LoginAdmitted = "admitted" {}
-    /// An operator has disabled it.
+    /// An operator has disabled the account.
     AccountDisabled = "disabled" {}
-    /// It belongs to an earlier person with this name.
+    /// The account belongs to an earlier person with this name.
     IdentityMismatch = "other-person" {}
     /// The provider has disabled the person.
     SuspendAccount = "suspend" -> () { reason: Option<String> }
-    /// Ends the sessions, unless the person has shown a token since this time, in milliseconds since 1970 UTC.
+    /// Ends the sessions, unless the person has presented a token since this time, in milliseconds since 1970 UTC.
     ExpireSessions = "lapse" -> () { before: u64 }
 }
 
 one_of! {
-    /// The answer to [`AdmitLogin`].
+    /// The response to [`AdmitLogin`].
     pub AdmitLoginResponse: LoginAdmitted, AccountDisabled, IdentityMismatch
 }
 
@@ -129,7 +129,7 @@ elements! { "urn:stentor:hidden:1";
 }
 
 elements! { "urn:stentor:directed:1";
-    /// In `unavailable`: a client has directed it to the account, so it repeats nothing.
+    /// In `unavailable`: a client has directed it to the account, so it is not a duplicate.
     DirectedPresenceMarker = "directed" {}
 }
 
@@ -141,7 +141,7 @@ as_json! { "urn:stentor:memberships:1";
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct ListAccountRooms {}
 
-/// Asks for its groups.
+/// Asks for the account's groups.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct ListAccountGroups {}
 

@@ -24,7 +24,7 @@ pub(crate) struct RefreshChats {
 pub struct ListChats {
     /// `next` of the previous page.
     pub after: Option<String>,
-    /// The most chats of the page.
+    /// The maximum number of chats on the page.
     pub limit: Option<u16>,
     /// True leaves out the chats that are read.
     pub is_only_unread: bool,
@@ -35,7 +35,7 @@ pub struct ListChats {
 pub struct ListChatsResponse {
     /// The newest first.
     pub chats: Vec<ChatSummary>,
-    /// The position of further ones.
+    /// The position of the next page.
     pub next: Option<String>,
 }
 
@@ -48,23 +48,23 @@ pub struct ChatSummary {
     pub unread: u64,
     /// All is read up to this id.
     pub read: Option<String>,
-    /// Where the person has put it.
+    /// The folder in which the person has put it.
     pub folder: ChatFolder,
     /// Until when the person has muted it.
     pub muted_until: Option<String>,
     /// The id of the last message.
     pub id: String,
-    /// Its time.
+    /// The time of the last message.
     pub time: String,
-    /// Its XML.
+    /// The XML of the last message.
     pub stanza: String,
 }
 
-/// Where a person has put a chat. MongooseIM calls it a box.
+/// The folder of a chat. MongooseIM calls it a box.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ChatFolder {
-    /// The usual place.
+    /// The default folder.
     #[default]
     Inbox,
     /// Put away until its next message.
@@ -74,7 +74,7 @@ pub enum ChatFolder {
 }
 
 impl ChatFolder {
-    /// Its name in requests and answers.
+    /// Its name in requests and responses.
     pub fn name(self) -> &'static str {
         match self {
             Self::Inbox => "inbox",

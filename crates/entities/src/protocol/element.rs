@@ -1,4 +1,4 @@
-//! Writes and reads internal elements. A type says where each of its fields stands, and gets both directions from that.
+//! Writes and reads internal elements. A type declares the location of each field, and gets a writer and a reader.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -6,7 +6,7 @@ use stentor_engine::{Effects, EntityEvent, EntityKey, LogId};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, FullJid, IqType, Jid, MessageType, Stanza};
 
-/// A value that travels as a child of a stanza.
+/// A value that is sent as a child of a stanza.
 pub trait InternalElement: Sized {
     /// The namespace of its element.
     const NAMESPACE: &str;
@@ -16,31 +16,31 @@ pub trait InternalElement: Sized {
     /// Adds its attributes and content to the element.
     fn write(&self, element: ElementBuilder) -> ElementBuilder;
 
-    /// Reads them. `None` if something is missing.
+    /// Reads the value from the element's attributes and content. `None` if something is missing.
     fn read(element: ElementRef<'_>) -> Option<Self>;
 
-    /// Its element.
+    /// Builds the element for this value.
     fn to_element(&self) -> Element {
         self.write(ElementBuilder::new(Self::NAME, Self::NAMESPACE)).build()
     }
 
-    /// A request with it.
+    /// Builds an IQ request that carries this value.
     fn to_iq(&self) -> Stanza {
         Stanza::iq(IqType::Set, Self::NAME).with(&self.to_element())
     }
 
-    /// A message with it.
+    /// Builds a message that carries this value.
     fn to_message(&self, from: &BareJid, to: &BareJid) -> Stanza {
         let stanza = Stanza::message(MessageType::Normal).with_from(from.to_jid()).with_to(to.to_jid());
         stanza.with(&self.to_element())
     }
 
-    /// A request with it to an entity, in the name of that entity's domain.
+    /// Builds an IQ request with this value to an entity, in the name of that entity's domain.
     fn to_command(&self, to: &BareJid) -> Stanza {
         self.to_iq().with_from(to.to_domain()).with_to(to.to_jid())
     }
 
-    /// Sends such a request. It may be lost.
+    /// Sends this value to an entity as an IQ request, in the name of that entity's domain. It may be lost.
     fn send(&self, to: EntityKey, effects: &mut Effects) {
         let order = self.to_command(to.jid());
         effects.send(to, EntityEvent::Relay(order));
@@ -67,13 +67,13 @@ pub trait InternalElement: Sized {
     }
 }
 
-/// A value that an entity answers.
+/// A request to which an entity responds.
 pub trait InternalRequest: InternalElement {
     /// The payload of the result.
     type Response: IqPayload;
 }
 
-/// What the payload of an IQ can be: an element, one of several, or nothing.
+/// The payload of an IQ: an element, one of several, or nothing.
 pub trait IqPayload: Sized {
     /// `None` if the payload is something else.
     fn decode(payload: Option<&Element>) -> Option<Self>;
@@ -97,7 +97,7 @@ impl<T: InternalElement> IqPayload for Option<T> {
     }
 }
 
-/// The place of a field in its element. A text is the name of an attribute.
+/// The location of a field in its element. A string is the name of an attribute.
 pub(super) trait FieldCodec<T> {
     fn put(self, value: &T, element: ElementBuilder) -> ElementBuilder;
     fn get(self, element: ElementRef<'_>) -> Option<T>;
@@ -135,13 +135,13 @@ values! {
     FullJid: Self::to_string, |text| Self::parse(text).ok();
 }
 
-/// The other places, each with its writer and its reader.
+/// Defines the codecs for the locations of fields, each with its writer and its reader.
 macro_rules! field_codecs {
-    ($($(#[$doc:meta])* $(struct $name:ident $(($($field:ty),*))?;)? [$($bounds:tt)*] $place:ty => $type:ty {
+    ($($(#[$doc:meta])* $(struct $name:ident $(($($field:ty),*))?;)? [$($bounds:tt)*] $codec:ty => $type:ty {
         |$put:pat_param, $value:ident, $to:ident| $write:expr; |$get:pat_param, $from:ident| $read:expr;
     })*) => {$(
         $(#[$doc])* $(pub(super) struct $name $(($(pub $field),*))?;)?
-        impl<$($bounds)*> FieldCodec<$type> for $place {
+        impl<$($bounds)*> FieldCodec<$type> for $codec {
             fn put(self, $value: &$type, $to: ElementBuilder) -> ElementBuilder {
                 let $put = self;
                 $write
@@ -161,7 +161,10 @@ field_codecs! {
         |name, from| T::of(from.attribute(name)?);
     }
     [T: TextValue] &str => Option<T> {
-        |name, value, to| value.iter().fold(to, |to, value| to.attr(name, value.text()));
+        |name, value, to| match value {
+            Some(value) => to.attr(name, value.text()),
+            None => to,
+        };
         |name, from| Some(from.attribute(name).and_then(T::of));
     }
     /// An attribute that is there with this value, or is missing.
@@ -182,10 +185,13 @@ field_codecs! {
         |_, value, to| to.text(&escape_for_xml(json(value)));
         |_, from| serde_json::from_str(&from.text()).ok();
     }
-    /// The same with sorted keys. `None` is no text.
+    /// The text of the element, as JSON with sorted keys. `None` is no text.
     struct SortedJsonContent;
     [T: Serialize + DeserializeOwned] SortedJsonContent => Option<T> {
-        |_, value, to| value.iter().fold(to, |to, value| JsonContent.put(&serde_json::json!(value), to));
+        |_, value, to| match value {
+            Some(value) => JsonContent.put(&serde_json::json!(value), to),
+            None => to,
+        };
         |_, from| if from.text().is_empty() { Some(None) } else { JsonContent.get(from).map(Some) };
     }
     /// A child for each value.
@@ -207,7 +213,9 @@ field_codecs! {
     /// A child with this name and namespace for each address, which is its attribute `jid`.
     struct JidChildren(&'static str, &'static str);
     [] JidChildren => Vec<FullJid> {
-        |JidChildren(name, ns), all, to| all.iter().fold(to, |to, it| to.open(name, ns).attr("jid", it.as_str()).close());
+        |JidChildren(name, ns), all, to| {
+            all.iter().fold(to, |to, jid| to.open(name, ns).attr("jid", jid.as_str()).close())
+        };
         |_, from| Some(from.children().filter_map(|child| FullJid::of(child.attribute("jid")?)).collect());
     }
 }
@@ -222,13 +230,13 @@ pub(crate) fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// Declares the elements of a namespace: `Type = "name" -> Answer { field: Type = place }`. Without a place, a field is
-/// the attribute with its name. Attributes are written in the order of the fields, and must come before the content.
+/// Declares the elements of a namespace: `Type = "name" -> Response { field: Type = codec }`. Without a codec, a field
+/// is the attribute with its name. Attributes are written in the order of the fields, and must come before the content.
 macro_rules! elements {
-    (@place $field:ident) => { stringify!($field) };
-    (@place $field:ident $place:expr) => { $place };
-    ($namespace:expr; $($(#[$doc:meta])* $type:ident = $name:literal $(-> $answer:ty)? {
-        $($(#[$about:meta])* $field:ident: $of:ty $(= $place:expr)?),* $(,)?
+    (@codec $field:ident) => { stringify!($field) };
+    (@codec $field:ident $codec:expr) => { $codec };
+    ($namespace:expr; $($(#[$doc:meta])* $type:ident = $name:literal $(-> $response:ty)? {
+        $($(#[$about:meta])* $field:ident: $of:ty $(= $codec:expr)?),* $(,)?
     })*) => {$(
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
@@ -240,24 +248,24 @@ macro_rules! elements {
             const NAME: &str = $name;
 
             fn write(&self, element: stentor_xml::ElementBuilder) -> stentor_xml::ElementBuilder {
-                $(let element = super::FieldCodec::put(elements!(@place $field $($place)?), &self.$field, element);)*
+                $(let element = super::FieldCodec::put(elements!(@codec $field $($codec)?), &self.$field, element);)*
                 element
             }
 
             fn read(_element: stentor_xml::ElementRef<'_>) -> Option<Self> {
-                Some(Self { $($field: super::FieldCodec::get(elements!(@place $field $($place)?), _element)?),* })
+                Some(Self { $($field: super::FieldCodec::get(elements!(@codec $field $($codec)?), _element)?),* })
             }
         }
 
         $(impl $crate::protocol::InternalRequest for $type {
-            type Response = $answer;
+            type Response = $response;
         })?
     )*};
 }
 
-/// Lets types travel as JSON, in elements with these names.
+/// Encodes types as JSON, in elements with these names.
 macro_rules! as_json {
-    ($namespace:expr; $($type:ty = $name:literal $(-> $answer:ty)?),* $(,)?) => {$(
+    ($namespace:expr; $($type:ty = $name:literal $(-> $response:ty)?),* $(,)?) => {$(
         impl $crate::protocol::InternalElement for $type {
             const NAMESPACE: &str = $namespace;
             const NAME: &str = $name;
@@ -272,7 +280,7 @@ macro_rules! as_json {
         }
 
         $(impl $crate::protocol::InternalRequest for $type {
-            type Response = $answer;
+            type Response = $response;
         })?
     )*};
 }

@@ -8,7 +8,7 @@ as_json! { "urn:stentor:groups:1";
     GroupRoomUpdate = "room-update", GroupRoomUpdateAck = "room-updated", GroupMemberRemoval = "removed", GroupRoomLoss = "room-loss",
 }
 
-/// Tells an account everything that a group gives it.
+/// Notifies an account of everything that a group gives it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct GroupUpdate {
     pub id: String,
@@ -22,10 +22,10 @@ pub(crate) struct GroupUpdate {
     pub contacts: Vec<(String, Option<String>)>,
 }
 
-/// An account's place in a group.
+/// An account's membership in a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupMembership {
-    /// When the account that is meant was created.
+    /// When the member's account was created.
     pub created: u64,
     /// The group's name.
     pub name: String,
@@ -43,11 +43,11 @@ pub(crate) struct GroupUpdateAck {
     pub missing: Option<usize>,
 }
 
-/// Tells a group's room its name, and some of its members.
+/// Notifies a group's room of its name, and of some of its members.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct GroupRoomUpdate {
     pub host: String,
-    /// As in [`GroupUpdate`].
+    /// The version of the host's groups, as in [`GroupUpdate`].
     pub version: u64,
     /// See [`crate::groups::GroupRecord::created`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,7 +72,7 @@ pub(crate) struct GroupRoomUpdateAck {
     pub since: Option<u64>,
 }
 
-/// A group's room has lost something that the group may have given it. This comes by mail, from format level 3.
+/// A group's room has lost something that the group may have given it. It is a reliable message, from format level 3.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct GroupRoomLoss {
     pub id: String,
@@ -80,7 +80,7 @@ pub(crate) struct GroupRoomLoss {
     pub local: Option<String>,
 }
 
-/// A member's account was removed. This comes by mail.
+/// A member's account was removed. It is a reliable message.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct GroupMemberRemoval {
     pub id: String,

@@ -6,7 +6,7 @@ use stentor_xml::Element;
 elements! { "urn:stentor:invitations:1";
     /// An operator creates an invitation.
     CreateInvitation = "make" -> () { token: String, ends: u64, name: Option<String>, contact: Option<String>, groups: Option<String> }
-    /// An account invites somebody. If the host stores the invitation, it sends the client this answer.
+    /// An account invites somebody. If the host stores the invitation, it sends the client this response.
     UserInvite = "invite" { token: String, ends: u64, answer: Option<Element> = ChildElements }
     /// Asks for a valid invitation.
     GetInvitation = "show" -> InvitationDetails { token: String }
@@ -23,7 +23,7 @@ elements! { "urn:stentor:invitations:1";
     InvitationDetails = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
     /// From an account to its host: it was removed.
     AccountRemovalNotice = "removed" {}
-    /// The same: its generation has ended. Format level 3.
+    /// From an account to its host: its generation has ended. Format level 3.
     GenerationEndNotice = "ended" {}
 }
 

@@ -1,7 +1,7 @@
-//! The elements with which the parts of the server speak among themselves. Each is a type with one writer and one
-//! reader, and a [`InternalRequest`] names its answer. No other file knows their namespaces.
+//! The elements with which the parts of the server communicate. Each is a type with one writer and one reader, and an
+//! [`InternalRequest`] names its response. No other file knows their namespaces.
 //!
-//! An entity believes such an element, so none may come from outside. Every stanza of a client, a component or another
+//! An entity trusts such an element, so none may come from outside. Every stanza of a client, a component or another
 //! server passes through [`strip`]. Entities read these elements only as children of a stanza. So a stanza that
 //! arrives inside another one is stripped when it is unpacked.
 

@@ -21,9 +21,9 @@ elements! { NS;
     WakeTimeChange = "due" { before: Option<u64>, after: Option<u64> }
     /// From the service to a node that has asked for this time.
     WakeNode = "wake" { at: u64 }
-    /// Names a part of the service in a message from it or to it. Parts have no address that a stanza could name.
+    /// Names a shard of the service in a message from it or to it. Shards have no address that a stanza could name.
     ServiceShardTag = "part" { number: u16 }
-    /// In a request on its way to a part: the relations that the service itself has stored, as JSON.
+    /// In a request on its way to a shard: the relations that the service itself has stored, as JSON.
     LegacyRelations = "earlier" { relations: String = TextContent }
     /// From an account: it was removed. From the service to a node: this account was.
     NodeUserRemoval = "removed" { jid: Option<BareJid> }
@@ -32,7 +32,7 @@ elements! { NS;
     /// From a node to an account: whether it wants to know when clients come online.
     PresenceInterest = "follows" { is: bool }
     /// In a publication: the round in which the account has sent it. Equal requests from the round `since` on can be
-    /// without an answer.
+    /// without a response.
     #[derive(Copy)]
     PublishRound = "round" { round: u64 = "is", since: u64 }
     /// In a request for a form: the groups of the sender's roster.
@@ -46,7 +46,7 @@ elements! { NS;
     /// From a node to one of its relays: changes of subscriptions, after the end of all earlier ones if `is_cleared`.
     #[derive(Default)]
     RelaySubscriberUpdates = "receivers" { is_cleared: bool = "clear", all: Vec<RelaySubscriberUpdate> = ChildElements }
-    /// One of these changes.
+    /// A change of one subscription at a relay.
     RelaySubscriberUpdate = "receiver" {
         jid: Jid,
         has_ended: bool = FlagAttribute("ended", "1"),
@@ -63,7 +63,7 @@ elements! { NS;
 elements! { RELATION;
     /// From a node to its owner's account: how does the roster list this person?
     GetRosterRelation = "relation" -> RosterRelationInfo { jid: BareJid }
-    /// A contact's subscription to the account's presence, and its roster groups. An answer has no address.
+    /// A contact's subscription to the account's presence, and its roster groups. A response has no address.
     RosterRelationInfo = "relation" {
         jid: Option<BareJid>,
         is_contact: bool = FlagAttribute("contact", "1"),
@@ -71,9 +71,9 @@ elements! { RELATION;
     }
     /// From a node: it asks about these people and wants their changes, or needs no more reports.
     WatchRosterRelations = "relations" { is_over: bool = FlagAttribute("end", "1"), people: Vec<WatchedContact> = ChildElements }
-    /// One of these people.
+    /// A person whose roster relation a node watches.
     WatchedContact = "person" { jid: BareJid }
-    /// From the account: the answer, or a later change.
+    /// From the account: the requested relations, or a later change.
     RosterRelations = "relations" { all: Vec<RosterRelationInfo> = ChildElements }
 }
 

@@ -14,25 +14,25 @@ use stentor_xmpp::{BareJid, FullJid, MessageType, Stanza};
 /// An element between a room and the account of an occupant. A stanza has at most one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OccupantSignal<'a> {
-    /// In a client's presence to the room, and in the room's presence about that client: the id of the stay.
+    /// In a client's presence to the room, and in the room's presence about that client: the occupant session's id.
     Session(u64),
-    /// In the presence that lets a client in: the stay begins behind this position.
+    /// In the presence that lets a client in: the occupant session begins after this position.
     Welcome { session_id: u64, position: &'a str },
-    /// In the error that refuses a client's presence. If the client is in the room, its stay `kept` goes on.
+    /// In the error that refuses a client's presence. If the client is in the room, its session `retained` continues.
     Rejection { session_id: u64, retained: Option<u64> },
     /// In a message. It counts only at the position `after`, and moves the reader to `id`. Messages of the history have
-    /// no `id`, since they were said before the stay.
+    /// no `id`, since they were sent before the occupant session.
     Message { after: &'a str, id: Option<&'a str> },
     /// From the room, which may have failed to deliver something: the position at which the reader should be. `None` if
     /// the client is not in the room.
     LastPosition(Option<&'a str>),
-    /// From the account: asks for the messages behind a position. Without one, the client waits to enter or to leave.
+    /// From the account: requests the messages after a position. Without one, the client waits to enter or to leave.
     CatchUp { session_id: u64, after: Option<&'a str>, wants_changes: bool },
-    /// From the room, behind the messages that were asked for.
+    /// From the room, after the requested messages.
     Page { session_id: u64, after: &'a str, id: &'a str, has_more: bool },
     /// From the room: the client is still getting the list of occupants.
     Joining(u64),
-    /// From the room: it has no such stay, or the client has missed its beginning.
+    /// From the room: it has no such occupant session, or the client has missed its beginning.
     NotJoined(u64),
 }
 
@@ -71,14 +71,14 @@ impl<'a> OccupantSignal<'a> {
         })
     }
 
-    /// A short cut for the signal that each occupant reads for each message, in the form that [`Self::add_to`] writes.
+    /// A fast path for the signal that each occupant reads for each message, in the form that [`Self::add_to`] writes.
     fn parse_live_message(element: &'a str) -> Option<Self> {
         let values = element.strip_prefix("<said xmlns='")?.get(NS.len()..)?.strip_prefix("' after='")?;
         let (after, rest) = values.split_at_checked(values.bytes().position(|byte| byte == b'\'')?)?;
         Some(Self::Message { after, id: Some(rest.strip_prefix("' id='")?.strip_suffix("'/>")?) })
     }
 
-    /// Adds it to a stanza.
+    /// Adds the signal to a stanza.
     pub(crate) fn add_to(self, stanza: &mut Stanza) {
         let number = |number: u64| Some(number.to_string());
         let text = |text: &str| Some(text.to_owned());
@@ -133,13 +133,13 @@ elements! { NS;
         has_more: bool = FlagAttribute("more", "1"),
         clients: Vec<FullJid> = JidChildren("to", NS),
     }
-    /// In the history for a client of another server: this message may still come as an [`RoomLogAdvance`].
+    /// In the history for a client of another server: this message may still arrive as a [`RoomLogAdvance`].
     PendingAdvance = "awaited" { id: LogId }
     /// From the entity of another server to a room.
     ReaderProgress = "progress" {
         /// The other server has acknowledged all messages up to here.
         handled: LogId = "id",
-        /// True if the room is to send the messages behind that position.
+        /// True if the room is to send the messages after that position.
         is_behind: bool = FlagAttribute("behind", "1"),
     }
 }
@@ -152,9 +152,9 @@ pub(crate) enum PresenceReceipt {
     Begin(u64),
     /// From the room: asks whether the other server has acknowledged the presence so far, which ends with this change.
     Request { round: u64, change: u64 },
-    /// The answer, if it has.
+    /// The response if the other server has acknowledged the presence.
     Confirmed { round: u64, change: u64 },
-    /// The answer for an unknown round. Presence of it may be lost, or out of order.
+    /// The response for an unknown round. Presence of it may be lost, or out of order.
     Lost(u64),
 }
 
@@ -173,7 +173,7 @@ impl PresenceReceipt {
         })
     }
 
-    /// A message with it. Nobody answers an error, so it has that type.
+    /// Builds a message with this receipt. Its type is `error`, because nobody responds to an error.
     pub(crate) fn to_message(self, from: &BareJid, to: &BareJid) -> Stanza {
         let (step, round, change) = match self {
             Self::Begin(round) => ("begin", round, None),

@@ -1,4 +1,4 @@
-//! Requests of operators that several kinds of entity take, and the other values that travel as JSON.
+//! Requests of operators that several kinds of entity handle, and the other values that are sent as JSON.
 
 use super::accounts::CreateExternalAccount;
 use super::rooms::CreateRoom;
@@ -19,7 +19,7 @@ as_json! { ADMIN_TASKS; AdminCommand = "order" -> AdminTaskResponse, UserReport 
 as_json! { TRANSFER; ImportBatch = "import" -> ImportBatchResponse }
 
 elements! { ADMIN_TASKS;
-    /// The result of an order, as JSON. Each order names its type.
+    /// The result of an admin command, as JSON. Each command names its type.
     AdminTaskResponse = "answer" { json: String = TextContent }
 }
 
@@ -29,14 +29,14 @@ elements! { ADMIN;
 }
 
 elements! { TRANSFER;
-    /// How far the import of an entity has come. With `is_plain`, it has taken the portion without any remark.
+    /// The progress of an entity's import. With `is_plain`, it has accepted the batch without any remark.
     ImportBatchResponse = "progress" { is_plain: bool = FlagAttribute("plain", "1"), progress: Option<ImportProgress> = SortedJsonContent }
 }
 
 elements! { "urn:stentor:webhooks:1";
     /// From any entity to a webhook's queue.
     WebhookEventEnvelope = "event" { event: Option<webhooks::WebhookEvent> = SortedJsonContent }
-    /// From the courier or an operator to the queue.
+    /// From the webhook worker or an operator to the queue.
     WebhookQueueEnvelope = "request" { request: Option<webhooks::backlog::WebhookQueueRequest> = SortedJsonContent }
 }
 
@@ -47,7 +47,7 @@ elements! { DOMAINS;
 }
 
 one_of! {
-    /// A request that an account, a room or a node answers by a plain reply, also if it does not exist.
+    /// A request to which an account, a room or a node responds with a plain reply, even if it does not exist.
     pub(crate) DirectRequest: EraseEntity, ImportBatch, StanzaSubmission, CreateExternalAccount, CreateRoom, OnBehalfRequest
 }
 

@@ -1,11 +1,11 @@
-//! Between an account and the rest of the server, about the apps of the settings.
+//! Elements between an account and the rest of the server, about the configured push apps.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 const NS: &str = "urn:stentor:push:1";
 
-/// An app of the settings, as far as accounts have to know it.
+/// A configured push app, as far as accounts have to know it.
 #[derive(Clone, Debug)]
 pub struct PushApp {
     /// Its name.
@@ -43,7 +43,7 @@ pub struct PushNotification {
     pub kind: String,
     /// The address of the account.
     pub account: String,
-    /// The id of the message in its archive. A notification can come twice.
+    /// The id of the message in its archive. A notification can arrive twice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// The sender's address. That of an occupant has the nickname.
@@ -79,7 +79,7 @@ pub struct PushRequest {
     pub notification: PushNotification,
 }
 
-/// The meaning of a service's answer.
+/// The meaning of a service's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PushVerdict {
@@ -100,7 +100,7 @@ pub struct PushResponse {
     pub request: PushRequest,
     /// The result.
     pub verdict: PushVerdict,
-    /// The service's answer, in words for an operator.
+    /// The service's response, in words for an operator.
     pub answer: String,
 }
 
@@ -108,7 +108,7 @@ pub struct PushResponse {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ListAppRegistrations {}
 
-/// The answer.
+/// An account's registrations with apps.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AppRegistrationList(pub Vec<AppRegistration>);
 
@@ -117,15 +117,15 @@ as_json! { NS;
 }
 
 elements! { NS;
-    /// From an account to the host that keeps the devices, by mail: the device with this hash is the account's.
+    /// A reliable message from an account to the host that stores the devices: it claims the device with this hash.
     ClaimPushDevice = "claim" { device: String, since: u64 }
-    /// The same if it is not any more.
+    /// A reliable message from an account to the host that stores the devices: this device is no longer the account's.
     ReleasePushDevice = "release" { device: String }
-    /// From that host to the account that had the device: another one has registered it at this time.
+    /// From the host that stores the devices to a device's previous account: another one registered it at this time.
     PushDeviceTakeover = "taken" { device: String, since: u64 }
 }
 
 one_of! {
-    /// Mail about a device.
+    /// A reliable message about a device.
     pub(crate) PushDeviceMessage: ClaimPushDevice, ReleasePushDevice, PushDeviceTakeover
 }

@@ -1,4 +1,5 @@
-//! Elements between rooms, their service, accounts and operators. [`super::stay`] has those about positions in a log.
+//! Elements between rooms, their service, accounts and operators. [`super::occupant_session`] has those about positions
+//! in a log.
 
 use super::SortedJsonContent;
 use crate::Hosts;

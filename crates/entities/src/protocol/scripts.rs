@@ -7,14 +7,14 @@ use serde_json::Value;
 
 const NS: &str = "urn:stentor:scripts:1";
 
-/// From an entity to the server: a script asks a web service.
+/// From an entity to the server: a script's request to a web service.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ScriptServiceRequest {
-    /// The id for the answer.
+    /// The id for the response.
     pub id: String,
     /// The script's name.
     pub script: String,
-    /// Its question.
+    /// The script's request.
     #[serde(rename = "question")]
     pub request: WebRequest,
 }
@@ -22,9 +22,9 @@ pub struct ScriptServiceRequest {
 /// From the server to the entity.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ScriptServiceResponse {
-    /// The id of the question.
+    /// The id of the request.
     pub id: String,
-    /// The body of the service's answer, or why there is none.
+    /// The body of the service's response, or why there is none.
     pub answer: Result<Value, String>,
 }
 

@@ -7,7 +7,7 @@ use stentor_xmpp::BareJid;
 
 pub(crate) const NS: &str = "urn:stentor:subscriptions:1";
 
-/// An account's subscription to a room. The room sends it by mail, and the account stores it.
+/// An account's subscription to a room. The room sends it as a reliable message, and the account stores it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RoomSubscription {
     pub room: String,
@@ -23,7 +23,7 @@ pub(crate) struct RoomLogRange {
     pub ids: ArchiveIdCipher,
     /// The wanted nodes, with a bit for each.
     pub nodes: u16,
-    /// The part lies behind `start`, and ends with `last`. Only the room's word moves `last`.
+    /// The range begins after `start`, and ends with `last`. Only a notice from the room moves `last`.
     pub start: u64,
     pub last: u64,
     /// A client has acknowledged all messages up to here.
@@ -33,15 +33,15 @@ pub(crate) struct RoomLogRange {
 as_json! { NS; RoomSubscription = "subscribed" }
 
 elements! { NS;
-    /// From the room, by mail: the subscription has ended behind this message. `None` if the room has ended.
+    /// A reliable message from the room: the subscription has ended after this message. `None` if the room has ended.
     RoomSubscriptionEnd = "unsubscribed" { last: Option<LogId> }
-    /// In a new message of the room: its place in the log, and its author.
+    /// In a new message of the room: its position in the log, and its author.
     RoomLogPosition = "logged" { after: LogId, id: LogId, by: BareJid }
     /// In an event that the room does not store.
     TransientEventMarker = "unlogged" {}
     /// From the room, until the account confirms: the last message of the log.
     RoomLogTailNotice = "ends" { id: LogId }
-    /// From the account: it has stored that.
+    /// From the account: it has stored this end of the room's log.
     RoomLogTailAck = "confirmed" { id: LogId }
     /// From the account: it has no such subscription, or wants none.
     DeclineSubscription = "declined" {}

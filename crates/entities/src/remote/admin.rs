@@ -10,7 +10,7 @@ use stentor_engine::{CommandReply, Effects, Now};
 use stentor_xmpp::{Stanza, StanzaCondition};
 
 impl RemoteDomain {
-    /// Answers an operator with the resulting state.
+    /// Handles an operator's request, and responds with the resulting state.
     pub(super) fn handle_admin_request(
         &mut self,
         now: Now,
@@ -78,7 +78,7 @@ impl RemoteLink {
         let (seconds, why) = match &self.state {
             // Components connect by themselves.
             RemoteLinkState::Backoff { until, why, .. } => (
-                Some(until.saturating_sub(now.monotonic).div_ceil(1_000)).filter(|_| !is_component),
+                (!is_component).then(|| until.saturating_sub(now.monotonic).div_ceil(1_000)),
                 why.text.as_deref().unwrap_or(why.condition.name()),
             ),
             _ => (None, ""),

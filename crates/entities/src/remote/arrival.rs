@@ -35,14 +35,15 @@ impl Hosts {
             _ if is_answer && is_ping_response(&stanza) => EntityKey::Domain(from.to_bare().to_domain()),
             RouteTarget::Entity(key) => self.handler_key(&stanza, key),
             RouteTarget::Server if is_for_operator(&stanza) => EntityKey::User(to.to_bare()),
-            // The server's other questions are about delegated namespaces. The domain's entity drops any other answer.
+            // The server's other requests are about delegated namespaces. The domain's entity drops any other response.
             RouteTarget::Server if is_answer => self
                 .delegation_requester(&stanza)
                 .unwrap_or_else(|| EntityKey::Domain(from.to_bare().to_domain())),
             RouteTarget::Server => {
-                // Requests to the upload service are answered by its host.
-                let host =
-                    self.uploads(to.domain()).and_then(|(it, _)| BareJid::new(None, &it.host.domain).ok());
+                // Requests to the upload service are handled by its host.
+                let host = self
+                    .uploads(to.domain())
+                    .and_then(|(entry, _)| BareJid::new(None, &entry.host.domain).ok());
                 EntityKey::User(self.impersonated_sender(&stanza).or(host).unwrap_or_else(|| to.to_bare()))
             }
             RouteTarget::Unroutable => return InboundRoute::Drop,
@@ -50,7 +51,7 @@ impl Hosts {
         if stanza.kind() == StanzaKind::Message {
             strip_forged(&mut stanza, self);
         }
-        // A stanza that goes on to another server or a component is not stored here, so there is nothing to wait for.
+        // A stanza for another server or a component is not stored here, so there is nothing to wait for.
         if matches!(key, EntityKey::Domain(_)) {
             InboundRoute::Relay(key, stanza)
         } else {

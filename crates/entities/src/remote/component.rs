@@ -52,10 +52,10 @@ impl RemoteDomain {
                 self.on_bidi_offer(resource, session, effects)
             }
             FromSession::Bind { resource, .. } => self.bind(now, session, resource, effects),
-            FromSession::Aborted => self.on_bidi_closed(|it| it == session, effects),
+            FromSession::Aborted => self.on_bidi_closed(|other| other == session, effects),
             FromSession::Detached { .. } => {
                 self.on_bidi_lost(now, session);
-                self.on_bidi_closed(|it| it == session, effects);
+                self.on_bidi_closed(|other| other == session, effects);
             }
             _ => {}
         }
@@ -73,8 +73,8 @@ impl RemoteDomain {
         let component = self.hosts.components.get(self.domain.as_str());
         let jid = format!("{}/component", self.domain).parse().ok();
         let (Some(component), Some(jid)) = (component.cloned(), jid) else {
-            return effects
-                .send_to_session(session, ToSession::BindRejected(StanzaCondition::ItemNotFound.into()));
+            effects.send_to_session(session, ToSession::BindRejected(StanzaCondition::ItemNotFound.into()));
+            return;
         };
         let key = self.connection_key(&component.host, name);
         let link = self.links.entry(key).or_default();

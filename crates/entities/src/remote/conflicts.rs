@@ -1,6 +1,7 @@
-//! A component that connects while it has all the connections that it may have. In most cases it has restarted, and the
-//! server does not know yet that an older connection is dead. So the component is asked on each of them. If all answer, too
-//! many programs use the same name, and the newer connection is refused. If not, it takes the place of a silent one.
+//! Handles a component that connects while it has all the connections that it may have. In most cases it has restarted,
+//! and the server does not know yet that an older connection is dead. So the component is pinged on each of them. If
+//! all respond, too many programs use the same name, and the newer connection is refused. Otherwise it replaces an
+//! unresponsive one.
 
 use super::RemoteDomain;
 use super::limits::CONFLICT_PROBE_TIMEOUT;
@@ -13,13 +14,13 @@ use stentor_xmpp::{StreamCondition, StreamError};
 pub(super) struct ConflictingConnections {
     /// The sessions of the newer connections, with their names. There are no more than the component may have.
     waiting: VecDeque<(SessionKey, Box<str>)>,
-    /// The older connections that have not answered.
+    /// The older connections that have not responded.
     unresponsive: Vec<PeerConnectionId>,
     /// When these count as dead, on the monotonic clock.
     deadline: u64,
 }
 
-/// Ends the stream of a session, because another one has its place.
+/// Ends the stream of a session, because it conflicts with another one.
 fn reject(session: SessionKey, text: &str, effects: &mut Effects) {
     let error = StreamError::new(StreamCondition::Conflict).with_text(text);
     effects.send_to_session(session, ToSession::End(error));
@@ -49,7 +50,7 @@ impl RemoteDomain {
         if self.has_connection_capacity() || self.connected_sessions().any(|older| older == session) {
             return false;
         }
-        self.remove_conflicting(|it| it == session);
+        self.remove_conflicting(|other| other == session);
         if self.conflicts.waiting.len() >= self.connections_max()
             && let Some((before, _)) = self.conflicts.waiting.pop_front()
         {
@@ -67,7 +68,7 @@ impl RemoteDomain {
         true
     }
 
-    /// The component has answered on this older connection. The newer ones are refused once it has done so on all.
+    /// The component has responded on this older connection. The newer ones are refused once it has done so on all.
     pub(super) fn reject_conflicting(&mut self, answered: PeerConnectionId, effects: &mut Effects) {
         self.conflicts.unresponsive.retain(|link| *link != answered);
         if self.conflicts.unresponsive.is_empty() {
@@ -85,7 +86,7 @@ impl RemoteDomain {
         }
     }
 
-    /// Gives the places of dead connections to newer ones.
+    /// Replaces dead connections by newer ones.
     pub(super) fn resolve_conflicts(&mut self, now: Now, effects: &mut Effects) {
         if self.conflicts.waiting.is_empty() {
             return;
@@ -118,7 +119,7 @@ impl RemoteDomain {
         }
     }
 
-    /// These sessions have ended.
+    /// Forgets the waiting connections of sessions that have ended.
     pub(super) fn remove_conflicting(&mut self, is_closed: impl Fn(SessionKey) -> bool) {
         self.conflicts.waiting.retain(|(session, _)| !is_closed(*session));
     }

@@ -1,9 +1,9 @@
-//! A component with several connections. Each has a link of its own, whose key is the component's host, a slash, and the
-//! name of the connection. The link whose key is only the host has the stanzas that wait while there is no connection.
+//! A component with several connections. Each has its own link, whose key is the component's host, a slash, and the
+//! name of the connection. The link whose key is only the host queues stanzas while there is no connection.
 //!
-//! All stanzas of one sender that wait or are under way are in one link. So they keep their order, and a repeated message
-//! is recognised. A sender also stays with the connection that has its presence. Otherwise, a hash of the sender and the
-//! names of the connections decides. So the choice changes only for the share of a connection that comes or goes.
+//! All queued and in-flight stanzas of one sender are in one link. So they keep their order, and duplicate messages are
+//! detected. A sender also stays with the connection that has its presence. Otherwise, a hash of the sender and the
+//! connection names decides. So adding or removing a connection only moves that connection's share of the senders.
 
 use super::RemoteDomain;
 use super::link::{RemoteLink, RemoteLinkState};
@@ -62,7 +62,7 @@ impl RemoteDomain {
         chosen.map_or_else(|| host.into(), |(key, _)| key.clone())
     }
 
-    /// Passes on the stanzas of lost connections, and those that have waited for the first one.
+    /// Reassigns the stanzas of lost connections, and the stanzas that were queued before the first connection.
     pub(super) fn redistribute_stanzas(&mut self) {
         if self.connections_max() == 1 {
             return;

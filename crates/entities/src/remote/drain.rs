@@ -1,6 +1,6 @@
-//! The last moments of a domain's entity in a planned move. The next entity would send each unacknowledged message
-//! again, so this one waits for the peer's acknowledgement. A sender that moves at the same time may miss its
-//! confirmation, so the next entity also learns which messages have just arrived.
+//! Drains a domain's entity before a planned move. The next entity would retransmit each unacknowledged message, so
+//! this one waits for the peer's acknowledgement. A sender that moves at the same time may miss its confirmation, so
+//! the next entity is also notified of the messages that were just acknowledged.
 
 use super::RemoteDomain;
 use super::limits::{DRAIN_TIMEOUT, IN_FLIGHT_MAX};
@@ -37,7 +37,7 @@ impl RemoteDomain {
     /// True if a message was sent, and the peer has not acknowledged it.
     pub(super) fn has_unacknowledged(&self) -> bool {
         self.links.values().any(|link| {
-            matches!(&link.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, it)| it.name.is_some()))
+            matches!(&link.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, item)| item.name.is_some()))
         })
     }
 

@@ -1,8 +1,8 @@
 //! The stanzas of one stream from another server or a component, on their way to their recipients.
 //!
 //! The stream numbers its stanzas, and keeps each until its recipient has confirmed it. A stanza names the unconfirmed
-//! one before it, from the same domain to the same recipient. So the recipient recognises a repeat and notices a gap
-//! (`delivery/inbound_streams.rs`), and the stream may repeat a stanza whenever it is in doubt. Times only say when to repeat.
+//! one before it, from the same domain to the same recipient. So the recipient detects duplicates and gaps
+//! (`delivery/inbound_streams.rs`), and the stream may retransmit a stanza at any time. Timeouts only schedule retries.
 //!
 //! The server and the simulator both use this module. It reads no clock: `now` is in monotonic milliseconds.
 
@@ -13,15 +13,16 @@ use std::collections::VecDeque;
 use stentor_engine::{CommandReply, EntityKey, InboundDelivery};
 use stentor_xmpp::{Jid, Stanza, StanzaKind, ns};
 
-/// Stanzas of one stream that are not confirmed. Beyond that, the stream is not read.
+/// The maximum number of unconfirmed stanzas of one stream. Beyond that, the stream is not read.
 const PENDING_MAX: usize = 64;
-/// Milliseconds from a failure to the repeat.
+/// Milliseconds from a failure to the retry.
 const RETRY_DELAY: u64 = 500;
-/// Milliseconds after which a stanza without any answer is repeated.
+/// Milliseconds after which a stanza without a response is retransmitted.
 const RESPONSE_TIMEOUT: u64 = 10_000;
-/// How often that time doubles. Otherwise repeats would fill the mailbox of a recipient that waits for the store.
+/// How often the response timeout doubles. Otherwise retries would fill the mailbox of a recipient that waits for the
+/// store.
 const DOUBLINGS_MAX: u32 = 5;
-/// How often a recipient may turn down a stanza that need not be kept. Then the stanza is relayed, and its sender
+/// How often a recipient may reject a stanza that is not durable. Then the stanza is relayed, and its sender
 /// gets an error if that fails too. So a recipient that is overloaded does not stop the stream for long.
 const FAILURES_MAX: u32 = 4;
 
@@ -35,10 +36,10 @@ pub struct InboundQueue {
     pending: VecDeque<Option<PendingInbound>>,
 }
 
-/// What the caller has to send.
+/// A stanza that the caller has to send, and the way to send it.
 #[derive(Debug)]
 pub enum InboundDispatch {
-    /// Send [`stentor_engine::EntityCommand::Deliver`], and pass the answer to [`InboundQueue::on_reply`].
+    /// Send [`stentor_engine::EntityCommand::Deliver`], and pass the reply to [`InboundQueue::on_reply`].
     Deliver(EntityKey, InboundDelivery),
     /// Send [`stentor_engine::EntityEvent::Relay`].
     Relay(EntityKey, Stanza),
@@ -59,7 +60,7 @@ struct PendingInbound {
 enum DispatchMethod {
     Deliver,
     Relay,
-    /// Relayed when all stanzas before it are handled. A peer without XEP-0198 takes the answer as an acknowledgement.
+    /// Relayed when all stanzas before it are handled. For a peer without XEP-0198, the response is an acknowledgement.
     Ping,
 }
 
@@ -86,11 +87,14 @@ impl InboundQueue {
         Self { stream, handled: 0, pending: VecDeque::new() }
     }
 
-    /// Takes the next stanza of the stream. The sender's domain has proved its name.
+    /// Queues the next stanza of the stream. The sender's domain is authenticated.
     pub fn push(&mut self, hosts: &Hosts, stanza: Stanza) {
         let is_ping = stanza.kind() == StanzaKind::Iq && stanza.has_child("ping", ns::PING);
         let (key, stanza, method) = match hosts.route_inbound(stanza) {
-            InboundRoute::Drop => return self.skip(),
+            InboundRoute::Drop => {
+                self.skip();
+                return;
+            }
             InboundRoute::Deliver(key, stanza) => (key, stanza, DispatchMethod::Deliver),
             InboundRoute::Relay(key, stanza) => (key, stanza, DispatchMethod::Relay),
         };
@@ -111,17 +115,18 @@ impl InboundQueue {
         self.advance();
     }
 
-    /// Handles the answer to any attempt of the stanza with this number. `None` if the question was lost.
+    /// Handles the reply to any attempt to deliver the stanza with this number. `reply` is `None` if the request was lost.
     pub fn on_reply(&mut self, now: u64, number: u64, reply: Option<&CommandReply>) {
         let index = number.checked_sub(self.handled + 1).and_then(|index| usize::try_from(index).ok());
         let Some(index) = index else { return };
         let line = self.ordered_indices(index);
         if reply == Some(&CommandReply::Done) {
-            // The earlier ones are handled too, even if their answers were lost.
+            // The earlier ones are handled too, even if their replies were lost.
             for earlier in line.into_iter().filter(|other| *other <= index) {
                 self.complete(earlier);
             }
-            return self.advance();
+            self.advance();
+            return;
         }
         let is_turned_down = reply.is_some() && line.first() == Some(&index);
         for other in line {
@@ -132,7 +137,7 @@ impl InboundQueue {
         }
     }
 
-    /// Everything that has to be sent now, in order. Call it after each of the other calls, and at [`Self::due`].
+    /// Returns all stanzas that are due, in order. Call it after each of the other calls, and at `next_deadline`.
     pub fn dispatch(&mut self, now: u64) -> Vec<InboundDispatch> {
         let mut all = Vec::new();
         for index in 0..self.pending.len() {
@@ -143,12 +148,13 @@ impl InboundQueue {
             {
                 continue;
             }
-            let previous = before.rposition(|it| it.as_ref().is_some_and(|it| it.is_ordered_with(pending)));
+            let previous =
+                before.rposition(|other| other.as_ref().is_some_and(|other| other.is_ordered_with(pending)));
             let is_given_up = pending.failures >= FAILURES_MAX && previous.is_none() && !pending.is_durable();
             if pending.method != DispatchMethod::Deliver || is_given_up {
-                all.extend(
-                    self.complete(index).map(|pending| InboundDispatch::Relay(pending.key, pending.stanza)),
-                );
+                if let Some(pending) = self.complete(index) {
+                    all.push(InboundDispatch::Relay(pending.key, pending.stanza));
+                }
                 continue;
             }
             let number = |index: usize| self.handled + 1 + index as u64;
@@ -165,7 +171,7 @@ impl InboundQueue {
         all
     }
 
-    /// When the next stanza has to be repeated.
+    /// The time of the next retransmission.
     pub fn next_deadline(&self) -> Option<u64> {
         self.pending
             .iter()
@@ -180,7 +186,7 @@ impl InboundQueue {
         self.handled
     }
 
-    /// The number of stanzas that the stream has brought.
+    /// The number of stanzas that were received on the stream.
     pub fn received(&self) -> u64 {
         self.handled + self.pending.len() as u64
     }
@@ -195,11 +201,12 @@ impl InboundQueue {
         self.pending.len() >= PENDING_MAX
     }
 
-    /// The places of the open stanzas that must stay in order with the one at this place, including its own.
+    /// The indices of the pending stanzas that must stay in order with the one at `index`, including `index` itself.
     fn ordered_indices(&self, index: usize) -> Vec<usize> {
         let Some(Some(pending)) = self.pending.get(index) else { return Vec::new() };
-        let is_in_line =
-            |other: &Option<PendingInbound>| other.as_ref().is_some_and(|it| it.is_ordered_with(pending));
+        let is_in_line = |other: &Option<PendingInbound>| {
+            other.as_ref().is_some_and(|other| other.is_ordered_with(pending))
+        };
         self.pending.iter().enumerate().filter(|(_, other)| is_in_line(other)).map(|(at, _)| at).collect()
     }
 

@@ -1,6 +1,6 @@
 //! Stanzas that the previous entity of the domain has passed on in a planned move. Newer stanzas have waited for the
 //! slot meanwhile, and arrive first. So an inherited stanza is dropped if a newer one has replaced it. Otherwise old
-//! presence would be the last, or would end the next stay in a room.
+//! presence would arrive last, or would end the next occupant session in a room.
 
 use crate::protocol::InternalElement;
 use crate::protocol::remote::InheritedMarker;
@@ -11,15 +11,15 @@ use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaKind, ns};
 
 /// Milliseconds after the loading of an entity in which inherited stanzas can arrive.
 const ARRIVAL_TIMEOUT: u64 = 30_000;
-/// Newer presence that is remembered. Further presence replaces nothing.
+/// The maximum number of newer presences that are remembered. Further presence supersedes nothing.
 const NEWER_MAX: usize = 10_000;
 
-/// The presence that an entity has got since it was loaded, and the messages that it must not send again.
+/// The presence that an entity has received since it was loaded, and the messages that it must not send again.
 #[derive(Debug)]
 pub(super) struct InheritedStanzaFilter {
-    /// When it is forgotten, on the monotonic clock.
+    /// When the filter expires, on the monotonic clock.
     until: u64,
-    /// The sender and the recipient of each. True if one of them did more than change the status.
+    /// The sender and the recipient of each presence. True if one of their presences did more than change the status.
     address_pairs: HashMap<(Jid, Jid), bool>,
     /// Clients, each with a room that it has asked to enter.
     joining: HashSet<(Jid, BareJid)>,
@@ -28,10 +28,14 @@ pub(super) struct InheritedStanzaFilter {
 }
 
 impl InheritedStanzaFilter {
-    /// For an entity that was just loaded.
+    /// Creates the filter for an entity that was just loaded.
     pub(super) fn new(now: Now) -> Self {
-        let (address_pairs, joining, arrived) = Default::default();
-        Self { until: now.monotonic + ARRIVAL_TIMEOUT, address_pairs, joining, arrived }
+        Self {
+            until: now.monotonic + ARRIVAL_TIMEOUT,
+            address_pairs: HashMap::new(),
+            joining: HashSet::new(),
+            arrived: HashSet::new(),
+        }
     }
 
     /// True if no inherited stanza is expected any more.
@@ -39,7 +43,7 @@ impl InheritedStanzaFilter {
         self.until <= now.monotonic
     }
 
-    /// Learns a stanza that is not inherited.
+    /// Records a stanza that is not inherited.
     pub(super) fn observe(&mut self, stanza: &Stanza) {
         let Some((from, to)) = stanza.from().zip(stanza.to()) else { return };
         if is_availability(stanza) && self.address_pairs.len() < NEWER_MAX {
@@ -58,7 +62,7 @@ impl InheritedStanzaFilter {
         if stanza.is_error() {
             return self.joining.contains(&(from.clone(), to.to_bare()));
         }
-        // A new status replaces neither a request to enter, nor the room's answer to it.
+        // A new status replaces neither a join request, nor the room's response to it.
         let is_entry = stanza.has_child("x", ns::MUC)
             || stanza.presence_type() == PresenceType::Available && codes(stanza).contains(&SELF_PRESENCE);
         let has_newer = |to: Jid| {
@@ -75,7 +79,7 @@ pub(super) fn mark_inherited(mut stanza: Stanza) -> Stanza {
     stanza
 }
 
-/// Removes the mark. Returns whether the stanza had it.
+/// Removes the marker of an inherited stanza. Returns whether the stanza had it.
 pub(super) fn take_marker(stanza: &mut Stanza) -> bool {
     let is_marked = InheritedMarker::is_in(stanza);
     if is_marked {

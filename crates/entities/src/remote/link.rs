@@ -23,7 +23,7 @@ pub(super) struct QueuedStanza {
     /// How often a stream ended because of this stanza, as far as can be known. With 1 or more it is a suspect: it is
     /// sent with few others or alone, so that the next ends of streams prove which stanza is the cause.
     pub(super) stream_failures: u8,
-    /// Its place among the stanzas of its link.
+    /// The sequence number among the stanzas of its link.
     number: u64,
 }
 
@@ -43,7 +43,7 @@ impl QueuedStanza {
         self.stanza.kind() == StanzaKind::Message && self.stanza.message_type() == MessageType::Groupchat
     }
 
-    /// True for a typing notice in a room, or the like. If there is no room for it, it is dropped without an error,
+    /// True for a typing notification in a room, or the like. If the queue is full, it is dropped without an error,
     /// because the error would remove the occupant.
     pub(super) fn is_transient(&self) -> bool {
         self.is_groupchat() && !xep_0334_hints::is_storable(&self.stanza)
@@ -53,7 +53,7 @@ impl QueuedStanza {
         self.stream_failures > 0
     }
 
-    /// The most stanzas that may be under way together with it, once the peer has handled so many of this connection.
+    /// The most stanzas that may be in flight with this one, once the peer has `handled` stanzas of the connection.
     /// A peer that has crashed makes up to a thousand suspects. One at a time, they would take as many round trips.
     fn window(&self, handled: usize) -> usize {
         match self.stream_failures {
@@ -132,7 +132,7 @@ pub(super) struct PeerConnection {
     pub(super) last_progress: u64,
     /// When a stanza was last sent.
     pub(super) last_used: u64,
-    /// The last ping, unless it was answered.
+    /// The last ping, until its response is received.
     pub(super) pending_ping: Option<AckPing>,
 }
 
@@ -180,8 +180,8 @@ impl RemoteLink {
         self.waiting.is_empty() && self.presence.is_empty()
     }
 
-    /// Keeps presence and probes until the domain is reached. Returns any other stanza, and one for which there is no
-    /// room.
+    /// Buffers presence and probes until the domain is reached. Returns the stanza if it is of another kind, or if the
+    /// buffer is full.
     pub(super) fn buffer_presence(&mut self, queued_stanza: QueuedStanza) -> Option<QueuedStanza> {
         use PresenceType::{Available, Probe, Unavailable};
         let Some(key) = presence_key(&queued_stanza.stanza) else { return Some(queued_stanza) };
@@ -192,7 +192,7 @@ impl RemoteLink {
         }
         let (from, to, is_probe) = &key;
         if !is_probe && !to.contains('/') {
-            // The account passes this presence on to all its clients. What waits for one of them alone is older.
+            // The account passes this presence on to all its clients, so it supersedes presence that is buffered for one of them.
             let clients: PresenceKey = (from.clone(), format!("{to}/").into(), false);
             let is_of = |(key, _): &(&PresenceKey, &QueuedStanza)| {
                 key.0 == clients.0 && key.1.starts_with(&*clients.1)
@@ -200,8 +200,8 @@ impl RemoteLink {
             let older = self.presence.range(&clients..).take_while(is_of);
             let older = older.filter(|(_, kept)| kept.number < queued_stanza.number);
             let older: Vec<PresenceKey> = older.map(|(key, _)| key.clone()).collect();
-            for key in older.iter() {
-                drop(self.presence.remove(key));
+            for key in &older {
+                self.presence.remove(key);
             }
         }
         if self.presence.get(&key).is_none_or(|kept| kept.number < queued_stanza.number) {
@@ -214,18 +214,19 @@ impl RemoteLink {
     /// 8).
     pub(super) fn is_presence_sent(&self, stanza: &Stanza) -> bool {
         let is_for_domain = stanza.to().is_some_and(|to| to.local().is_none());
-        let sent_presence =
-            presence_key(stanza).filter(|_| is_for_domain).and_then(|key| self.sent_presence.get(&key));
+        if !is_for_domain {
+            return false;
+        }
+        let sent_presence = presence_key(stanza).and_then(|key| self.sent_presence.get(&key));
         sent_presence.is_some_and(|sent_presence| sent_presence.stanza == *stanza)
     }
 
     /// Remembers presence that a component was sent.
     pub(super) fn record_sent_presence(&mut self, queued_stanza: QueuedStanza, effects: &mut Effects) {
-        let Some(key) = presence_key(&queued_stanza.stanza)
-            .filter(|_| queued_stanza.stanza.kind() == StanzaKind::Presence)
-        else {
+        if queued_stanza.stanza.kind() != StanzaKind::Presence {
             return;
-        };
+        }
+        let Some(key) = presence_key(&queued_stanza.stanza) else { return };
         match queued_stanza.stanza.presence_type() {
             PresenceType::Available
                 if self.sent_presence.len() >= PRESENCE_MAX && !self.sent_presence.contains_key(&key) =>
@@ -234,8 +235,12 @@ impl RemoteLink {
                     "The limit of presence that a component gets again when it reconnects is {PRESENCE_MAX}."
                 ));
             }
-            PresenceType::Available => drop(self.sent_presence.insert(key, queued_stanza)),
-            PresenceType::Unavailable => drop(self.sent_presence.remove(&key)),
+            PresenceType::Available => {
+                self.sent_presence.insert(key, queued_stanza);
+            }
+            PresenceType::Unavailable => {
+                self.sent_presence.remove(&key);
+            }
             _ => {}
         }
     }
@@ -259,15 +264,14 @@ impl RemoteLink {
         taken.into_values().collect()
     }
 
-    /// The domain is reached.
+    /// Opens the link on a new connection, and queues the buffered presence.
     pub(super) fn on_connected(&mut self, connection: PeerConnection) {
         self.state = RemoteLinkState::Open(connection);
         self.watchers.on_reached();
         self.enqueue_presence();
     }
 
-    /// Puts the presence that waits into the line, each at the place at which it was sent. Newer presence may be in the
-    /// line already.
+    /// Moves the buffered presence into the queue, each at its original position. Newer presence may be queued already.
     fn enqueue_presence(&mut self) {
         for (_, item) in std::mem::take(&mut self.presence) {
             self.push(item);
@@ -279,7 +283,7 @@ impl RemoteLink {
         self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX
     }
 
-    /// True if there is no room for a stanza that its sender does not keep. Kept messages do not count: after an outage
+    /// True if the queue is full for stanzas that their senders do not keep. Kept messages do not count: after an outage
     /// they fill the queue, and would make rooms remove their occupants.
     pub(super) fn is_full_of_relayed(&self) -> bool {
         let relayed =
@@ -337,12 +341,12 @@ impl RemoteLink {
         has_arrived
     }
 
-    /// True if this message already waits here, or is under way.
+    /// True if this message is already queued or in flight.
     pub(super) fn contains(&self, name: &ForwardId) -> bool {
         self.unconfirmed().any(|item| item.name.as_ref() == Some(name))
     }
 
-    /// The stanzas that are under way, and those that wait in line.
+    /// The stanzas that are in flight, followed by the queued ones.
     pub(super) fn unconfirmed(&self) -> impl Iterator<Item = &QueuedStanza> {
         let in_flight = match &self.state {
             RemoteLinkState::Open(open) => {
@@ -353,7 +357,7 @@ impl RemoteLink {
         in_flight.into_iter().flatten().chain(&self.waiting)
     }
 
-    /// True if presence of this room's occupants waits, or is under way.
+    /// True if presence of this room's occupants is buffered, queued or in flight.
     pub(super) fn has_presence_of(&self, room: &BareJid) -> bool {
         let occupants = format!("{room}/");
         let is_of = |queued_stanza: &QueuedStanza| {
@@ -376,22 +380,22 @@ impl RemoteLink {
         first(sender) == Some(sender) || first(&clients).is_some_and(|from| from.starts_with(&clients))
     }
 
-    /// Everything that a component's next connection has to get in place of this one, in order.
+    /// All stanzas that a component's next connection has to receive instead of this one, in order.
     pub(super) fn into_items(mut self) -> VecDeque<QueuedStanza> {
         self.resend_presence();
         self.enqueue_presence();
         self.waiting
     }
 
-    /// Puts a stanza of another link at the end of the line.
+    /// Appends a stanza of another link to the queue.
     pub(super) fn adopt(&mut self, queued_stanza: QueuedStanza) {
         self.last += 1;
         self.push(QueuedStanza { number: self.last, ..queued_stanza });
     }
 
     /// The connection has ended, perhaps because of a stanza that the peer had not handled. Each of these becomes a
-    /// suspect. If there is only one, and it was a suspect already, it is removed and returned. After a cut, this must
-    /// happen several times.
+    /// suspect. If there is only one, and it was a suspect already, it is removed and returned. If the connection was
+    /// interrupted, this must happen several times.
     pub(super) fn blame(&mut self, why: &PeerDisconnect) -> Option<QueuedStanza> {
         let RemoteLinkState::Open(open) = &mut self.state else { return None };
         let is_alone = open.in_flight.len() == 1;
@@ -399,7 +403,7 @@ impl RemoteLink {
             queued_stanza.stream_failures = match why {
                 PeerDisconnect::Interrupted(_) if is_alone => queued_stanza.stream_failures + 1,
                 _ if is_alone && queued_stanza.is_suspect() => STREAM_FAILURES_MAX,
-                // The peer has named a stanza as the cause, so each goes alone from now on.
+                // The peer has named a stanza as the cause, so each is sent alone from now on.
                 PeerDisconnect::StanzaRejected(_) => queued_stanza.stream_failures.max(2),
                 _ => queued_stanza.stream_failures.max(1),
             };
@@ -409,7 +413,7 @@ impl RemoteLink {
             .map(|(_, queued_stanza)| queued_stanza)
     }
 
-    /// True if a suspect is under way.
+    /// True if a suspect is in flight.
     pub(super) fn has_suspect(&self) -> bool {
         matches!(&self.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, item)| item.is_suspect()))
     }
@@ -428,8 +432,8 @@ impl RemoteLink {
         was_any
     }
 
-    /// The presence and the errors that have not arrived, for the next entity of the domain. Nobody else would repeat
-    /// them. The oldest comes first.
+    /// The undelivered presence and errors, oldest first, for the next entity of the domain. Nobody else would retransmit
+    /// them.
     pub(super) fn into_handover_stanzas(mut self) -> impl Iterator<Item = Stanza> {
         self.requeue_in_flight();
         self.enqueue_presence();

@@ -1,7 +1,7 @@
 //! A remote domain: another server, treated as a slow recipient.
 //!
 //! A message stays in its sender's log until the peer has handled it. The peer confirms that by XEP-0198, or by its
-//! answer to a ping that was sent behind the message (XEP-0199). Until then, the message is sent again on each new
+//! response to a ping that was sent after the message (XEP-0199). Until then, the message is sent again on each new
 //! connection, with the same id. When its time to live is over, its sender gets one error. Changes of subscriptions
 //! are sent in the same way.
 //!
@@ -12,7 +12,7 @@
 //!
 //! A component is a remote domain too, but connects by itself ([`component`]).
 //!
-//! This entity stores nothing. If it is lost, the senders offer their messages again. In a planned move, presence and
+//! This entity stores nothing. If it is lost, the senders retransmit their messages. In a planned move, presence and
 //! errors go to the next entity of the domain ([`inherited`]), and no message is sent twice ([`drain`]).
 
 mod admin;
@@ -85,7 +85,7 @@ pub struct RemoteDomain {
     /// Set while stanzas of the previous entity may arrive.
     inherited_filter: Option<InheritedStanzaFilter>,
     drain: DrainState,
-    /// True once it has dropped what waited, because it moves or the process stops.
+    /// True once the entity has dropped its queued stanzas, because it moves or the process stops.
     is_retired: bool,
     /// Further connections of the component, while it is not known whether the earlier ones still work.
     conflicts: ConflictingConnections,
@@ -126,15 +126,17 @@ impl Entity for RemoteDomain {
 
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         let is_timer = matches!(event, EntityEvent::Timer(_));
-        self.inherited_filter.take_if(|inherited_filter| inherited_filter.is_expired(now));
+        if self.inherited_filter.as_ref().is_some_and(|filter| filter.is_expired(now)) {
+            self.inherited_filter = None;
+        }
         match event {
-            // It would report the dropped stanzas as handled. Their senders ask the next entity.
+            // A retired entity would report the dropped stanzas as handled. Their senders retry with the next entity.
             EntityEvent::Forward(_) if self.is_retired => {}
             EntityEvent::Relay(stanza)
                 if self.is_retired
                     && (RoomLogAdvance::is_in(&stanza) || PresenceReceipt::parse(&stanza).is_some()) => {}
             EntityEvent::Forward(forward) => self.on_forward(now, forward, effects),
-            // A stanza from the domain itself answers one of our pings. All others arrive by the peer's own streams.
+            // A stanza from the domain itself is a response to one of our pings. All others arrive by the peer's own streams.
             EntityEvent::Relay(stanza)
                 if stanza.from().is_some_and(|from| from.domain() == self.domain.as_str()) =>
             {
@@ -246,7 +248,8 @@ impl RemoteDomain {
     fn on_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
         let ForwardedStanza { name, previous, stanza } = forward;
         let Some(from) = self.link_key(&stanza) else {
-            return self.confirm_rejected(name, outcome::unserved_sender_error(), effects);
+            self.confirm_rejected(name, outcome::unserved_sender_error(), effects);
+            return;
         };
         let link = self.links.entry(from).or_default();
         let is_pausing = matches!(link.state, RemoteLinkState::Backoff { .. });
@@ -257,23 +260,28 @@ impl RemoteDomain {
             return;
         }
         if let Some(outcome) = self.forwards.known_outcome(&name) {
-            return self.confirm(name, outcome, effects);
+            self.confirm(name, outcome, effects);
+            return;
         }
         if let RemoteLinkState::Backoff { why, is_permanent: true, .. } = &link.state {
             let why = why.clone();
             if self.forwards.has_gap(&name, previous) {
-                // An earlier message of this sender found no room here. If this one were refused, that one would
+                // An earlier message of this sender found the queue full. If this one were rejected, that one would
                 // count as accepted.
-                return self.confirm(name, ForwardOutcome::Gap, effects);
+                self.confirm(name, ForwardOutcome::Gap, effects);
+                return;
             }
-            return self.confirm_rejected(name, why, effects);
+            self.confirm_rejected(name, why, effects);
+            return;
         }
         if link.is_full() {
             let is_open = matches!(link.state, RemoteLinkState::Open(_));
-            return self.defer(name, is_open, effects);
+            self.defer(name, is_open, effects);
+            return;
         }
         if self.forwards.has_gap(&name, previous) {
-            return self.confirm(name, ForwardOutcome::Gap, effects);
+            self.confirm(name, ForwardOutcome::Gap, effects);
+            return;
         }
         self.forwards.record(&name);
         let at = outcome::sent_at(&stanza).unwrap_or(now.unix);
@@ -303,7 +311,8 @@ impl RemoteDomain {
         let component = self.hosts.components.get(self.domain.as_str());
         // Several users can have the same contact. Other presence is sent again, since a user may log in with it.
         let is_component = component.is_some();
-        let has_contacts = component.is_some_and(|it| it.privileges.presence == PresenceAccess::Contacts);
+        let has_contacts =
+            component.is_some_and(|component| component.privileges.presence == PresenceAccess::Contacts);
         self.links.entry(from.clone()).or_default();
         self.track_watcher(&from, &stanza, effects);
         let link = self.links.entry(from).or_default();
@@ -318,7 +327,10 @@ impl RemoteDomain {
             _ if link.is_full_of_relayed() => {
                 (Some(item).filter(|item| !item.is_transient()), outcome::queue_full_error())
             }
-            _ => return link.push(item),
+            _ => {
+                link.push(item);
+                return;
+            }
         };
         if let Some(item) = refused {
             self.bounce(&item.stanza, why, effects);
@@ -332,7 +344,8 @@ impl RemoteDomain {
             return Some(self.choose_connection(&component.host, stanza));
         }
         let domain = stanza.from()?.domain();
-        let is_federated = || self.hosts.components.get(domain).is_some_and(|it| it.is_federated);
+        let is_federated =
+            || self.hosts.components.get(domain).is_some_and(|component| component.is_federated);
         (self.hosts.serves(domain) || is_federated()).then(|| domain.into())
     }
 

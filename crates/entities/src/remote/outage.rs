@@ -1,10 +1,11 @@
 //! The stanzas that wait while a domain cannot be reached.
 //!
-//! Messages that their senders keep, and errors, wait in line. Of presence, only the last state waits. Requests fail.
+//! Errors, and messages that their senders keep, stay queued. Of presence, only the last state is kept. Requests fail.
 //!
 //! Rooms need more. An error removes an occupant, and a client relies on the order of presence, history and subject. So
-//! during a short outage of another server, the stanzas of rooms stay in line too. After that they are refused, and rooms
-//! remove that server's occupants. A component starts anew with each connection, so its occupants are removed at once.
+//! during a short outage of another server, the stanzas of rooms stay queued too. After that they are rejected, and
+//! rooms remove that server's occupants. A component starts anew with each connection, so its occupants are removed at
+//! once.
 
 use super::link::{QueuedStanza, RemoteLink};
 use stentor_engine::Now;
@@ -23,7 +24,7 @@ impl OutageKind {
         if !is_component && link.is_short_outage(now) { Self::Short } else { Self::Long }
     }
 
-    /// Keeps a stanza that was in line when the pause began. Returns it if it has to be refused.
+    /// Keeps a stanza that was queued when the pause began. Returns it if it has to be rejected.
     pub(super) fn retain(self, link: &mut RemoteLink, queued_stanza: QueuedStanza) -> Option<QueuedStanza> {
         if queued_stanza.name.is_none() && !queued_stanza.is_error() && !self.retains_for_room(&queued_stanza)
         {
@@ -33,7 +34,7 @@ impl OutageKind {
         None
     }
 
-    /// Keeps a new stanza, if there is room. Returns it if it has to be refused.
+    /// Keeps a new stanza, unless the queue is full. Returns it if it has to be rejected.
     pub(super) fn admit(self, link: &mut RemoteLink, queued_stanza: QueuedStanza) -> Option<QueuedStanza> {
         match link.is_full_of_relayed() {
             false => self.retain(link, queued_stanza),

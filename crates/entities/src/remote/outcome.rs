@@ -1,4 +1,4 @@
-//! Answers to senders that keep their messages until they have arrived. A repeated question gets the same answer.
+//! Confirmations for senders that keep their messages until they have arrived. A duplicate gets the same outcome.
 
 use super::RemoteDomain;
 use super::limits::{
@@ -16,14 +16,16 @@ use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 pub(super) struct RemoteForwardHistory {
     last: HashMap<EntityKey, LogId>,
     rejected: VecDeque<(ForwardId, StanzaError)>,
-    /// Senders with messages for which there was no room.
+    /// Senders with messages that found the queue full.
     deferred_senders: BTreeSet<EntityKey>,
 }
 
 impl RemoteForwardHistory {
-    /// The answer to a message that was handled before, and is not here any more.
+    /// The outcome of a message that was handled before, and is no longer queued.
     pub(super) fn known_outcome(&self, name: &ForwardId) -> Option<ForwardOutcome> {
-        self.last.get(&name.sender).filter(|last| name.id <= **last)?;
+        if self.last.get(&name.sender).is_none_or(|last| name.id > *last) {
+            return None;
+        }
         let rejected = self.rejected.iter().find(|(rejected, _)| rejected == name);
         Some(rejected.map_or(ForwardOutcome::Accepted, |(_, why)| ForwardOutcome::Rejected(why.clone())))
     }
@@ -35,7 +37,7 @@ impl RemoteForwardHistory {
 
     pub(super) fn record(&mut self, name: &ForwardId) {
         if self.last.len() >= SENDERS_MAX && !self.last.contains_key(&name.sender) {
-            // The senders with the oldest ids are the least likely to ask again.
+            // The senders with the oldest ids are the least likely to retry.
             let oldest = eviction_threshold(self.last.values().map(|id| id.0).collect());
             self.last.retain(|_, id| id.0 > oldest);
         }
@@ -47,8 +49,8 @@ impl RemoteForwardHistory {
 }
 
 impl RemoteDomain {
-    /// Leaves the message with its sender, who is asked for it when there is room. While the connection `is_open`, the
-    /// message counts as under way, so that its sender slows down.
+    /// Leaves the message with its sender, who is asked to retry when the queue has capacity. While the connection
+    /// `is_open`, the message counts as in flight, so that its sender slows down.
     pub(super) fn defer(&mut self, name: ForwardId, is_open: bool, effects: &mut Effects) {
         if self.forwards.deferred_senders.len() < DEFERRED_SENDERS_MAX {
             self.forwards.deferred_senders.insert(name.sender.clone());
@@ -67,7 +69,7 @@ impl RemoteDomain {
         !self.forwards.deferred_senders.is_empty()
     }
 
-    /// True if there are senders to be asked for their messages.
+    /// True if some senders still have to be asked to retry.
     pub(super) fn has_deferred_senders(&self) -> bool {
         !self.forwards.deferred_senders.is_empty()
     }
@@ -86,7 +88,7 @@ impl RemoteDomain {
         self.confirm(name, ForwardOutcome::Rejected(why), effects);
     }
 
-    /// Sends an error for a stanza that its sender does not keep. Errors and results are not answered (RFC 6120
+    /// Sends an error for a stanza that its sender does not keep. Errors and results get no response (RFC 6120
     /// 8.3.1).
     pub(super) fn bounce(&self, stanza: &Stanza, why: StanzaError, effects: &mut Effects) {
         let Some(reply) = stanza.error_reply(why) else { return };
@@ -97,7 +99,7 @@ impl RemoteDomain {
     }
 }
 
-/// The error for a stanza that finds no room.
+/// The error for a stanza that finds the queue full.
 pub(super) fn queue_full_error() -> StanzaError {
     let mebibytes = WAITING_BYTES_MAX >> 20;
     let text =

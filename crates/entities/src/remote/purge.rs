@@ -1,4 +1,4 @@
-//! Takes the messages of a banned account out of the line for another server.
+//! Removes the messages of a banned account from the queue for another server.
 
 use super::RemoteDomain;
 use super::link::QueuedStanza;
@@ -9,7 +9,7 @@ use stentor_engine::{CommandReply, Effects};
 use stentor_xmpp::{Stanza, StanzaCondition};
 
 impl RemoteDomain {
-    /// Carries out an order to purge. `None` for other requests.
+    /// Executes a purge command. `None` for other requests.
     pub(super) fn purge(&mut self, request: &Stanza, effects: &mut Effects) -> Option<CommandReply> {
         let AdminCommand::Purge(admin_command) = AdminCommand::from_stanza(request)? else { return None };
         let is_meant = |queued_stanza: &QueuedStanza| {

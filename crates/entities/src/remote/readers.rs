@@ -1,9 +1,9 @@
 //! The remote domain as a reader of this server's rooms. A room sends each message once, with the clients here that are
-//! to get it. The domain accepts it only behind the one before, and reports to the room how far the peer has handled
+//! to get it. The domain accepts the messages only in order, and reports to the room how far the peer has handled
 //! them. The room stores that position. So if this entity is lost, the room sends the rest again from its log.
 //!
-//! The same happens if the peer is slow, or away for a short time: the domain accepts no more messages, and asks for
-//! them when there is room again.
+//! The room also resends from its log if the peer is slow, or unreachable for a short time: the domain accepts no more
+//! messages, and requests them when its queue has capacity again.
 
 use super::RemoteDomain;
 use super::link::{QueuedStanza, RemoteLink, RemoteLinkState};
@@ -26,7 +26,7 @@ struct RemoteRoomCursor {
     founded: u64,
     /// The last message that was accepted for the peer.
     position: LogId,
-    /// True if the room has later messages that it has to be asked for.
+    /// True if the room has later messages, which have to be requested.
     is_behind: bool,
 }
 
@@ -43,15 +43,16 @@ impl RemoteDomain {
         let from = self.link_key(stanza);
         let link = from.as_ref().and_then(|from| self.links.get(from));
         // The other half of the queue is for stanzas that cannot be sent again from a log.
-        let must_wait =
-            link.is_some_and(|it| it.is_half_full() && !rejects_room_messages(it, now, self.is_component()));
+        let must_wait = link.is_some_and(|link| {
+            link.is_half_full() && !rejects_room_messages(link, now, self.is_component())
+        });
         let cursor = self.readers.0.entry(room.clone()).or_default();
         if cursor.founded != advance.founded {
             *cursor = RemoteRoomCursor { founded: advance.founded, ..RemoteRoomCursor::default() };
         }
         cursor.position = cursor.position.max(advance.settled);
         if must_wait {
-            // No report is sent, because the room would answer it with more messages. It asks again by itself.
+            // No report is sent, because the room would respond with more messages. The room retries by itself.
             cursor.is_behind |= advance.id > cursor.position || advance.has_more;
             return true;
         }
@@ -73,7 +74,7 @@ impl RemoteDomain {
                 copy.set_to(Some(client.to_jid()));
                 self.queue_copy(now, from.as_deref(), copy.clone(), effects);
             }
-            // The peer handles stanzas in order, so the last copy stands for all. The mark is not sent.
+            // The peer handles stanzas in order, so the last copy stands for all. The progress marker is not sent.
             copy.set_to(Some(last.to_jid()));
             copy.push(&ReaderProgress { handled: advance.id, is_behind: false }.to_element());
             self.queue_copy(now, from.as_deref(), copy, effects);
@@ -83,7 +84,7 @@ impl RemoteDomain {
         true
     }
 
-    /// True for a message of a room's history that comes by a later step. It must not overtake those before it.
+    /// True for a history message that a later log advance delivers. It must not overtake the messages before it.
     pub(super) fn comes_later(&self, stanza: &Stanza) -> bool {
         let position = |room: &Jid| self.readers.0.get(&room.to_bare()).map(|reader| reader.position);
         PendingAdvance::from_stanza(stanza)
@@ -96,7 +97,7 @@ impl RemoteDomain {
         let is_component = self.is_component();
         match from
             .and_then(|from| self.links.get_mut(from))
-            .filter(|it| !rejects_room_messages(it, now, is_component))
+            .filter(|link| !rejects_room_messages(link, now, is_component))
         {
             Some(link) => {
                 let item = link.new_item(copy, None, now.unix);
@@ -113,8 +114,11 @@ impl RemoteDomain {
         let last: BTreeMap<BareJid, LogId> =
             stanzas.iter().filter_map(mark).map(|(id, room)| (room, id)).collect();
         for (room, handled) in last {
-            let is_behind =
-                self.readers.0.get(&room).is_some_and(|it| it.is_behind && it.position == handled);
+            let is_behind = self
+                .readers
+                .0
+                .get(&room)
+                .is_some_and(|cursor| cursor.is_behind && cursor.position == handled);
             self.report(room, ReaderProgress { handled, is_behind }, effects);
         }
     }
@@ -127,16 +131,18 @@ impl RemoteDomain {
         };
         let has_some = |link: &RemoteLink| {
             link.waiting.iter().any(is_of_room)
-                || matches!(&link.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, it)| is_of_room(it)))
+                || matches!(&link.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, item)| is_of_room(item)))
         };
-        if let Some(reader) = self.readers.0.get(room).filter(|_| !self.links.values().any(has_some)) {
+        if let Some(reader) = self.readers.0.get(room)
+            && !self.links.values().any(has_some)
+        {
             let progress = ReaderProgress { handled: reader.position, is_behind: reader.is_behind };
             self.report(room.clone(), progress, effects);
         }
     }
 
     fn report(&self, room: BareJid, progress: ReaderProgress, effects: &mut Effects) {
-        // Nobody answers an error. If the report is lost, the room asks again.
+        // An error gets no response. If the report is lost, the room retries.
         let report = Stanza::message(MessageType::Error).with_from(&self.domain).with_to(&room);
         effects.send(EntityKey::Room(room), EntityEvent::Relay(report.with(&progress.to_element())));
     }

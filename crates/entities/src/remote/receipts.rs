@@ -1,4 +1,4 @@
-//! Tells a room whether the peer has handled its presence (`room/unconfirmed.rs`).
+//! Reports to a room whether the peer has handled its presence (`room/unconfirmed.rs`).
 
 use super::RemoteDomain;
 use crate::protocol::occupant_session::PresenceReceipt;
@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use stentor_engine::{Effects, EntityEvent, EntityKey};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
-/// Rooms whose round is remembered. Others repeat their last presence.
+/// Rooms whose round is remembered. Other rooms retransmit their last presence.
 const ROOMS_MAX: usize = 100_000;
 
 /// For each room, the last round whose beginning this entity has seen.
@@ -14,8 +14,8 @@ const ROOMS_MAX: usize = 100_000;
 pub(super) struct PresenceRounds(HashMap<BareJid, u64>);
 
 impl RemoteDomain {
-    /// Handles the beginning of a round, or a room's question. Returns false for other stanzas. While presence of the
-    /// room waits, there is no answer, and the room asks again.
+    /// Handles the beginning of a round, or a room's request for a receipt. Returns false for other stanzas. While presence
+    /// of the room is pending, there is no response, and the room retries.
     pub(super) fn handle_receipt(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
         let Some((receipt, room)) = PresenceReceipt::parse(stanza).zip(stanza.from().map(Jid::to_bare))
         else {
@@ -33,7 +33,7 @@ impl RemoteDomain {
                 PresenceReceipt::Lost(round)
             }
             PresenceReceipt::Request { round, change }
-                if !self.links.values().any(|it| it.has_presence_of(&room)) =>
+                if !self.links.values().any(|link| link.has_presence_of(&room)) =>
             {
                 PresenceReceipt::Confirmed { round, change }
             }

@@ -23,8 +23,10 @@ impl RemoteDomain {
             }
             StanzaKind::Message => false,
         };
-        let sender = stanza.from().filter(|_| is_of_guest && self.room_users.len() < ROOM_USERS_MAX);
-        if let Some(EntityKey::User(sender)) = sender.and_then(|from| self.hosts.entity_of(from)) {
+        if is_of_guest
+            && self.room_users.len() < ROOM_USERS_MAX
+            && let Some(EntityKey::User(sender)) = stanza.from().and_then(|from| self.hosts.entity_of(from))
+        {
             self.room_users.insert(sender);
         }
     }

@@ -1,5 +1,4 @@
-//! Does what is due. It makes connections, sends stanzas, asks for acknowledgements, and returns stanzas that have
-//! waited too long.
+//! The polling of links: makes connections, sends stanzas, requests acknowledgements, and rejects expired stanzas.
 
 use super::connections::served_domain;
 use super::limits::{
@@ -17,7 +16,7 @@ use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns}
 /// The prefix of ping ids. The numbers of the connection and of the stanzas before the ping follow.
 const PING_ID_PREFIX: &str = "s2s-ping-";
 
-/// True if an answer has the id and the recipient of a ping that asks a peer to confirm stanzas.
+/// True if a response has the id and the recipient of a ping that asks a peer to confirm stanzas.
 pub(crate) fn is_ping_response(response: &Stanza) -> bool {
     response.id().is_some_and(|id| id.starts_with(PING_ID_PREFIX))
         && response.to().is_some_and(|to| to.local().is_none() && to.is_bare())
@@ -27,18 +26,20 @@ impl RemoteDomain {
     pub(super) fn on_peer_event(&mut self, now: Now, event: PeerEvent, effects: &mut Effects) {
         match event {
             PeerEvent::Ready { link, is_managed, stanza_bytes_max } => {
-                let found = self
-                    .links
-                    .values_mut()
-                    .find(|it| matches!(it.state, RemoteLinkState::Connecting(l) if l == link));
-                let Some(found) = found else { return effects.send_peer_command(PeerCommand::Close(link)) };
+                let found = self.links.values_mut().find(
+                    |remote_link| matches!(remote_link.state, RemoteLinkState::Connecting(l) if l == link),
+                );
+                let Some(found) = found else {
+                    effects.send_peer_command(PeerCommand::Close(link));
+                    return;
+                };
                 found.on_connected(PeerConnection {
                     is_managed,
                     stanza_bytes_max,
                     ..PeerConnection::new(now, link, None)
                 });
                 if found.has_failed() {
-                    // The users asked while the domain could not be reached.
+                    // The users sent their requests while the domain could not be reached.
                     self.notify_room_users(effects);
                 }
             }
@@ -51,8 +52,8 @@ impl RemoteDomain {
     fn on_ack(&mut self, now: Now, link: PeerConnectionId, count: u64, effects: &mut Effects) {
         let mut arrived = Vec::new();
         let mut stanzas = Vec::new();
-        for it in self.links.values_mut() {
-            let RemoteLinkState::Open(open) = &mut it.state else { continue };
+        for remote_link in self.links.values_mut() {
+            let RemoteLinkState::Open(open) = &mut remote_link.state else { continue };
             if open.link != link {
                 continue;
             }
@@ -62,7 +63,7 @@ impl RemoteDomain {
                 stanzas.push(item.stanza);
             }
             if count > 0 {
-                it.record_success();
+                remote_link.record_success();
             }
         }
         self.report_handled(&stanzas, effects);
@@ -74,7 +75,7 @@ impl RemoteDomain {
         }
     }
 
-    /// The peer has answered a ping, so it has handled all stanzas before it.
+    /// The peer has responded to a ping, so it has handled all stanzas before it.
     pub(super) fn on_ping_response(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let numbers =
             stanza.id().and_then(|id| id.strip_prefix(PING_ID_PREFIX)).and_then(|id| id.split_once('-'));
@@ -84,14 +85,17 @@ impl RemoteDomain {
         if stanza.kind() != StanzaKind::Iq || !matches!(stanza.iq_type(), IqType::Result | IqType::Error) {
             return;
         }
-        for it in self.links.values_mut() {
-            if let RemoteLinkState::Open(open) = &mut it.state
+        for remote_link in self.links.values_mut() {
+            if let RemoteLinkState::Open(open) = &mut remote_link.state
                 && open.link == PeerConnectionId(link)
                 && open.pending_ping.is_some_and(|last| count <= last.stanzas_before)
             {
-                open.pending_ping.take_if(|last| last.stanzas_before == count);
+                if open.pending_ping.is_some_and(|last| last.stanzas_before == count) {
+                    open.pending_ping = None;
+                }
                 self.reject_conflicting(PeerConnectionId(link), effects);
-                return self.on_ack(now, PeerConnectionId(link), count, effects);
+                self.on_ack(now, PeerConnectionId(link), count, effects);
+                return;
             }
         }
     }
@@ -103,10 +107,9 @@ impl RemoteDomain {
         why: PeerDisconnect,
         effects: &mut Effects,
     ) {
-        let was_open = self
-            .links
-            .values()
-            .any(|it| matches!(&it.state, RemoteLinkState::Open(open) if open.link == link));
+        let was_open = self.links.values().any(
+            |remote_link| matches!(&remote_link.state, RemoteLinkState::Open(open) if open.link == link),
+        );
         self.end_link(now, link, why, effects);
         if was_open {
             self.notify_room_users(effects);
@@ -117,33 +120,38 @@ impl RemoteDomain {
         let jitter =
             self.domain.as_str().bytes().fold(link.0, |sum, byte| sum.wrapping_mul(31) + u64::from(byte));
         let until = now.unix.saturating_add(self.message_ttl());
-        let found = self.links.iter_mut().find(|(_, it)| match &it.state {
+        let found = self.links.iter_mut().find(|(_, remote_link)| match &remote_link.state {
             RemoteLinkState::Connecting(number) => *number == link,
             RemoteLinkState::Open(open) => open.link == link,
             RemoteLinkState::Idle | RemoteLinkState::Backoff { .. } => false,
         });
-        let Some((from, it)) = found else { return };
+        let Some((from, remote_link)) = found else { return };
         let from = from.clone();
         match &why {
-            PeerDisconnect::Interrupted(_) | PeerDisconnect::Failed(_) => it.watchers.on_lost(until),
-            PeerDisconnect::PermanentFailure(_) => it.watchers.stop_retrying(),
+            PeerDisconnect::Interrupted(_) | PeerDisconnect::Failed(_) => remote_link.watchers.on_lost(until),
+            PeerDisconnect::PermanentFailure(_) => remote_link.watchers.stop_retrying(),
             PeerDisconnect::Closed | PeerDisconnect::StanzaRejected(_) => {}
         }
-        let is_unanswered = matches!(&it.state, RemoteLinkState::Open(open) if !open.in_flight.is_empty());
+        let is_unanswered =
+            matches!(&remote_link.state, RemoteLinkState::Open(open) if !open.in_flight.is_empty());
         // The peer, or the connection, may have failed at one of these stanzas. A single time can be chance, for
         // example if the peer closes an idle stream.
         let (is_again, culprit) = match &why {
             PeerDisconnect::Failed(_) | PeerDisconnect::PermanentFailure(_) => (true, None),
-            PeerDisconnect::StanzaRejected(_) => (it.record_failure(), it.blame(&why)),
+            PeerDisconnect::StanzaRejected(_) => {
+                let is_again = remote_link.record_failure();
+                (is_again, remote_link.blame(&why))
+            }
             PeerDisconnect::Closed if !is_unanswered => (false, None),
             PeerDisconnect::Closed | PeerDisconnect::Interrupted(_) => {
-                let is_again = it.record_failure();
-                let is_blamed = is_again || it.has_suspect();
-                (is_again, is_blamed.then(|| it.blame(&why)).flatten())
+                let is_again = remote_link.record_failure();
+                let is_blamed = is_again || remote_link.has_suspect();
+                let culprit = if is_blamed { remote_link.blame(&why) } else { None };
+                (is_again, culprit)
             }
         };
-        it.was_interrupted = it.requeue_in_flight();
-        it.state = RemoteLinkState::Idle;
+        remote_link.was_interrupted = remote_link.requeue_in_flight();
+        remote_link.state = RemoteLinkState::Idle;
         let (why, is_permanent) = match why {
             PeerDisconnect::Closed => {
                 let text = "The other server closes the stream.";
@@ -173,22 +181,23 @@ impl RemoteDomain {
     ) {
         if served_domain(from) != from {
             // A component's other connections get these stanzas.
-            return self.redistribute_stanzas();
+            self.redistribute_stanzas();
+            return;
         }
         let is_offered = self.offers.contains_key(from);
         let is_component = self.is_component();
-        let Some(it) = self.links.get_mut(from) else { return };
-        if is_offered && !is_permanent && !it.was_interrupted {
+        let Some(link) = self.links.get_mut(from) else { return };
+        if is_offered && !is_permanent && !link.was_interrupted {
             // The messages use the connection that the other server opened.
             return;
         }
-        it.back_off(now.monotonic, why.clone(), is_permanent, jitter);
-        let taken = it.take_waiting(|_| true).into_iter();
+        link.back_off(now.monotonic, why.clone(), is_permanent, jitter);
+        let taken = link.take_waiting(|_| true).into_iter();
         let refused: Vec<QueuedStanza> = match is_permanent {
-            true => taken.chain(it.take_presence(|_| true)).collect(),
+            true => taken.chain(link.take_presence(|_| true)).collect(),
             false => {
-                let outage = OutageKind::from_link(it, now, is_component);
-                taken.filter_map(|queued_stanza| outage.retain(it, queued_stanza)).collect()
+                let outage = OutageKind::from_link(link, now, is_component);
+                taken.filter_map(|queued_stanza| outage.retain(link, queued_stanza)).collect()
             }
         };
         for queued_stanza in refused {
@@ -283,7 +292,7 @@ impl RemoteDomain {
         }
     }
 
-    /// Orders a connection.
+    /// Requests a new connection.
     pub(super) fn connect(&mut self, from: &str, effects: &mut Effects) {
         let Some(link) = self.links.get_mut(from) else { return };
         self.last_connection.0 += 1;
@@ -304,7 +313,7 @@ impl RemoteDomain {
                 .name
                 .as_ref()
                 .zip(self.inherited_filter.as_mut())
-                .is_some_and(|(name, it)| it.arrived.remove(name))
+                .is_some_and(|(name, filter)| filter.arrived.remove(name))
             {
                 arrived.extend(item.name);
                 continue;
@@ -379,7 +388,7 @@ impl RemoteDomain {
 }
 
 impl PeerConnection {
-    /// Sends a ping, unless a recent one is under way.
+    /// Sends a ping, unless a recent one is in flight.
     pub(super) fn ping(&mut self, now: Now, from: &str, to: &str, effects: &mut Effects) {
         if self.pending_ping.is_none_or(|last| last.at + PING_RETRY_INTERVAL <= now.monotonic) {
             let ping = ping(from, to, self.link, self.sent);

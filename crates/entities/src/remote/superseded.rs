@@ -1,24 +1,24 @@
-//! Stanzas that are not repeated after a broken connection, because later ones have replaced them.
+//! Stanzas that are not retransmitted after a broken connection, because later ones have replaced them.
 //!
-//! The peer may have handled a stanza without acknowledging it. Most repeats do little harm. But if a client has left a
-//! room and entered again, a repeat of the first `unavailable` would end its new stay, and the messages of its old stay
-//! would arrive in the new one. An error for one of these messages would make the room remove the client.
+//! The peer may have handled a stanza without acknowledging it. Most duplicates do little harm. But if a client has
+//! left a room and entered again, a duplicate of the first `unavailable` would end its new occupant session, and the
+//! old session's messages would arrive in the new one. An error for one of them would make the room remove the client.
 //!
-//! The departures of other occupants are repeated in any case. The client may have got their arrivals.
+//! The departures of other occupants are always retransmitted. The client may have received their arrivals.
 
 use super::link::QueuedStanza;
 use crate::stanza::xep_0045_status::{NICKNAME_CHANGED, SELF_PRESENCE, codes};
 use std::collections::HashSet;
 use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaKind, ns};
 
-/// The presence that follows a stanza. It learns the stanzas from the newest to the oldest.
+/// The presence that follows a stanza. It observes the stanzas from the newest to the oldest.
 #[derive(Default)]
 pub(super) struct SupersedingPresence {
     /// The sender and the recipient of each available presence.
     available: HashSet<(Jid, Jid)>,
     /// Clients, each with a room that it has asked to enter.
     joining: HashSet<(Jid, BareJid)>,
-    /// Rooms, each with a client whose stay has ended, and who has entered again.
+    /// Rooms, each with a client whose occupant session has ended, and who has entered again.
     rejoined: HashSet<(BareJid, Jid)>,
 }
 
@@ -33,19 +33,23 @@ impl SupersedingPresence {
     }
 
     fn observe(&mut self, stanza: &Stanza) {
-        let ends = stanza.from().zip(stanza.to()).filter(|_| is_presence(stanza, PresenceType::Available));
-        let Some((from, to)) = ends else { return };
+        if !is_presence(stanza, PresenceType::Available) {
+            return;
+        }
+        let Some((from, to)) = stanza.from().zip(stanza.to()) else { return };
         self.available.insert((from.clone(), to.clone()));
         if stanza.has_child("x", ns::MUC) {
             self.joining.insert((from.clone(), to.to_bare()));
         }
     }
 
-    /// Learns the next older stanza. Returns true if it must not be repeated.
+    /// Observes the next older stanza. Returns true if it must not be retransmitted.
     pub(super) fn supersedes(&mut self, queued_stanza: &QueuedStanza) -> bool {
         let stanza = &queued_stanza.stanza;
-        let ends = stanza.from().cloned().zip(stanza.to().cloned()).filter(|_| queued_stanza.name.is_none());
-        let Some((from, to)) = ends else { return false };
+        if queued_stanza.name.is_some() {
+            return false;
+        }
+        let Some((from, to)) = stanza.from().cloned().zip(stanza.to().cloned()) else { return false };
         let stay = (from.to_bare(), to.clone());
         let is_departure =
             || is_presence(stanza, PresenceType::Unavailable) && !codes(stanza).contains(&SELF_PRESENCE);

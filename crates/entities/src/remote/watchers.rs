@@ -18,10 +18,10 @@ const NOTIFY_BATCH_SIZE: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct PresenceWatchers {
     clients: BTreeSet<Jid>,
-    /// Clients whose users are to be notified, since the domain can be reached again. Those that are still online are
-    /// noted again when they exchange presence.
+    /// Clients whose users are to be notified, since the domain can be reached again. Clients that are still online are
+    /// recorded again when they exchange presence.
     to_notify: BTreeSet<Jid>,
-    /// True if the domain was reached before, so that its people may have presence of these clients.
+    /// True if the domain was reached before, so that its users may have presence of these clients.
     was_reached: bool,
     /// Set while the domain is lost. Until this time, in milliseconds since 1970 UTC, the server tries to reach it, even
     /// if there is nothing to send.
@@ -29,8 +29,8 @@ pub(super) struct PresenceWatchers {
 }
 
 impl PresenceWatchers {
-    /// Learns from a stanza to the domain which clients exchange presence with its people. Presence to a full address is
-    /// for a room.
+    /// Tracks which clients exchange presence with the domain's users, from a stanza to the domain. Presence to a full
+    /// address is for a room.
     fn observe(&mut self, stanza: &Stanza, effects: &mut Effects) {
         let Some((from, _)) = stanza.from().zip(stanza.to().filter(|to| to.is_bare())) else { return };
         match stanza.presence_type() {
@@ -43,7 +43,9 @@ impl PresenceWatchers {
                 ));
             }
             PresenceType::Available | PresenceType::Probe => self.add(from.clone()),
-            PresenceType::Unavailable => drop(self.clients.remove(from)),
+            PresenceType::Unavailable => {
+                self.clients.remove(from);
+            }
             _ => {}
         }
     }
@@ -70,7 +72,7 @@ impl PresenceWatchers {
         }
     }
 
-    /// The domain is lost, and it is no use to try. When it can be reached nevertheless, the users are notified.
+    /// The domain is lost, and retries are pointless. If it is reached nevertheless, the users are notified.
     pub(super) fn stop_retrying(&mut self) {
         self.clients.append(&mut self.to_notify);
         if !self.was_reached {
@@ -106,12 +108,12 @@ impl PresenceWatchers {
         Some(user)
     }
 
-    /// Messages that tell the next entity of the domain what this one knows.
+    /// Messages that hand this state over to the next entity of the domain.
     pub(super) fn into_stanzas(self) -> impl Iterator<Item = Stanza> {
         let Self { clients, to_notify, retry_until, .. } = self;
         let retry_until = retry_until.or((!to_notify.is_empty()).then_some(0));
         clients.into_iter().chain(to_notify).map(move |client| {
-            // Nobody answers an error. So the client does not get one if this is not delivered.
+            // An error gets no response. So the client does not receive a bounce if this is not delivered.
             Stanza::message(MessageType::Error)
                 .with_from(client)
                 .with(&PresenceWatcherHandover { lost: retry_until }.to_element())
@@ -129,7 +131,7 @@ impl RemoteDomain {
         }
     }
 
-    /// Learns what an earlier entity of the domain knew. Returns false for other stanzas.
+    /// Restores a watcher that an earlier entity of the domain has handed over. Returns false for other stanzas.
     pub(super) fn inherit_watcher(&mut self, stanza: &Stanza) -> bool {
         let Some(PresenceWatcherHandover { lost }) = PresenceWatcherHandover::from_stanza(stanza) else {
             return false;

@@ -13,7 +13,8 @@ impl RemoteDomain {
     pub(super) fn on_bidi_offer(&mut self, from: &str, session: SessionKey, effects: &mut Effects) {
         if !self.hosts.serves(from) && !self.hosts.components.contains_key(from) {
             let error = StanzaCondition::ItemNotFound.into();
-            return effects.send_to_session(session, ToSession::BindRejected(error));
+            effects.send_to_session(session, ToSession::BindRejected(error));
+            return;
         }
         self.offers.insert(from.into(), session);
         if let Some(link) = self.links.get_mut(from) {
@@ -33,7 +34,7 @@ impl RemoteDomain {
     /// The other server was lost without closing its stream. So it may have restarted, and users ask for presence.
     pub(super) fn on_bidi_lost(&mut self, now: Now, session: SessionKey) {
         let until = now.unix.saturating_add(self.message_ttl());
-        let offered = self.offers.iter().filter(|(_, it)| **it == session).map(|(from, _)| from);
+        let offered = self.offers.iter().filter(|(_, offer)| **offer == session).map(|(from, _)| from);
         for from in offered {
             if let Some(link) = self.links.get_mut(from) {
                 link.watchers.on_lost(until);
@@ -47,7 +48,7 @@ impl RemoteDomain {
     }
 
     /// Sends for a served domain on an offered stream, if there is one. If the last offered stream ended with
-    /// messages under way, no other one is used: only on connections of our own does the other server say why it
+    /// messages in flight, no other one is used: only on connections of our own does the other server say why it
     /// refuses something.
     pub(super) fn use_offer(&mut self, now: Now, from: &str) -> bool {
         let (Some(session), Some(link)) = (self.offers.get(from), self.links.get_mut(from)) else {

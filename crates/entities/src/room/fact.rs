@@ -1,4 +1,4 @@
-//! The facts that a room tells its listeners.
+//! The facts that a room emits to its listeners.
 
 use super::{RoomAffiliation, RoomMessage};
 use crate::webhooks::EventDraft;
@@ -15,7 +15,7 @@ pub(crate) enum RoomFact<'a> {
     Ended,
     /// The room is open with this configuration, or does not exist any more.
     Changed,
-    /// The occupants were told of new settings, with these status codes.
+    /// The occupants were notified of new settings, with these status codes.
     Configured(&'a [u16]),
     /// This client has entered, and has got the subject.
     Entered(&'a FullJid),

@@ -15,14 +15,14 @@ use stentor_xmpp::{Jid, Stanza, StanzaError};
 
 /// A feature of rooms. A value of the type is its state for one room.
 pub(crate) trait RoomListener: Default + Send + 'static {
-    /// The names of its records in the collection `room`, which arrive with the room.
+    /// The names of its records in the collection `room`, which are loaded with the room.
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[];
     /// Its own collections, for an export.
     const EXPORTED: &[ExportStage] = &[];
     /// True if its state stays when the room's data is erased.
     const OUTLIVES_ROOM: bool = false;
 
-    /// Something has happened.
+    /// Handles a fact that the room has emitted.
     fn on_fact(_: &mut RoomView<'_, Self>, _: RoomFact<'_>) {}
 
     /// May refuse a request to enter or to create the room, or let it wait. The sender is not banned.
@@ -45,12 +45,12 @@ pub(crate) trait RoomListener: Default + Send + 'static {
         true
     }
 
-    /// May take an IQ, or a message from a bare address, before the room reads it, also if the room does not exist.
+    /// May intercept an IQ, or a message from a bare address, before the room handles it, even if the room does not exist.
     fn intercept(_: &mut RoomView<'_, Self>, _: &Stanza) -> bool {
         false
     }
 
-    /// May answer a request with this sender and payload, which the room does not know.
+    /// May respond to a request with this sender and payload, which the room does not know.
     fn handle_iq(
         _: &mut RoomView<'_, Self>,
         _: &Stanza,
@@ -65,10 +65,10 @@ pub(crate) trait RoomListener: Default + Send + 'static {
         None
     }
 
-    /// Its timer with this number has run out.
+    /// Handles the expiry of the listener's timer with this number.
     fn on_timer(_: &mut RoomView<'_, Self>, _timer: u64) {}
 
-    /// May store an imported piece.
+    /// May store an imported record.
     fn import(_: &mut RoomView<'_, Self>, _: &TransferRecord) -> Option<ImportResult> {
         None
     }
@@ -84,28 +84,28 @@ pub(crate) trait RoomListener: Default + Send + 'static {
     }
 }
 
-/// The place of a listener in the list, from 1.
+/// The position of a listener in the list, starting at 1.
 pub(super) fn listener_index<Meant: RoomListener>() -> u64 {
-    let mut place = 0;
+    let mut index = 0;
     each!(L => {
-        place += 1;
+        index += 1;
         if TypeId::of::<L>() == TypeId::of::<Meant>() {
-            return place;
+            return index;
         }
     });
-    place
+    index
 }
 
 /// The name and the values of a field in the room's information.
 type InfoField = (&'static str, Vec<String>);
 
 impl Room {
-    /// Tells all listeners a fact.
+    /// Passes a fact to all listeners.
     pub(super) fn emit_fact(&mut self, now: Now, fact: RoomFact<'_>, effects: &mut Effects) {
         each!(L => L::on_fact(&mut RoomView::new(self, now, effects), fact));
     }
 
-    /// Asks the listeners about a request to enter. `None` if it waits.
+    /// Runs the listeners' filters on a join request. `None` if the request is parked.
     pub(super) fn filter_join(
         &mut self,
         now: Now,
@@ -119,7 +119,7 @@ impl Room {
         Ok(Some(join_terms))
     }
 
-    /// The same for a message.
+    /// Runs the listeners' filters on an occupant's message. `None` if the message is parked.
     pub(super) fn filter_message(
         &mut self,
         now: Now,
@@ -132,14 +132,15 @@ impl Room {
         Ok(Some(message))
     }
 
-    /// Decides the stanzas for which no listener waits any more.
+    /// Dispatches the parked stanzas for which no listener waits any more.
     pub(super) fn resume_parked(&mut self, now: Now, effects: &mut Effects) {
         for sender in self.parked.senders() {
             let mut waits = false;
-            each!(L => waits |= self.listeners.get().is_some_and(|it| L::waits_for(it, &sender)));
-            let line = (!waits).then(|| self.parked.release(&sender)).flatten();
-            for event in line.into_iter().flat_map(|line| line.events) {
-                self.dispatch_event(now, event, effects);
+            each!(L => waits |= self.listeners.get().is_some_and(|listener| L::waits_for(listener, &sender)));
+            if !waits && let Some(parked) = self.parked.release(&sender) {
+                for event in parked.events {
+                    self.dispatch_event(now, event, effects);
+                }
             }
         }
     }
@@ -162,9 +163,9 @@ impl Room {
         effects: &mut Effects,
     ) -> Option<IqResult> {
         let RoomRequest { now, stanza, from, payload } = request;
-        let mut answer = None;
-        each!(L => answer = answer.or_else(|| L::handle_iq(&mut RoomView::new(self, now, effects), stanza, from, payload)));
-        answer
+        let mut response = None;
+        each!(L => response = response.or_else(|| L::handle_iq(&mut RoomView::new(self, now, effects), stanza, from, payload)));
+        response
     }
 
     pub(super) fn listener_disco_fields(
@@ -178,10 +179,10 @@ impl Room {
         fields
     }
 
-    /// A timer has run out that is not the core's.
+    /// Passes an expired timer to the listener that set it.
     pub(super) fn on_listener_timer(&mut self, now: Now, token: u64, effects: &mut Effects) {
-        let (place, timer) = split_timer_token(token);
-        each!(L => if place == listener_index::<L>() { L::on_timer(&mut RoomView::new(self, now, effects), timer) });
+        let (index, timer) = split_timer_token(token);
+        each!(L => if index == listener_index::<L>() { L::on_timer(&mut RoomView::new(self, now, effects), timer) });
     }
 
     pub(super) fn recover_listeners(&mut self, record: &StoredRecord) {
@@ -190,7 +191,7 @@ impl Room {
         });
     }
 
-    /// The room's data was erased.
+    /// Resets the listeners' state after the room's data was erased.
     pub(super) fn reset_listeners(&mut self) {
         each!(L => if !L::OUTLIVES_ROOM { self.listeners.remove::<L>() });
     }

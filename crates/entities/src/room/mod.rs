@@ -3,7 +3,7 @@
 //! The room's [`log`] is both its [`history`] and its archive ([`xep_0313_archive`]). Each reader has a position in it,
 //! from which it can [`catch_up`]. The list of occupants is stored ([`occupants`]), so they stay in the room if its
 //! process dies. When a room is loaded again, it asks its occupants whether they are still there ([`probes`]). Messages
-//! of occupants come by [`ReliableDelivery`], which decides each message once.
+//! of occupants are received by [`ReliableDelivery`], which accepts or rejects each message once.
 //!
 //! - [`join`] and [`leave`] let clients in and out. [`lists`] sends the list of occupants to an entering
 //!   client.
@@ -62,7 +62,7 @@ use stentor_engine::{
 use stentor_xmpp::{BareJid, Stanza, StanzaKind};
 use timer::RoomTimer;
 
-/// Collections of a room's records, besides those of its mail.
+/// Collections of a room's records, besides those of reliable delivery.
 pub mod collection {
     use stentor_engine::Collection;
     /// Single records: the room itself, its configuration, its subject.
@@ -81,11 +81,11 @@ pub mod collection {
     pub(crate) const READERS: Collection = Collection("readers");
     /// One record for each nickname whose last presence another server has not acknowledged.
     pub(crate) const UNCONFIRMED: Collection = Collection("unconfirmed");
-    /// One record for each mail that is sent on behalf of somebody.
+    /// One record for each reliable message that is sent on behalf of somebody.
     pub(crate) const RELAYED_MESSAGES: Collection = Collection("errands");
 }
 
-/// What continues when the store has answered.
+/// The work that continues when a store query completes.
 enum RoomQuery {
     Archive(Box<(Stanza, ArchiveQuery)>),
     /// Old entries are removed.
@@ -96,7 +96,7 @@ enum RoomQuery {
     OlderHistory,
     AdminTask(Box<RoomAdminTask>),
     Retraction(Box<PendingRetraction>),
-    /// The listener at this place goes on.
+    /// The callback of the listener with this index runs.
     Listener(u64, view::RoomQueryCallback),
 }
 
@@ -210,7 +210,8 @@ impl Entity for Room {
 
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.reject_unavailable(event, effects);
+            self.hosts.reject_unavailable(event, effects);
+            return;
         }
         if self.hosts.is_clustered {
             self.occupants.begin_event(now.unix);
@@ -297,11 +298,9 @@ impl Room {
                 Some(RoomQuery::Expired) => self.remove_expired(&rows, effects),
                 Some(RoomQuery::Page(position)) => self.on_page_result(now, position, &rows, effects),
                 Some(RoomQuery::OlderHistory) => self.load_older(now, &rows, effects),
-                Some(RoomQuery::AdminTask(admin_command)) => {
-                    self.resume_admin_task(now, *admin_command, &rows, effects)
-                }
-                Some(RoomQuery::Retraction(room_query)) => {
-                    self.resume_retraction(now, *room_query, &rows, effects)
+                Some(RoomQuery::AdminTask(task)) => self.resume_admin_task(now, *task, &rows, effects),
+                Some(RoomQuery::Retraction(retraction)) => {
+                    self.resume_retraction(now, *retraction, &rows, effects)
                 }
                 Some(RoomQuery::Listener(_, then)) => then(self, now, rows, effects),
                 None => {}
@@ -311,13 +310,13 @@ impl Room {
                 self.deliver_remote(now, ask, delivery, effects)
             }
             EntityEvent::Command(ask, EntityCommand::Expire) => self.expire_and_respond(now, ask, effects),
-            EntityEvent::Command(ask, EntityCommand::Request(it)) if AdminCommand::is_in(&it) => {
-                self.handle_admin_command(ask, it, effects);
+            EntityEvent::Command(ask, EntityCommand::Request(request)) if AdminCommand::is_in(&request) => {
+                self.handle_admin_command(ask, request, effects);
             }
-            EntityEvent::Command(ask, EntityCommand::Request(it))
-                if it.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
+            EntityEvent::Command(ask, EntityCommand::Request(request))
+                if request.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
             {
-                self.moderate_as_operator(ask, it, effects);
+                self.moderate_as_operator(ask, request, effects);
             }
             EntityEvent::Command(ask, command) => {
                 let reply = self.handle_command(now, command, effects);
@@ -341,9 +340,8 @@ impl Room {
                 self.mail.record_inbound(&delivery, effects)
             }
             None => {
-                return self
-                    .parked
-                    .wrap_last(|_| EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
+                self.parked.wrap_last(|_| EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
+                return;
             }
         };
         effects.reply(request_id, reply);
@@ -354,17 +352,19 @@ impl Room {
         std::mem::take(&mut self.parked).reject(&self.hosts, effects);
     }
 
-    /// Handles a message that must not be lost. It is decided once, and each repeat gets the same answer.
+    /// Handles a message that must not be lost. It is decided once, and each duplicate gets the same outcome.
     fn handle_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
         let ForwardedStanza { name, previous, stanza } = forward;
         if stanza.kind() != StanzaKind::Message {
-            // Nobody can subscribe to a room's presence. The answer only stops the sender from repeating it.
-            return self.mail.confirm(name, ForwardOutcome::Accepted, effects);
+            // Nobody can subscribe to a room's presence. The confirmation only stops the sender from retrying.
+            self.mail.confirm(name, ForwardOutcome::Accepted, effects);
+            return;
         }
         if !self.lifecycle.exists() {
-            // The answer for a room that does not exist is always the same, so it need not be remembered.
+            // The outcome for a room that does not exist is always the same, so it need not be remembered.
             let outcome = self.handle_message(now, stanza, effects);
-            return self.mail.confirm(name, outcome, effects);
+            self.mail.confirm(name, outcome, effects);
+            return;
         }
         match self.mail.known_outcome(&name, previous) {
             Some(outcome) => self.mail.confirm(name, outcome, effects),

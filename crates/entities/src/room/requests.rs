@@ -63,7 +63,7 @@ impl Room {
         }
     }
 
-    /// Handles a request, and returns the answer. `None` if the answer was sent already, or comes later.
+    /// Handles a request, and returns the response. `None` if the response was sent already, or is sent later.
     pub(super) fn reply_to(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Option<Stanza> {
         let request = RoomRequest { now, stanza, payload: &stanza.payload()?, from: stanza.from()? };
         let answer = match stanza.to().and_then(Jid::to_full) {
@@ -119,8 +119,7 @@ impl Room {
         let own = from.to_full().and_then(|from| self.occupants.by_client(&from));
         let Some(own) = own else {
             if payload.is("ping", ns::PING) && from.to_full().is_some_and(|from| self.is_joining(&from)) {
-                // XEP-0410 3.3: the client may be in the room in a moment. So the room does not answer that it is
-                // not.
+                // XEP-0410 3.3: the client may be in the room in a moment, so the room does not respond with an error.
                 return Ok(IqResponse::Empty);
             }
             // XEP-0410 3.2 and 17.4. For service discovery by people outside the room, 6.6 has another error.
@@ -150,7 +149,10 @@ impl Room {
             Some(node @ "x-roomuser-item") => {
                 let reserved = self.affiliations.get(&from.to_bare()).and_then(|own| own.nick.as_deref());
                 let query = query.attr("node", node);
-                let query = reserved.into_iter().fold(query, identity);
+                let query = match reserved {
+                    Some(nick) => identity(query, nick),
+                    None => query,
+                };
                 return Ok(IqResponse::Payload(query.build()));
             }
             // 18.1.1: the room forwards everything that occupants send.
@@ -174,7 +176,7 @@ impl Room {
     fn room_info(&self, reader: &Jid) -> Vec<(&'static str, String)> {
         let config = &self.config;
         let flag = |is: bool| u8::from(is).to_string();
-        let subject = self.subject.as_ref().filter(|_| self.is_readable_by(reader));
+        let subject = if self.is_readable_by(reader) { self.subject.as_ref() } else { None };
         let subject = subject.and_then(|subject| Stanza::parse(&subject.stanza).ok());
         let subject = subject.and_then(|stanza| stanza.child_text("subject")).unwrap_or_default();
         let occupants = self.occupants.len();

@@ -4,12 +4,12 @@ use super::{Room, RoomQuery};
 use crate::delivery::RETRY_TIMER;
 use stentor_engine::{Effects, Now};
 
-/// The reason for a timer. Its number is the token, and the mail has [`RETRY_TIMER`].
+/// The reason for a timer. Its number is the token, and reliable delivery has [`RETRY_TIMER`].
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RoomTimer {
-    /// Ends the time in which clients that want to enter wait for answers of earlier occupants.
+    /// Ends the time in which clients that want to enter wait for the probe responses of earlier occupants.
     ProbeWait = 1,
-    /// Asks earlier occupants again if they have not answered.
+    /// Probes earlier occupants again if they have not responded.
     ProbeRetry,
     /// Ends the creator's time to configure the room.
     Unlock,
@@ -17,19 +17,19 @@ pub(super) enum RoomTimer {
     Expire,
     /// Checks occupants from other servers.
     RemoteCheck,
-    /// Repeats the pings to clients that are getting a long list.
+    /// Retries the pings to clients that are getting a long list.
     Lists,
     /// Shows or hides more occupants.
     Visibility,
-    /// Repeats presence that some clients did not get.
+    /// Resends presence that some clients did not get.
     PendingPresence,
-    /// Tells accounts that their clients did not get a stanza.
+    /// Notifies accounts that their clients did not get a stanza.
     Missed,
     /// Forgets old changes of the list of occupants.
     Changes,
-    /// Asks other servers that have not acknowledged all messages.
+    /// Polls other servers that have not acknowledged all messages.
     Domains,
-    /// Asks other servers that have not acknowledged all presence.
+    /// Polls other servers that have not acknowledged all presence.
     Receipts,
 }
 

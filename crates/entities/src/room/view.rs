@@ -1,4 +1,4 @@
-//! A room as one listener sees it, and what the listener can let it do.
+//! A listener's view of a room, and the actions that the listener can trigger.
 
 use super::lifecycle::{RoomConfig, RoomLifecycle};
 use super::listener::{RoomListener, listener_index};
@@ -24,7 +24,7 @@ pub(crate) struct RoomView<'a, L> {
     default_state: OnceCell<L>,
 }
 
-/// Continues a listener's work with the store's answers.
+/// Continues a listener's work with the query results.
 pub(super) type RoomQueryCallback = Box<dyn FnOnce(&mut Room, Now, Vec<QueryResult>, &mut Effects) + Send>;
 
 impl<L: RoomListener> Deref for RoomView<'_, L> {
@@ -115,9 +115,10 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     }
 
     /// Decides a request as the presence `entry` would be decided, but lets nobody in. Creates a room that does not
-    /// exist. Returns false if the request waits for a listener, and comes again.
+    /// exist. Returns false if the request waits for a listener, and is dispatched again later.
     pub(crate) fn authorize_join(&mut self, request: &Stanza, entry: &Stanza) -> Result<bool, StanzaError> {
-        let [from, address] = [entry.from(), entry.to()].map(|it| it.and_then(Jid::to_full));
+        let from = entry.from().and_then(Jid::to_full);
+        let address = entry.to().and_then(Jid::to_full);
         let ((from, address), join) =
             from.zip(address).zip(entry.child("x", ns::MUC)).ok_or(StanzaCondition::BadRequest)?;
         let now = self.now;
@@ -145,7 +146,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         &self.room.mail
     }
 
-    /// Asks the store, and goes on with its answers. Returns false if too many such questions wait.
+    /// Queries the store, and calls `callback` with the results. Returns false if too many such queries are pending.
     pub(crate) fn query_store(
         &mut self,
         queries: Vec<StoreQuery>,
@@ -153,20 +154,16 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     ) -> bool {
         let listener_index = self.out.listener_index;
         let pending_queries = &mut self.room.queries;
-        pending_queries
-            .count(|room_query| matches!(room_query, RoomQuery::Listener(of, _) if *of == listener_index))
-            < READS_MAX
-            && {
-                let callback: RoomQueryCallback = Box::new(|room, now, query_result, effects| {
-                    callback(&mut RoomView::new(room, now, effects), query_result)
-                });
-                pending_queries.query(
-                    RoomQuery::Listener(listener_index, callback),
-                    queries,
-                    self.out.effects,
-                );
-                true
-            }
+        let pending = pending_queries
+            .count(|room_query| matches!(room_query, RoomQuery::Listener(of, _) if *of == listener_index));
+        if pending >= READS_MAX {
+            return false;
+        }
+        let callback: RoomQueryCallback = Box::new(|room, now, query_result, effects| {
+            callback(&mut RoomView::new(room, now, effects), query_result)
+        });
+        pending_queries.query(RoomQuery::Listener(listener_index, callback), queries, self.out.effects);
+        true
     }
 
     /// Sends stanzas that must not be lost.
@@ -174,7 +171,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         self.room.mail.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
-    /// Tells the listeners of an event, and sends it to each webhook that wants it.
+    /// Notifies the listeners of an event, and sends it to each webhook that wants it.
     pub(crate) fn emit_event(&mut self, event_draft: EventDraft<'_>) {
         self.room.emit_fact(self.now, RoomFact::EventEmitted(&event_draft), self.out.effects);
         self.room.mail.emit_event(self.now, &self.room.hosts, event_draft, self.out.effects);
@@ -193,7 +190,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         }
     }
 
-    /// Tells the occupants to read the room's information again.
+    /// Notifies the occupants that they should read the room's information again.
     pub(crate) fn notify_config_change(&mut self) {
         self.room.broadcast_status(&[RoomConfig::CHANGED], self.out.effects);
     }
@@ -205,7 +202,8 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         if room.lifecycle.exists() {
             let mut config = room.config.clone();
             change(&mut config);
-            return room.apply_config(self.now, config, effects);
+            room.apply_config(self.now, config, effects);
+            return;
         }
         room.create(self.now, None, effects);
         change(&mut room.config);
@@ -238,7 +236,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         self.room.shut_down_if_abandoned(self.now, self.out.effects);
     }
 
-    /// The state to change, and the effects.
+    /// Borrows the listener's state and its effects at the same time.
     pub(crate) fn split(&mut self) -> (&mut L, &mut ListenerEffects<'a>) {
         (self.room.listeners.entry(), &mut self.out)
     }

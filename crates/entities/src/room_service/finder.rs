@@ -4,7 +4,7 @@
 //! is one of the words. In a small directory, that is all. In a large one, it also examines the rooms that the index
 //! has for the rarest word ([`words`]). The index finds words by their beginning.
 //!
-//! If even the rarest word has more rooms than one request examines, the result is read in portions. The rooms of the
+//! If even the rarest word has more rooms than one request examines, the result is read in batches. The rooms of the
 //! head come first, and then the others in the order of the index. The last id of a page says where to continue.
 
 use super::RoomListing;
@@ -41,7 +41,7 @@ pub(super) fn address_from_key(key: &str) -> &str {
     key.rsplit(' ').next().unwrap_or_default()
 }
 
-/// A search that is under way.
+/// A search in progress.
 #[derive(Debug)]
 pub(super) struct RoomFinder {
     search: ChannelSearch,
@@ -107,7 +107,7 @@ impl RoomFinder {
         Ok(Self { search, stage: search_phase, found: BTreeMap::new(), count: 0 })
     }
 
-    /// The next questions to the store.
+    /// The next store queries.
     pub(super) fn queries(&self) -> Vec<StoreQuery> {
         match &self.stage {
             SearchPhase::Unindexed(after) => vec![query_after(LISTINGS, after.as_deref(), HEAD_MAX)],
@@ -132,7 +132,7 @@ impl RoomFinder {
         }
     }
 
-    /// Takes the answers to [`RoomFinder::queries`]. Returns whether the search is complete.
+    /// Processes the results of [`RoomFinder::queries`]. Returns whether the search is complete.
     pub(super) fn add_results(&mut self, results: Vec<Vec<StoredRecord>>) -> bool {
         let mut results = results.into_iter();
         match &mut self.stage {
@@ -182,17 +182,17 @@ impl RoomFinder {
         }
         if self.found.len() > page.max {
             if page.is_backward {
-                self.found.pop_first()
+                self.found.pop_first();
             } else {
-                self.found.pop_last()
-            };
+                self.found.pop_last();
+            }
         }
     }
 
-    /// The page.
+    /// Returns the requested page.
     ///
     /// # Errors
-    /// The result is read in portions, and the request asks for a page before an id.
+    /// The result is read in batches, and the request asks for a page before an id.
     pub(super) fn finish(mut self) -> Result<Element, StanzaError> {
         if let SearchPhase::Indexed(batch) = std::mem::replace(&mut self.stage, SearchPhase::Unindexed(None))
         {
@@ -215,13 +215,15 @@ impl RoomFinder {
             return Err(StanzaError::new(StanzaCondition::FeatureNotImplemented).with_text(text));
         }
         let rooms: Vec<_> = self.found.into_iter().chain(batch.found).take(page.max).collect();
-        // A page that is not full ends where the portion does. Unlike in XEP-0059 2.2, even an empty page has that id.
-        // Otherwise, nobody could reach the rooms behind it.
-        let end = batch.last.filter(|_| rooms.len() < page.max);
+        // A page that is not full ends where the batch does. Unlike in XEP-0059 2.2, even an empty page has that id.
+        // Otherwise, nobody could reach the rooms after it.
+        let end = if rooms.len() < page.max { batch.last } else { None };
         let last = end.map(|key| format!("{POSITION_PREFIX} {} {key}", batch.term));
         let last = last.or_else(|| rooms.last().map(|(id, _)| id.clone()));
-        let first =
-            rooms.first().filter(|_| rooms.len() > 1).map(|(id, _)| id.clone()).or_else(|| last.clone());
+        let first = match rooms.as_slice() {
+            [(id, _), _, ..] => Some(id.clone()),
+            _ => last.clone(),
+        };
         Ok(result(
             rooms.iter().map(|(id, listing)| (address_from_key(id), listing)),
             &set(first.zip(last), None),
@@ -251,7 +253,7 @@ fn position(id: &str) -> Option<(&str, &str)> {
     id.strip_prefix(POSITION_PREFIX)?.strip_prefix(' ')?.split_once(' ')
 }
 
-/// Orders terms from rare to common. If two fill a portion, the one that is a whole word in fewer rooms is better,
+/// Orders terms from rare to common. If two fill a batch, the one that is a whole word in fewer rooms is better,
 /// since those rooms come first.
 fn term_frequency(((term, _), records): &((String, String), Vec<StoredRecord>)) -> (usize, usize) {
     let is_whole = |record: &&StoredRecord| record.key.split(' ').next() == Some(term);

@@ -1,4 +1,4 @@
-//! How a room is listed. It reports this to its service by mail.
+//! The directory entry of a room. The room reports it to its service by reliable delivery.
 
 use super::finder::{RANKED, rank};
 use super::words::{self, WORDS};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::Collection;
 
-/// How a room is listed. This is also the service's record.
+/// The directory entry of a room. This is also the service's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RoomListing {

@@ -1,5 +1,5 @@
-//! The room service of a host (XEP-0045 6.1 to 6.3). It keeps the [`directory`] of rooms in the store. Rooms report by
-//! reliable mail how they are listed ([`listing`]).
+//! The room service of a host (XEP-0045 6.1 to 6.3). It keeps the [`directory`] of rooms in the store. Rooms report
+//! their directory entries by reliable delivery ([`listing`]).
 
 mod finder;
 mod listing;
@@ -55,7 +55,8 @@ impl Entity for RoomService {
 
     fn on_loaded(&mut self, _now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
         let [QueryResult::Records(state), QueryResult::Records(first)] = &query_result[..] else {
-            return self.is_unreadable = true;
+            self.is_unreadable = true;
+            return;
         };
         self.index = DirectoryIndex::recover(state, first);
         if !self.hosts.is_room_service(self.service.domain()) {
@@ -67,7 +68,8 @@ impl Entity for RoomService {
 
     fn handle(&mut self, _now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.reject_unavailable(event, effects);
+            self.hosts.reject_unavailable(event, effects);
+            return;
         }
         match event {
             EntityEvent::Forward(forward) => self.handle_forward(forward, effects),
@@ -128,10 +130,11 @@ impl Entity for RoomService {
 }
 
 impl RoomService {
-    /// Handles mail. Rooms report how they are listed. Messages from people are refused.
+    /// Handles a reliable message. Rooms report their listings in this way. Messages from people are rejected.
     fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
         if matches!(stanza.name.sender, EntityKey::Room(_)) {
-            return self.reports.push(stanza);
+            self.reports.push(stanza);
+            return;
         }
         self.delivery.confirm(
             stanza.name,
@@ -170,7 +173,8 @@ impl RoomService {
     fn apply_batch(&mut self, query_result: Vec<QueryResult>, effects: &mut Effects) {
         let Some([listed, batch]) = self.reports.on_query_result(query_result) else {
             self.reports.discard_batch();
-            return self.index.retry_later(effects);
+            self.index.retry_later(effects);
+            return;
         };
         if let Some(batch) = batch {
             self.index.index_batch::<RoomListing>(&batch, effects);
@@ -185,7 +189,9 @@ impl RoomService {
             {
                 let room = name.sender.jid().as_str();
                 self.index.update(room, listed.remove(room).as_ref(), listing.as_ref(), effects);
-                listed.extend(listing.map(|listing| (room.into(), listing)));
+                if let Some(listing) = listing {
+                    listed.insert(room.into(), listing);
+                }
             }
             self.delivery.record_and_confirm(name, previous, ForwardOutcome::Accepted, effects);
         }

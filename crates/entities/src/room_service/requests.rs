@@ -11,9 +11,9 @@ use stentor_engine::{CommandReply, Effects, EntityEvent, QueryResult, RequestId}
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaErrorType, StanzaKind, ns};
 
-/// Rooms in one answer.
+/// Rooms in one response.
 const PAGE_MAX: usize = 200;
-/// Searches of one person that may be under way. So nobody can fill the queue with them.
+/// Searches of one person that may be in flight. So nobody can fill the queue with them.
 const SEARCHES_MAX: usize = 32;
 
 /// The features of the service, for service discovery.
@@ -50,7 +50,7 @@ enum RoomListQuery {
     Search(Box<RoomFinder>),
 }
 
-/// The answer to a request, if it needs no records.
+/// The response to a request, or the query that has to run first.
 enum RoomServiceResponse {
     Ready(Option<Element>),
     Deferred(RoomListQuery),
@@ -59,7 +59,10 @@ enum RoomServiceResponse {
 impl RoomServiceRequest {
     /// The bare JID of the sender, if this is a search.
     fn searcher(&self) -> Option<&str> {
-        self.stanza.from().filter(|_| !matches!(self.query, RoomListQuery::Items(_))).map(Jid::bare)
+        if matches!(self.query, RoomListQuery::Items(_)) {
+            return None;
+        }
+        self.stanza.from().map(Jid::bare)
     }
 
     /// The entity ends. Returns the event for the next one. An operator's command fails.
@@ -77,7 +80,8 @@ impl RoomService {
             return;
         }
         let is_request = stanza.kind() == StanzaKind::Iq && stanza.iq_type() == IqType::Get;
-        let response = match stanza.payload().filter(|_| is_request) {
+        let payload = if is_request { stanza.payload() } else { None };
+        let response = match payload {
             Some(payload) => self.handle_request(&payload),
             None if stanza.kind() == StanzaKind::Presence => return,
             None => Err(StanzaCondition::ServiceUnavailable.into()),
@@ -107,7 +111,7 @@ impl RoomService {
     fn handle_request(&self, payload: &Element) -> Result<RoomServiceResponse, StanzaError> {
         Ok(match (payload.name(), payload.namespace()) {
             ("ping", ns::PING) => RoomServiceResponse::Ready(None),
-            // The asker's account has filled in the list.
+            // The requester's account has filled in the list.
             ("subscriptions", ns::MUCSUB) => RoomServiceResponse::Ready(Some(payload.clone())),
             ("search", ns::CHANNEL_SEARCH) => match ChannelSearch::parse(payload)? {
                 None => RoomServiceResponse::Ready(Some(search::search_form())),
@@ -141,11 +145,12 @@ impl RoomService {
         let (what, most) = if self.requests.is_full() && request.ask.is_none() {
             ("requests that wait", QUEUED_MAX)
         } else if searcher.is_some()
-            && self.requests.iter().filter(|it| it.searcher() == searcher).count() >= SEARCHES_MAX
+            && self.requests.iter().filter(|queued| queued.searcher() == searcher).count() >= SEARCHES_MAX
         {
             ("your searches at a time", SEARCHES_MAX)
         } else {
-            return self.requests.push(request, &self.reports);
+            self.requests.push(request, &self.reports);
+            return;
         };
         let mut error = limit::full(what, most);
         if searcher.is_some() {
@@ -154,7 +159,7 @@ impl RoomService {
         self.reply(&request.stanza, request.ask, Err(error.with_type(StanzaErrorType::Wait)), effects);
     }
 
-    /// Asks the store for the next records that a request needs.
+    /// Queries the store for the next records that a request needs.
     pub(super) fn query_for(&mut self, request: RoomServiceRequest, effects: &mut Effects) {
         let queries = match &request.query {
             RoomListQuery::Items(pager) | RoomListQuery::All(pager) => vec![pager.query()],
@@ -163,7 +168,7 @@ impl RoomService {
         self.requests.query_for_request(request, queries, effects);
     }
 
-    /// Continues a request with the store's answer.
+    /// Continues a request with the query results.
     pub(super) fn on_query_result(
         &mut self,
         mut request: RoomServiceRequest,
@@ -173,7 +178,8 @@ impl RoomService {
         let Some(answers) = directory::records(query_result) else {
             let error =
                 StanzaError::new(StanzaCondition::InternalServerError).with_type(StanzaErrorType::Wait);
-            return self.reply(&request.stanza, request.ask, Err(error), effects);
+            self.reply(&request.stanza, request.ask, Err(error), effects);
+            return;
         };
         let is_complete = match &mut request.query {
             RoomListQuery::Items(pager) | RoomListQuery::All(pager) => {
@@ -182,7 +188,8 @@ impl RoomService {
             RoomListQuery::Search(finder) => finder.add_results(answers),
         };
         if !is_complete {
-            return self.query_for(request, effects);
+            self.query_for(request, effects);
+            return;
         }
         let answer = match request.query {
             RoomListQuery::Items(pager) => Ok(self.page_element(&request.stanza, pager)),
@@ -228,7 +235,7 @@ impl RoomService {
     }
 }
 
-/// The job for the page that a request for items names (6.3).
+/// The query for the page that a request for items names (6.3).
 fn items(payload: &Element, source: PageSource) -> Result<RoomListQuery, StanzaCondition> {
     let rsm_request =
         RsmRequest::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |room| Ok(room.into()))?;

@@ -1,7 +1,7 @@
 //! XEP-0433 Extended Channel Search, version 0.1.0: finds public rooms of this service by words in their names,
 //! descriptions and addresses. The number of people in a room may be some minutes old.
 //!
-//! This file has the requests and the answers. [`super::finder`] reads the directory.
+//! This file has the requests and the responses. [`super::finder`] reads the directory.
 
 use super::RoomListing;
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm, parse_bool};
@@ -15,7 +15,7 @@ const BY_ADDRESS: &str = "{urn:xmpp:channel-search:0:order}address";
 const BY_USERS: &str = "{urn:xmpp:channel-search:0:order}nusers";
 /// The type of all rooms in search results.
 const MUC: &str = "xep-0045";
-/// Rooms in one answer.
+/// Rooms in one response.
 const PAGE_MAX: usize = 100;
 /// Words of one search.
 const WORDS_MAX: usize = 16;
@@ -91,12 +91,12 @@ impl ChannelSearch {
     }
 }
 
-/// 4.2.2.1: the answer with these rooms, and the description of their page.
+/// 4.2.2.1: the response with these rooms, and the description of their page.
 pub(super) fn result<'a>(rooms: impl Iterator<Item = (&'a str, &'a RoomListing)>, set: &Element) -> Element {
     rooms.fold(ElementBuilder::new("result", NS), item).child(set.root()).build()
 }
 
-/// The answer without rooms.
+/// The response without rooms.
 pub(super) fn empty_result() -> Element {
     result(std::iter::empty(), &set(None, Some(0)))
 }

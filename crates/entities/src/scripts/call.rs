@@ -1,4 +1,4 @@
-//! One call of a hook: what it reads, and what it has done. Nothing happens before the call has ended.
+//! One call of a hook: its input and its effects. No effect is applied before the call has ended.
 
 use super::values::{self, ScriptValue, ScriptValues};
 use super::{Script, ScriptHook};
@@ -16,16 +16,16 @@ const NAME_BYTES_MAX: usize = 256;
 const STORED_BYTES_MAX: usize = 1 << 20;
 /// Values and timers that one call changes.
 const CHANGES_MAX: usize = 64;
-/// Actions of one call. The same holds for its lines in the log, and for its counts.
+/// The maximum number of actions of one call. It also limits its log lines and its counter increments.
 const ACTIONS_MAX: usize = 16;
-/// Questions to web services in one call.
+/// Requests to web services in one call.
 const REQUESTS_MAX: usize = 4;
 /// Bytes by which a script may make a message grow.
 const GROWTH_BYTES_MAX: usize = 64 * 1024;
 /// Seconds for which a value lasts, or a timer runs: ten years.
 const SECONDS_MAX: f64 = 315_360_000.0;
 
-/// Something that the server does for a script, once the call's change is on disk.
+/// An action that the server executes for a script, once the call's change is on disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs, reason = "the variants' sentences explain the fields")]
@@ -37,7 +37,7 @@ pub enum ScriptAction {
     HookCall { operation: String, input: Value },
 }
 
-/// A question to a web service.
+/// A request to a web service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WebRequest {
     /// The service's name in the script's settings.
@@ -57,11 +57,11 @@ pub struct HookEffects {
     pub log_lines: Vec<String>,
     /// The counters that it raises.
     pub counters: Vec<String>,
-    /// The question at which it has stopped. Nothing else of it counts then.
+    /// The web request at which the call has stopped. Its other effects are then discarded.
     pub request: Option<WebRequest>,
 }
 
-/// The value of a hook.
+/// The return value of a hook.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HookResult {
@@ -88,30 +88,34 @@ pub struct HookCall {
     pub now: u64,
     /// The hook's first argument, if it is about a stanza.
     pub stanza: Option<Stanza>,
-    /// Its last argument.
+    /// The hook's last argument.
     pub context: Arc<Value>,
-    /// The answers to its questions so far, each with its service.
+    /// The responses to its web requests so far, each with its service.
     pub responses: Vec<(String, Result<Value, String>)>,
     /// Its effects.
     pub effects: HookEffects,
     /// True if it has changed the stanza.
     pub is_changed: bool,
     pub(super) values: Option<Arc<ScriptValues>>,
-    /// The number of its questions that have had an answer.
+    /// The number of responses that the call has consumed.
     responses_used: usize,
 }
 
 /// Refuses a text that XML cannot carry.
 fn check_text(text: &str) -> Result<(), String> {
-    let is_allowed = |it: char| matches!(it, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
+    let is_allowed =
+        |character: char| matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     let other = text.chars().find(|character| !is_allowed(*character));
-    other.map_or(Ok(()), |it| Err(format!("XML does not allow the character U+{:04X}", u32::from(it))))
+    other.map_or(Ok(()), |character| {
+        Err(format!("XML does not allow the character U+{:04X}", u32::from(character)))
+    })
 }
 
 /// Reads an element that a script has written.
 pub(super) fn element(xml: &str) -> Result<Element, String> {
     let element = Element::parse(xml, ns::CLIENT).map_err(|why| format!("this is not one element: {why}"))?;
-    check_namespace(element.namespace()).map(|()| element)
+    check_namespace(element.namespace())?;
+    Ok(element)
 }
 
 fn check_namespace(namespace: &str) -> Result<(), String> {
@@ -120,12 +124,15 @@ fn check_namespace(namespace: &str) -> Result<(), String> {
 }
 
 fn push<T>(list: &mut Vec<T>, item: T, what: &str) -> Result<(), String> {
-    let has_room = list.len() < ACTIONS_MAX;
-    has_room.then(|| list.push(item)).ok_or_else(|| format!("a call can have {ACTIONS_MAX} {what}"))
+    if list.len() >= ACTIONS_MAX {
+        return Err(format!("a call can have {ACTIONS_MAX} {what}"));
+    }
+    list.push(item);
+    Ok(())
 }
 
 impl HookCall {
-    /// A call without kept values and without answers.
+    /// A call without stored values and without responses.
     pub fn new(
         script: &Arc<Script>,
         hook: ScriptHook,
@@ -150,7 +157,7 @@ impl HookCall {
         }
     }
 
-    /// Gives it kept values, for a trial.
+    /// Sets the stored values, for a test run.
     pub fn seed_values(&mut self, values: impl IntoIterator<Item = (String, Value)>) {
         let script = &self.script.name;
         let script_value = Arc::make_mut(self.values.get_or_insert_default());
@@ -194,8 +201,12 @@ impl HookCall {
         if let Some(name) = condition.as_ref().filter(|name| StanzaCondition::from_name(name).is_none()) {
             return Err(format!("{name} is no condition of RFC 6120"));
         }
-        refuse.as_deref().map_or(Ok(()), check_text)?;
-        result.as_deref().map(element).transpose()?;
+        if let Some(text) = refuse {
+            check_text(text)?;
+        }
+        if let Some(xml) = result {
+            element(xml)?;
+        }
         crate::room::JoinTerms::from_hook_result(&hook_result)?;
         Ok(hook_result)
     }
@@ -228,14 +239,15 @@ impl HookCall {
         if changes.len() >= CHANGES_MAX && !changes.contains_key(&key) {
             return Err(format!("a call can change {CHANGES_MAX} values and timers"));
         }
-        let stored =
-            |key: &String| self.values.as_ref().and_then(|it| it.get(key)).map_or(0, ScriptValue::bytes);
+        let stored = |key: &String| {
+            self.values.as_ref().and_then(|values| values.get(key)).map_or(0, ScriptValue::bytes)
+        };
         let others = changes.iter().filter(|(other, _)| **other != key);
         let (added, replaced) =
             others.chain([(&key, &script_value)]).fold((0, 0), |(added, replaced), (key, script_value)| {
                 (added + script_value.bytes(), replaced + stored(key))
             });
-        let before = self.values.as_ref().map_or(0, |it| it.bytes_of(&self.script.name));
+        let before = self.values.as_ref().map_or(0, |values| values.bytes_of(&self.script.name));
         if before + added > STORED_BYTES_MAX + replaced {
             return Err(format!("a script can keep {STORED_BYTES_MAX} bytes in one account or room"));
         }
@@ -248,12 +260,12 @@ impl HookCall {
         self.lookup_unexpired(name).map_or(&Value::Null, |kept| &kept.value)
     }
 
-    /// Keeps a value, for so many seconds or for good. Null removes it.
+    /// Stores a value, for `seconds` or permanently. Null removes it.
     pub fn set(&mut self, name: &str, value: Value, seconds: Option<f64>) -> Result<(), String> {
         self.store(name, false, self.deadline(seconds)?, value)
     }
 
-    /// Adds one to a value, and returns the sum. The value ends so many seconds after its first count.
+    /// Adds one to a value, and returns the sum. The value expires `seconds` after its first increment.
     pub fn increment(&mut self, name: &str, seconds: Option<f64>) -> Result<u64, String> {
         let (count, until) = match self.lookup_unexpired(name).filter(|kept| !kept.is_removal()) {
             Some(kept) => (kept.value.as_u64().ok_or_else(|| format!("{name} is no count"))?, kept.until),
@@ -294,14 +306,14 @@ impl HookCall {
 
     /// Raises a counter of the metrics.
     pub fn increment_metric(&mut self, name: &str) -> Result<(), String> {
-        let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'_';
+        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         if !(1..=63).contains(&name.len()) || !name.bytes().all(is_allowed) {
             return Err("a counter's name has 1 to 63 lower-case letters, digits and _".to_owned());
         }
         push(&mut self.effects.counters, name.to_owned(), "counts")
     }
 
-    /// The answer of a web service. Without one yet, the error ends the call. It is made again when the answer is there.
+    /// The response of a web service. If there is none yet, the error ends the call, which is run again with the response.
     pub fn call_service(&mut self, request: WebRequest) -> Result<Value, String> {
         let service = &request.service;
         if self.hook == ScriptHook::Event {
@@ -312,12 +324,12 @@ impl HookCall {
         }
         match self.responses.get(self.responses_used) {
             _ if self.effects.request.is_some() => Err("the call waits".to_owned()),
-            Some((responses_used, answer)) if responses_used == service => {
+            Some((responded, response)) if responded == service => {
                 self.responses_used += 1;
-                answer.clone().map_err(|why| format!("the service {service}: {why}"))
+                response.clone().map_err(|why| format!("the service {service}: {why}"))
             }
-            Some((responses_used, _)) => {
-                Err(format!("the call has asked {responses_used}, and now asks {service} instead"))
+            Some((responded, _)) => {
+                Err(format!("the call has asked {responded}, and now asks {service} instead"))
             }
             None if self.responses_used >= REQUESTS_MAX => {
                 Err(format!("a call can ask {REQUESTS_MAX} times"))
@@ -330,31 +342,36 @@ impl HookCall {
     }
 
     fn stanza_mut(&mut self) -> Result<&mut Stanza, String> {
-        let stanza =
-            self.stanza.as_mut().filter(|_| matches!(self.hook, ScriptHook::Sent | ScriptHook::RoomMessage));
+        let can_change = matches!(self.hook, ScriptHook::Sent | ScriptHook::RoomMessage);
+        let stanza = if can_change { self.stanza.as_mut() } else { None };
         self.is_changed |= stanza.is_some();
         stanza.ok_or_else(|| "only sent and room_message can change a message".to_owned())
     }
 
     /// Replaces the message's text, in all languages.
     pub fn set_body(&mut self, text: Option<&str>) -> Result<(), String> {
-        text.map_or(Ok(()), check_text)?;
+        if let Some(text) = text {
+            check_text(text)?;
+        }
         let stanza = self.stanza_mut()?;
         stanza.remove(|child| child.is("body", ns::CLIENT));
-        let body = |text| stentor_xml::ElementBuilder::new("body", ns::CLIENT).text(text).build();
-        text.map(body).iter().for_each(|body| stanza.push(body));
+        if let Some(text) = text {
+            stanza.push(&stentor_xml::ElementBuilder::new("body", ns::CLIENT).text(text).build());
+        }
         Ok(())
     }
 
     /// Adds a child to the message.
     pub fn add_child(&mut self, xml: &str) -> Result<(), String> {
         let child = element(xml)?;
-        self.stanza_mut().map(|stanza| stanza.push(&child))
+        self.stanza_mut()?.push(&child);
+        Ok(())
     }
 
     /// Removes children from the message.
     pub fn remove_children(&mut self, name: &str, namespace: &str) -> Result<(), String> {
         check_namespace(namespace)?;
-        self.stanza_mut().map(|stanza| stanza.remove(|child| child.is(name, namespace)))
+        self.stanza_mut()?.remove(|child| child.is(name, namespace));
+        Ok(())
     }
 }

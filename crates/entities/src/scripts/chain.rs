@@ -1,7 +1,7 @@
-//! Runs all scripts for one case, in the order of the settings, until one refuses.
+//! Runs all scripts for one hook invocation, in the order of the settings, until one refuses.
 //!
-//! If a script asks a web service, nothing of the case counts. The case is run again from its beginning when the answer
-//! is there. So values and actions are in the one write that decides the case, also after a takeover.
+//! If a script calls a web service, all effects of the invocation are discarded. It runs again from the start when the
+//! response is received. So values and actions are in the one write that decides the invocation, also after a takeover.
 
 use super::call::{self, HookCall, HookEffects, HookResult};
 use super::values::{ScriptValue, ScriptValues, TIMERS_RECORD};
@@ -20,42 +20,42 @@ use stentor_engine::{Collection, Now};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError, StanzaErrorType};
 
-/// Cases of one account or room that wait for web services.
+/// Invocations of one account or room that wait for web services.
 const SUSPENDED_MAX: usize = 1_000;
-/// Milliseconds that an answer may take beyond the service's time.
+/// Milliseconds that a response may take beyond the service's timeout.
 const RESPONSE_GRACE: u64 = 2_000;
 /// Milliseconds for which the entity's own timer runs at most. The scripts' timers follow the wall clock.
 const ALARM_MAX: u64 = 3_600_000;
-/// Timers that run out in one event, and ended values that one call removes.
+/// Timers that expire in one event, and expired values that one call removes.
 const EXPIRED_MAX: usize = 64;
-/// The number of the listener's timer for the scripts' timers. The others are those of questions.
+/// The number of the listener's timer for the scripts' timers. The other numbers are timeouts of web requests.
 const ALARM_TIMER: u64 = 0;
 
-/// Something that scripts decide or hear.
+/// A stanza or an event for which hooks are run.
 pub(crate) struct HookInvocation<'a> {
     /// The hooks that run, in order.
     pub hooks: &'a [ScriptHook],
     /// Picks the scripts.
     pub predicate: &'a dyn Fn(&Script) -> bool,
-    /// The stanza that waits if a script asks. Events have none.
+    /// The stanza that waits if a script calls a web service. Events have none.
     pub stanza: Option<&'a Stanza>,
     pub context: Value,
 }
 
 impl<'a> HookInvocation<'a> {
-    /// A case for all scripts.
+    /// An invocation for all scripts.
     pub(crate) fn new(hooks: &'a [ScriptHook], stanza: Option<&'a Stanza>, context: Value) -> Self {
         Self { hooks, predicate: &|_| true, stanza, context }
     }
 }
 
-/// What the scripts have decided.
+/// The combined decision of the scripts.
 #[derive(Default)]
 pub(crate) struct HookDecision {
     pub verdict: FilterVerdict,
     /// The stanza, if a script has changed it.
     pub changed: Option<Stanza>,
-    /// Their merged return values. A later script has the last word.
+    /// The scripts' merged return values. A later script overrides an earlier one.
     pub returned: HookResult,
     /// The values and timers for [`ScriptRunner::store`].
     pub changes: Vec<ScriptValue>,
@@ -70,29 +70,29 @@ impl HookDecision {
     }
 }
 
-/// Where an entity stores what scripts keep, and sets its timers.
+/// The destination for the values that scripts store in an entity, and for its timers.
 pub(crate) struct ScriptWriter<'a, 'b> {
     pub now: Now,
     pub collection: Collection,
     pub out: &'a mut ListenerEffects<'b>,
 }
 
-/// What a web service has answered, or why it has not. `None` while the question is open.
+/// The response of a web service, or the reason why there is none. `None` while the request is pending.
 type WebResponse = Option<Result<Value, String>>;
 
-/// A case that waits for a web service, or is about to be run again.
+/// An invocation that waits for a web service, or is about to be run again.
 struct SuspendedInvocation {
     number: u64,
-    /// The id of the open question. An answer to an earlier entity of this address has another.
+    /// The id of the pending request. A response to an earlier entity of this address has another id.
     id: String,
-    /// The stanza, and its bytes, by which the case is recognised.
+    /// The stanza, and its bytes, by which the invocation is recognised.
     stanza: (Stanza, Bytes),
-    /// The script, the hook and the service of each question, with its answer.
+    /// The script, the hook and the service of each request, with its response.
     responses: Vec<(String, ScriptHook, String, WebResponse)>,
 }
 
 impl SuspendedInvocation {
-    /// The place for the answer to the open question.
+    /// The empty response of the pending request, to be filled in.
     fn pending_response(&mut self) -> Option<&mut WebResponse> {
         self.responses
             .last_mut()
@@ -139,8 +139,8 @@ impl ScriptRunner {
 
     /// True if the last stanza of this sender waits for a web service. An earlier one is of a stream that has ended.
     pub(crate) fn waits_for(&self, sender: &Jid) -> bool {
-        let last = self.suspended.iter().rfind(|it| it.stanza.0.from() == Some(sender));
-        last.and_then(|it| it.responses.last()).is_some_and(|(.., answer)| answer.is_none())
+        let last = self.suspended.iter().rfind(|suspended| suspended.stanza.0.from() == Some(sender));
+        last.and_then(|suspended| suspended.responses.last()).is_some_and(|(.., response)| response.is_none())
     }
 
     /// Runs the scripts of this account or room.
@@ -152,23 +152,25 @@ impl ScriptRunner {
         to: ScriptWriter<'_, '_>,
     ) -> HookDecision {
         let HookInvocation { hooks, predicate, stanza, context } = invocation;
-        let bytes = stanza.filter(|_| !self.suspended.is_empty()).map(Stanza::to_bytes);
-        let is_it = |it: &mut SuspendedInvocation| {
-            Some(&it.stanza.1) == bytes.as_ref() && it.pending_response().is_none()
+        let bytes = if self.suspended.is_empty() { None } else { stanza.map(Stanza::to_bytes) };
+        let is_it = |suspended: &mut SuspendedInvocation| {
+            Some(&suspended.stanza.1) == bytes.as_ref() && suspended.pending_response().is_none()
         };
         let known = self.suspended.extract_if(.., is_it).next();
-        let mut responses = known.map(|it| it.responses).unwrap_or_default();
+        let mut responses = known.map(|suspended| suspended.responses).unwrap_or_default();
         let mut decision = HookDecision::default();
         let mut done = Vec::new();
         let context = Arc::new(context);
-        let calls =
-            hooks.iter().flat_map(|hook| hosts.scripts_for(*hook, owner.domain()).map(|it| (it, *hook)));
+        let calls = hooks
+            .iter()
+            .flat_map(|hook| hosts.scripts_for(*hook, owner.domain()).map(|script| (script, *hook)));
         for (script, hook) in calls.filter(|(script, _)| predicate(script)) {
-            let given = decision.changed.as_ref().or(stanza).filter(|_| hook.has_stanza()).cloned();
+            let given = if hook.has_stanza() { decision.changed.as_ref().or(stanza).cloned() } else { None };
             let mut call = HookCall::new(script, hook, to.now.unix, given, Arc::clone(&context));
             let own = responses.iter().filter(|(name, of, ..)| *name == script.name && *of == hook);
-            call.responses =
-                own.filter_map(|(.., service, it)| Some((service.clone(), it.clone()?))).collect();
+            call.responses = own
+                .filter_map(|(.., service, response)| Some((service.clone(), response.clone()?)))
+                .collect();
             call.values.clone_from(&self.values);
             let (HookCall { stanza: changed, is_changed, mut effects, .. }, mut hook_result) = call.run();
             match effects.request.take().zip(stanza) {
@@ -205,16 +207,21 @@ impl ScriptRunner {
                 }
                 _ => None,
             };
-            let outcome = hook_result.map(|HookResult { affiliation, settings, result, .. }| {
-                let all = &mut decision.returned;
-                all.affiliation = affiliation.or(all.affiliation.take());
-                all.result = result.or(all.result.take());
-                if let Some(it) = settings {
-                    all.settings.get_or_insert_default().extend(it);
+            let outcome = match hook_result {
+                Ok(HookResult { affiliation, settings, result, .. }) => {
+                    let all = &mut decision.returned;
+                    all.affiliation = affiliation.or(all.affiliation.take());
+                    all.result = result.or(all.result.take());
+                    if let Some(settings) = settings {
+                        all.settings.get_or_insert_default().extend(settings);
+                    }
+                    if is_changed && changed.is_some() {
+                        decision.changed = changed;
+                    }
+                    Ok(effects)
                 }
-                decision.changed = changed.filter(|_| is_changed).or(decision.changed.take());
-                effects
-            });
+                Err(reason) => Err(reason),
+            };
             done.push((script, outcome, refused.is_some()));
             if let Some(error) = refused {
                 decision.verdict = FilterVerdict::Reject(error);
@@ -234,7 +241,7 @@ impl ScriptRunner {
         decision
     }
 
-    /// Stores values and timers, and removes some values that have ended.
+    /// Stores values and timers, and removes some expired values.
     pub(crate) fn store(&mut self, changes: Vec<ScriptValue>, mut to: ScriptWriter<'_, '_>) {
         if changes.is_empty() {
             return;
@@ -265,7 +272,7 @@ impl ScriptRunner {
     }
 
     fn take_expired(&mut self, is_timer: bool, to: &mut ScriptWriter<'_, '_>) -> Option<ScriptValue> {
-        let ended = self.first_to_expire(is_timer).filter(|it| it.until <= Some(to.now.unix))?.clone();
+        let ended = self.first_to_expire(is_timer).filter(|value| value.until <= Some(to.now.unix))?.clone();
         self.put(ScriptValue::new(&ended.script, &ended.name, is_timer, None, Value::Null), to);
         Some(ended)
     }
@@ -277,7 +284,8 @@ impl ScriptRunner {
 
     /// Sets the listener's timer, if that is needed.
     pub(crate) fn set_alarm(&mut self, to: ScriptWriter<'_, '_>) {
-        if let Some(until) = self.first_to_expire(true).and_then(|it| it.until).filter(|_| self.needs_alarm())
+        if self.needs_alarm()
+            && let Some(until) = self.first_to_expire(true).and_then(|timer| timer.until)
         {
             let after = until.saturating_sub(to.now.unix).min(ALARM_MAX);
             self.alarm = Some(to.now.unix + after);
@@ -285,8 +293,8 @@ impl ScriptRunner {
         }
     }
 
-    /// The listener's timer has run out. Returns the scripts' timers that are due, and the stanza whose question has
-    /// had no answer in time.
+    /// The listener's timer has expired. Returns the scripts' timers that are due, and the stanza whose web request has
+    /// timed out.
     pub(crate) fn on_timer(
         &mut self,
         hosts: &Hosts,
@@ -295,7 +303,9 @@ impl ScriptRunner {
     ) -> (Vec<ScriptValue>, Option<Stanza>) {
         if number == ALARM_TIMER {
             // An alarm that an earlier one has replaced must not start a second series.
-            self.alarm.take_if(|at| *at <= to.now.unix + RESPONSE_GRACE);
+            if self.alarm.is_some_and(|at| at <= to.now.unix + RESPONSE_GRACE) {
+                self.alarm = None;
+            }
             let due: Vec<_> =
                 std::iter::from_fn(|| self.take_expired(true, &mut to)).take(EXPIRED_MAX).collect();
             for ScriptValue { script, .. } in due.iter().filter(|timer| hosts.script(&timer.script).is_none())
@@ -306,25 +316,25 @@ impl ScriptRunner {
             }
             return (due, None);
         }
-        let Some(suspended) = self.suspended.iter_mut().find(|it| it.number == number) else {
+        let Some(suspended) = self.suspended.iter_mut().find(|suspended| suspended.number == number) else {
             return Default::default();
         };
-        let Some(answer) = suspended.pending_response() else {
+        let Some(response) = suspended.pending_response() else {
             // The stanza has not reached the scripts again, as when its sender was blocked meanwhile.
-            self.suspended.retain(|it| it.number != number);
+            self.suspended.retain(|suspended| suspended.number != number);
             return Default::default();
         };
-        *answer = Some(Err("no answer in time".to_owned()));
+        *response = Some(Err("no answer in time".to_owned()));
         to.out.set_timer(RESPONSE_GRACE, number);
         (Vec::new(), Some(suspended.stanza.0.clone()))
     }
 
-    /// Takes the answer of a web service. Returns the stanza that has waited for it.
+    /// Handles the response of a web service. Returns the stanza that has waited for it.
     pub(crate) fn on_response(
         &mut self,
         ScriptServiceResponse { id, answer }: ScriptServiceResponse,
     ) -> Option<Stanza> {
-        let suspended = self.suspended.iter_mut().find(|it| it.id == id)?;
+        let suspended = self.suspended.iter_mut().find(|suspended| suspended.id == id)?;
         *suspended.pending_response()? = Some(answer);
         Some(suspended.stanza.0.clone())
     }

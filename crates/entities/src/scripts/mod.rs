@@ -1,9 +1,9 @@
 //! Operators' scripts, without their language: the crate `scripting` runs Luau behind [`CompiledScript`].
 //! `docs/decisions/0041-scripts.md` gives the reasons.
 //!
-//! - `call.rs` has what one call of a hook can read and do, with its limits.
+//! - `call.rs` has the input and the effects of one call of a hook, with their limits.
 //! - `values.rs` has the values and timers that scripts keep in an account or a room.
-//! - `chain.rs` runs all scripts for one case, and waits for web services.
+//! - `chain.rs` runs all scripts for one hook invocation, and waits for web services.
 
 mod call;
 mod chain;
@@ -85,7 +85,7 @@ pub trait CompiledScript: fmt::Debug + Send + Sync {
     fn log(&self, owner: &str, is_failure: bool, line: &str);
 }
 
-/// What a script's file declares.
+/// The declarations in a script's file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScriptManifest {
     /// The hooks that it defines.
@@ -109,9 +109,9 @@ pub struct Script {
     pub allows_on_failure: bool,
     /// True if it may call operations.
     pub has_role: bool,
-    /// The names of the web services that it may ask.
+    /// The names of the web services that it may call.
     pub services: Vec<String>,
-    /// The time for their answers.
+    /// The timeout for the responses of these services.
     pub answer_milliseconds_max: u64,
     /// Its hooks.
     pub manifest: ScriptManifest,
@@ -126,7 +126,7 @@ pub struct Script {
 pub struct ScriptMetrics {
     /// Calls of its hooks.
     pub calls: AtomicU64,
-    /// Those that have refused.
+    /// Calls that have returned a refusal.
     pub rejections: AtomicU64,
     /// Calls and actions that have failed.
     pub failures: AtomicU64,
@@ -148,11 +148,14 @@ impl ScriptMetrics {
         self.details.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns false if there is no room for another counter.
+    /// Increments a counter of the script. Returns false if it is new and the limit of counters is reached.
     fn increment(&self, name: String) -> bool {
         let counters = &mut self.details.lock().unwrap_or_else(PoisonError::into_inner).counters;
-        let has_room = counters.len() < COUNTERS_MAX || counters.contains_key(&name);
-        has_room.then(|| *counters.entry(name).or_default() += 1).is_some()
+        if counters.len() >= COUNTERS_MAX && !counters.contains_key(&name) {
+            return false;
+        }
+        *counters.entry(name).or_default() += 1;
+        true
     }
 }
 
@@ -179,7 +182,7 @@ impl Hosts {
         })
     }
 
-    /// True if there is such a script.
+    /// True if a script has this hook for the domain.
     #[inline]
     pub fn has_hook(&self, hook: ScriptHook, domain: &str) -> bool {
         !self.scripts.is_empty() && self.scripts_for(hook, domain).next().is_some()
@@ -190,14 +193,14 @@ impl Hosts {
         self.scripts.iter().find(|script| script.name == name)
     }
 
-    /// The namespaces of the requests that scripts answer for a host.
+    /// The namespaces of the requests that scripts handle for a host.
     pub(crate) fn script_namespaces<'a>(&'a self, domain: &'a str) -> impl Iterator<Item = &'a str> {
         self.scripts_for(ScriptHook::Request, domain)
-            .flat_map(|it| &it.manifest.namespaces)
+            .flat_map(|script| &script.manifest.namespaces)
             .map(String::as_str)
     }
 
-    /// These scripts, each with the figures that its name has had.
+    /// The scripts after a reload. Each keeps the metrics of the earlier script with the same name.
     pub(crate) fn scripts_reloaded_from(&self, before: &Self) -> Arc<[Arc<Script>]> {
         let continued = |script: &Arc<Script>| match before.script(&script.name) {
             Some(old) => Arc::new(Script { metrics: Arc::clone(&old.metrics), ..Script::clone(script) }),

@@ -1,4 +1,4 @@
-//! The values and timers that scripts keep in one account or room. Each is a record, and all arrive with their owner.
+//! The values and timers that scripts keep in one account or room. Each is a record, and is loaded with its owner.
 
 use crate::stored;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub struct ScriptValue {
     pub name: String,
     /// True for a timer.
     pub is_timer: bool,
-    /// When the value ends, or the timer runs out, in milliseconds since 1970 UTC.
+    /// When the value or the timer expires, in milliseconds since 1970 UTC.
     pub until: Option<u64>,
     /// The value. Null removes a value.
     pub value: Value,
@@ -51,13 +51,13 @@ pub(super) fn key(script: &str, name: &str, is_timer: bool) -> String {
     format!("{RECORD_PREFIX}{script} {} {name}", if is_timer { "timer" } else { "value" })
 }
 
-/// Everything that is kept, by the names of the records.
+/// All values and timers, by the names of their records.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ScriptValues {
     all: BTreeMap<String, ScriptValue>,
-    /// Those that end, the soonest first: values, and timers.
+    /// The expiry times, the soonest first: one set for values, and one for timers.
     expirations: [BTreeSet<(u64, String)>; 2],
-    /// The size of what each script keeps.
+    /// The bytes that each script has stored.
     bytes: BTreeMap<String, usize>,
 }
 
@@ -86,12 +86,14 @@ impl ScriptValues {
             self.expirations(stored.is_timer).remove(&(until, key.clone()));
         }
         if !stored.is_removal() {
-            self.expirations(stored.is_timer).extend(stored.until.map(|until| (until, key.clone())));
+            if let Some(until) = stored.until {
+                self.expirations(stored.is_timer).insert((until, key.clone()));
+            }
             self.all.insert(key, stored);
         }
     }
 
-    /// The value, or the timer, that ends first.
+    /// The value, or the timer, that expires first.
     pub(super) fn first_to_expire(&self, is_timer: bool) -> Option<&ScriptValue> {
         self.all.get(&self.expirations.get(usize::from(is_timer))?.first()?.1)
     }

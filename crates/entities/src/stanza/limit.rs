@@ -7,7 +7,7 @@ pub(crate) fn reached(condition: StanzaCondition, what: &str, max: usize) -> Sta
     StanzaError::new(condition).with_text(format!("The limit of {what} is {max}."))
 }
 
-/// The same, for something that is full now and may have room later.
+/// A `resource-constraint` error that names the limit, for something that is full now and may have capacity later.
 pub(crate) fn full(what: &str, max: usize) -> StanzaError {
     reached(StanzaCondition::ResourceConstraint, what, max)
 }

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::{BareJid, IqType, MessageType, PresenceType, Stanza, StanzaKind, ns};
 
-/// Why a person wants to see a stanza.
+/// The reason for notifying a person of a stanza.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum NotificationKind {
@@ -33,12 +33,13 @@ pub(crate) fn readable_text(message: &Stanza) -> Option<String> {
         NON_NOTIFYING.contains(&named)
             || ENCRYPTED.iter().any(|(namespace, name, _)| named == (namespace, name))
     };
-    message
-        .child_text("body")
-        .filter(|_| !message.children().any(|it| is_substituted((it.namespace, it.name))))
+    if message.children().any(|child| is_substituted((child.namespace, child.name))) {
+        return None;
+    }
+    message.child_text("body")
 }
 
-/// Why the owner of this account wants to see the stanza. `None` if that is not so.
+/// The reason for notifying the owner of this account of the stanza. `None` if it causes no notification.
 pub(crate) fn notification_kind(own: &BareJid, stanza: &Stanza) -> Option<NotificationKind> {
     if stanza.from().is_none_or(|from| from.bare() == own.as_str()) {
         return None;
@@ -56,7 +57,7 @@ pub(crate) fn notification_kind(own: &BareJid, stanza: &Stanza) -> Option<Notifi
     }
 }
 
-/// Why a person wants to see a message from somebody else. `None` if that is not so.
+/// The reason for notifying a person of a message from somebody else. `None` if it causes no notification.
 pub(crate) fn message_notification_kind(stanza: &Stanza) -> Option<NotificationKind> {
     let is_history = || stanza.has_child("delay", ns::DELAY);
     match stanza.message_type() {

@@ -1,4 +1,4 @@
-//! How a room, a node or a service answers an IQ request.
+//! The responses of rooms, nodes and services to IQ requests.
 
 use crate::Hosts;
 use stentor_engine::Effects;
@@ -11,7 +11,7 @@ pub(crate) enum IqResponse {
     Empty,
     /// A result with this payload.
     Payload(Element),
-    /// The handler has sent the answer itself, or it is sent later.
+    /// The handler has sent the response itself, or it is sent later.
     Deferred,
 }
 
@@ -20,7 +20,7 @@ pub(crate) type IqResult = Result<IqResponse, StanzaError>;
 /// A stanza was accepted, or is refused with an error.
 pub(crate) type StanzaResult = Result<(), StanzaError>;
 
-/// The stanza that answers a request now, if there is one.
+/// The stanza with the immediate response to a request, if there is one.
 pub(crate) fn reply_to(request: &Stanza, response: IqResult) -> Option<Stanza> {
     match response {
         Ok(IqResponse::Empty) => Some(request.result_reply(None)),
@@ -31,14 +31,14 @@ pub(crate) fn reply_to(request: &Stanza, response: IqResult) -> Option<Stanza> {
 }
 
 impl Hosts {
-    /// Sends the answer to a request.
+    /// Sends the response to a request.
     pub(crate) fn respond(&self, request: &Stanza, response: IqResult, effects: &mut Effects) {
         if let Some(reply) = reply_to(request, response) {
             self.send(reply, effects);
         }
     }
 
-    /// Answers a stanza with an error, unless it must not be answered.
+    /// Responds to a stanza with an error, unless it must not get a response.
     pub(crate) fn reject(&self, stanza: &Stanza, error: impl Into<StanzaError>, effects: &mut Effects) {
         self.respond(stanza, Err(error.into()), effects);
     }

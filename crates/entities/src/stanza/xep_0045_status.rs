@@ -17,7 +17,8 @@ pub(crate) fn codes(presence: &Stanza) -> Vec<u16> {
     statuses.filter_map(|status| status.attribute("code")?.parse().ok()).collect()
 }
 
-/// The codes besides [`SELF_PRESENCE`] for a client that gets `address` by this request. `others` are codes with their conditions.
+/// The codes besides [`SELF_PRESENCE`] for a client that gets `address` by this request. `others` are further codes,
+/// each with its condition.
 pub(crate) fn self_presence_codes(request: &Stanza, address: &FullJid, others: &[(u16, bool)]) -> Vec<u16> {
     let is_other = request.to().is_some_and(|to| to.as_str() != address.as_str())
         || codes(request).contains(&NICKNAME_ASSIGNED);

@@ -52,7 +52,7 @@ impl<T> RsmRequest<T> {
     }
 }
 
-/// The `<set/>` of an answer: the first and the last item of the page, and the number of all items, if it is known.
+/// The `<set/>` of a response: the first and the last item of the page, and the number of all items, if it is known.
 pub(crate) fn set(edges: Option<(String, String)>, count: Option<usize>) -> Element {
     let mut set = ElementBuilder::new("set", ns::RESULT_SETS);
     let texts = edges.into_iter().flat_map(|(first, last)| [("first", first), ("last", last)]);

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns;
 
-/// The URI that identifies the program. It is a name and no place, because the project has no web site.
+/// The URI that identifies the program. It is a URN and not a URL, because the project has no web site.
 const NODE: &str = "urn:uuid:0cbb7b3b-4a89-49b0-bca8-2ab87ef29f51";
 
 /// The content of an entity's service discovery.
@@ -62,7 +62,9 @@ pub(crate) fn verification_string(mut info: DiscoInfo<'_>) -> String {
     for DiscoIdentity { category, kind, lang, name } in info.identities {
         add(&format!("{category}/{kind}/{lang}/{name}"));
     }
-    info.features.into_iter().for_each(&mut add);
+    for feature in info.features {
+        add(feature);
+    }
     info.forms.sort();
     for mut form in info.forms {
         add(form.form_type);
@@ -70,15 +72,17 @@ pub(crate) fn verification_string(mut info: DiscoInfo<'_>) -> String {
         for (name, mut values) in form.fields {
             add(name);
             values.sort_unstable();
-            values.into_iter().for_each(&mut add);
+            for value in values {
+                add(value);
+            }
         }
     }
     STANDARD.encode(hash.finalize())
 }
 
-/// Adds features to an answer of service discovery (XEP-0030 3.1).
+/// Adds features to a service discovery response (XEP-0030 3.1).
 pub(crate) fn with_features(to: ElementBuilder, all: impl IntoIterator<Item: AsRef<str>>) -> ElementBuilder {
-    all.into_iter().fold(to, |to, it| to.open("feature", ns::DISCO_INFO).attr("var", it).close())
+    all.into_iter().fold(to, |to, feature| to.open("feature", ns::DISCO_INFO).attr("var", feature).close())
 }
 
 #[cfg(test)]

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use stentor_xml::Element;
 use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, ns};
 
-/// A message as it is written into others. It is written once for all of them.
+/// A serialized `<forwarded/>` element. It is serialized once for all messages that carry it.
 pub(crate) struct ForwardedMessage(Vec<u8>);
 
 impl ForwardedMessage {
-    /// The form of this message. `at` is the time at which it was received, in milliseconds since 1970 UTC.
+    /// Serializes a message for forwarding. `at` is the time at which it was received, in milliseconds since 1970 UTC.
     pub(crate) fn new(message: &Stanza, at: Option<u64>) -> Self {
         let delay = at
             .map(|at| format!("<delay xmlns='{}' stamp='{}'/>", ns::DELAY, timestamp(at)))

@@ -5,7 +5,7 @@
 use stentor_xmpp::{MessageType, Stanza, ns};
 
 /// True if a message must be stored for users who are offline, and so must not be lost. These are chat and normal
-/// messages that are [lasting](is_storable).
+/// messages that are [storable](is_storable).
 pub(crate) fn must_store(stanza: &Stanza) -> bool {
     matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal) && is_storable(stanza)
 }

@@ -1,4 +1,4 @@
-//! A place for a value that most entities never need.
+//! A lazily allocated box for a value that most entities never need.
 
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
@@ -9,7 +9,7 @@ pub(crate) struct LazyBox<T>(Option<Box<T>>);
 
 /// A type of which all entities can share an empty value.
 pub(crate) trait ConstEmpty: Default + 'static {
-    /// The same as the default.
+    /// The shared empty value. It equals the default.
     const EMPTY: &'static Self;
 }
 

@@ -1,4 +1,4 @@
-//! What accounts and rooms have in common towards their [listeners](crate::listeners).
+//! Support for [listeners](crate::listeners) that accounts and rooms share.
 
 use bytes::Bytes;
 use std::any::Any;
@@ -8,7 +8,7 @@ use stentor_xmpp::{Stanza, StanzaError};
 
 /// The bits of a timer's token that are the listener's own. Those above them name the listener.
 const TIMER_BITS: u32 = 40;
-/// Questions of one listener that may wait for the store, besides those of requests.
+/// Store queries of one listener that may be pending, besides those of requests.
 pub(crate) const READS_MAX: usize = 1_000;
 
 /// At most one value of each type. A value takes memory from its first change on.
@@ -54,7 +54,7 @@ impl ListenerStates {
     }
 }
 
-/// A listener's word on a stanza that is about to be accepted.
+/// A listener's verdict on a stanza that is about to be accepted.
 #[derive(Debug, Default)]
 pub(crate) enum FilterVerdict {
     #[default]
@@ -70,7 +70,7 @@ pub(crate) enum FilterVerdict {
 pub(crate) struct ListenerEffects<'a> {
     /// Only for the entity.
     pub effects: &'a mut Effects,
-    /// The listener's place in its list, from 1.
+    /// The listener's position in its list, starting at 1.
     pub listener_index: u64,
 }
 
@@ -83,7 +83,7 @@ impl ListenerEffects<'_> {
         self.effects.delete(collection, key);
     }
 
-    /// After so many milliseconds, the listener goes on with this number. A timer cannot be cancelled.
+    /// Calls the listener with `number` after `after` milliseconds. A timer cannot be cancelled.
     pub(crate) fn set_timer(&mut self, after: u64, number: u64) {
         self.effects.set_timer(after, self.listener_index << TIMER_BITS | number);
     }
@@ -93,12 +93,12 @@ impl ListenerEffects<'_> {
         self.effects.send(to, EntityEvent::Relay(stanza));
     }
 
-    /// Passes a stanza to the server outside the entities. It may be lost, and so may an answer.
+    /// Passes a stanza to the server outside the entities. It may be lost, and so may a response.
     pub(crate) fn call(&mut self, request: Stanza) {
         self.effects.call(request);
     }
 
-    /// Tells the operator of a limit.
+    /// Reports to the operator that a limit was reached.
     pub(crate) fn limit_reached(&mut self, text: impl Into<String>) {
         self.effects.limit_reached(text);
     }
@@ -109,12 +109,12 @@ impl ListenerEffects<'_> {
     }
 }
 
-/// True if a record has the name that a listener declares. A name with a blank at its end is the beginning of many.
+/// True if a record has the name that a listener declares. A name that ends with a space matches as a prefix.
 pub(crate) fn matches_record_name(record: &str, name: &str) -> bool {
     record == name || name.ends_with(' ') && record.starts_with(name)
 }
 
-/// The place of the listener that has set a timer, and its number. The entity's own timers have no listener's place.
+/// The index of the listener that has set a timer, and the timer's number. The entity's own timers have index 0.
 pub(crate) fn split_timer_token(token: u64) -> (u64, u64) {
     (token >> TIMER_BITS, token % (1 << TIMER_BITS))
 }

@@ -1,4 +1,4 @@
-//! What all kinds of entity use to keep their state, in memory and in the store.
+//! Helpers with which all kinds of entity keep their state, in memory and in the store.
 
 pub(crate) mod lazy_box;
 mod listener_support;

@@ -1,4 +1,5 @@
-//! Stanzas that wait, undecided and unconfirmed, while a listener asks outside. Later ones of their senders wait behind.
+//! Parked stanzas wait, undecided and unconfirmed, while a listener makes an external request. Later stanzas of the
+//! same sender are queued behind them.
 
 use super::FilterVerdict;
 use crate::Hosts;
@@ -8,7 +9,7 @@ use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, SessionKe
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// Stanzas of one other sender that wait behind its first. Further ones are declined, and a sender that keeps them
-/// repeats them. Those of a client are limited by its session's window.
+/// retries them. Those of a client are limited by its session's window.
 const FOLLOWERS_MAX: usize = 64;
 /// Bytes of such stanzas, of all senders together.
 const FOLLOWERS_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -33,7 +34,7 @@ pub(crate) struct ParkedQueue {
     bytes: usize,
 }
 
-/// The lines of an entity. Listeners limit their number, by the questions that they ask.
+/// The queues of an entity, one for each sender. Listeners limit their number by limiting their own requests.
 #[derive(Debug, Default)]
 pub(crate) struct ParkedStanzas(Vec<ParkedQueue>);
 
@@ -51,13 +52,13 @@ fn stanza_of(event: &EntityEvent) -> Option<&Stanza> {
 }
 
 /// True if another server's stream has put one stanza right behind the other. Then it cannot be decided before that one,
-/// whoever has sent it. If it were declined, the whole stream would pause until its repeat.
+/// whoever has sent it. If it were declined, the whole stream would pause until its retransmission.
 fn is_next_in_stream(later: &EntityEvent, earlier: &EntityEvent) -> bool {
     matches!((later, earlier), (EntityEvent::Command(_, EntityCommand::Deliver(later)), EntityEvent::Command(_, EntityCommand::Deliver(earlier)))
         if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
 }
 
-/// True for what a room of this server tells its occupants. It must not wait behind a private message of one of them.
+/// True for a stanza from a local room to its occupants. It must not wait behind a private message of one of them.
 fn is_from_local_room(event: &EntityEvent, hosts: &Hosts) -> bool {
     let EntityEvent::Relay(stanza) = event else { return false };
     let is_private = |from: &Jid| {
@@ -68,7 +69,7 @@ fn is_from_local_room(event: &EntityEvent, hosts: &Hosts) -> bool {
     stanza.from().is_some_and(|from| hosts.is_room_service(from.domain()) && !is_private(from))
 }
 
-/// Declines a stanza as a full mailbox does. Accounts and rooms repeat presence after that error.
+/// Declines a stanza as a full mailbox does. Accounts and rooms resend presence after that error.
 fn reject(event: EntityEvent, hosts: &Hosts, effects: &mut Effects) {
     match event {
         EntityEvent::Relay(stanza) => hosts.reject(&stanza, StanzaCondition::ResourceConstraint, effects),
@@ -88,7 +89,7 @@ impl ParkedQueue {
             },
             (Some(_), _) => false,
             (None, _) => {
-                stanza_of(event).and_then(Stanza::from).is_some_and(|it| it.bare() == self.from.bare())
+                stanza_of(event).and_then(Stanza::from).is_some_and(|from| from.bare() == self.from.bare())
                     || self.events.iter().any(|earlier| is_next_in_stream(event, earlier))
             }
         }
@@ -105,18 +106,18 @@ impl ParkedStanzas {
         self.0.is_empty()
     }
 
-    /// Begins a line with a stanza of somebody else. It counts as relayed, unless [`Self::wrap_last`] follows.
+    /// Starts a queue with a stanza of somebody else. It counts as relayed, unless [`Self::wrap_last`] follows.
     pub(crate) fn park(&mut self, stanza: &Stanza) {
-        let parked_queue = |from: &Jid| ParkedQueue {
+        let Some(from) = stanza.from() else { return };
+        self.0.push(ParkedQueue {
             from: from.clone(),
             client: None,
             events: [EntityEvent::Relay(stanza.clone())].into(),
             bytes: 0,
-        };
-        self.0.extend(stanza.from().map(parked_queue));
+        });
     }
 
-    /// Puts the stanza that has just begun a line back into the event by which it came.
+    /// Wraps the stanza that has just started a queue in the event by which it was received.
     pub(crate) fn wrap_last(&mut self, wrap: impl FnOnce(Stanza) -> EntityEvent) {
         if let Some(line) = self.0.last_mut()
             && let Some(EntityEvent::Relay(stanza)) = line.events.pop_front()
@@ -125,7 +126,7 @@ impl ParkedStanzas {
         }
     }
 
-    /// Begins a line with the stanza that has this number in a client's stream.
+    /// Starts a queue with the stanza that has this number in a client's stream.
     pub(crate) fn park_for_client(&mut self, client: ParkedClient, first: u64, stanza: Stanza) {
         let Some(from) = stanza.from().cloned() else { return };
         let inbound = FromSession::Inbound { attachment: client.attachment, first, stanzas: vec![stanza] };
@@ -141,9 +142,9 @@ impl ParkedStanzas {
     ) {
         for line in &mut self.0 {
             if let Some(client) = line.client.filter(|client| client.attachment == attachment) {
-                return line
-                    .events
-                    .extend(events.into_iter().map(|it| EntityEvent::Session(client.session, it)));
+                line.events
+                    .extend(events.into_iter().map(|event| EntityEvent::Session(client.session, event)));
+                return;
             }
         }
     }
@@ -156,8 +157,10 @@ impl ParkedStanzas {
         effects: &mut Effects,
     ) -> Option<EntityEvent> {
         let bytes = self.0.iter().map(|line| line.bytes).sum::<usize>();
-        let line = self.0.iter_mut().find(|line| line.accepts(&event));
-        let Some(line) = line.filter(|_| !is_from_local_room(&event, hosts)) else { return Some(event) };
+        if is_from_local_room(&event, hosts) {
+            return Some(event);
+        }
+        let Some(line) = self.0.iter_mut().find(|line| line.accepts(&event)) else { return Some(event) };
         if line.client.is_none() && (line.events.len() > FOLLOWERS_MAX || bytes > FOLLOWERS_BYTES_MAX) {
             reject(event, hosts, effects);
         } else {
@@ -167,12 +170,12 @@ impl ParkedStanzas {
         None
     }
 
-    /// The sender of each line.
+    /// The sender of each queue.
     pub(crate) fn senders(&self) -> Vec<Jid> {
         self.0.iter().map(|line| line.from.clone()).collect()
     }
 
-    /// Ends the line of this sender.
+    /// Removes and returns the queue of this sender.
     pub(crate) fn release(&mut self, sender: &Jid) -> Option<ParkedQueue> {
         self.0.extract_if(.., |parked_queue| parked_queue.from == *sender).next()
     }
@@ -187,7 +190,7 @@ impl ParkedStanzas {
 }
 
 impl FilterVerdict {
-    /// True if the stanza of somebody else passes. If it has to wait, it begins a line.
+    /// True if the stanza of somebody else passes. If it has to wait, it is parked.
     pub(crate) fn apply(
         self,
         stanza: &Stanza,

@@ -1,12 +1,12 @@
-//! The questions of an entity that wait for the store, or for another call outside.
+//! The queries of an entity that wait for the store, or for another external call.
 
 use crate::limit;
 use std::fmt;
 use stentor_engine::{Effects, StoreQuery};
 use stentor_xmpp::StanzaError;
 
-/// Open questions, the oldest first, each with what continues when its answer comes. A token only has to differ from
-/// the other open ones: the shell keeps the answers for a lost entity from the one that replaces it.
+/// Pending queries, the oldest first, each with its continuation. A token only has to differ from the other pending
+/// ones: the shell never passes the results for a lost entity to the one that replaces it.
 pub(crate) struct PendingQueries<T>(Vec<(u64, T)>);
 
 impl<T> Default for PendingQueries<T> {
@@ -28,17 +28,17 @@ impl<T> PendingQueries<T> {
         token
     }
 
-    /// Asks the store.
+    /// Queries the store.
     pub(crate) fn query(&mut self, continuation: T, queries: Vec<StoreQuery>, effects: &mut Effects) {
         effects.query(self.add(continuation), queries);
     }
 
-    /// Asks for the keys of a password.
+    /// Requests the keys of a password.
     pub(crate) fn derive_keys(&mut self, continuation: T, password: String, effects: &mut Effects) {
         effects.derive_keys(self.add(continuation), password);
     }
 
-    /// Ends the question with this token. An entity without questions keeps no memory for them.
+    /// Completes the query with this token, and returns its continuation. Frees the memory if no query is left.
     pub(crate) fn complete(&mut self, token: u64) -> Option<T> {
         let (_, continuation) = self.0.remove(self.0.binary_search_by_key(&token, |(token, _)| *token).ok()?);
         if self.0.is_empty() {
@@ -47,12 +47,12 @@ impl<T> PendingQueries<T> {
         Some(continuation)
     }
 
-    /// The number of open questions of one kind.
+    /// The number of pending queries of one kind.
     pub(crate) fn count(&self, predicate: impl Fn(&T) -> bool) -> usize {
         self.iter().filter(|continuation| predicate(continuation)).count()
     }
 
-    /// Checks that fewer than `max` questions of one kind are open. The error calls them `what`.
+    /// Checks that fewer than `max` queries of one kind are pending. The error calls them `what`.
     pub(crate) fn check_limit(
         &self,
         predicate: impl Fn(&T) -> bool,
@@ -74,7 +74,7 @@ impl<T> PendingQueries<T> {
         self.0.iter_mut().map(|(_, continuation)| continuation)
     }
 
-    /// All of them, when the entity ends.
+    /// All continuations, for when the entity ends.
     pub(crate) fn into_all(self) -> impl Iterator<Item = T> {
         self.0.into_iter().map(|(_, continuation)| continuation)
     }

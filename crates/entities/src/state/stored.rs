@@ -1,8 +1,8 @@
-//! Reads what entities have stored. Nothing that the store returns is skipped in silence.
+//! Decodes the values that entities have stored. Nothing that the store returns is skipped silently.
 //!
-//! [`validate`] sees each answer of the store before its entity does, and finds two kinds of trouble:
+//! [`validate`] sees each query result before its entity does, and finds two kinds of error:
 //!
-//! - A value of a *newer* version is not read at all, since the program would misread it, or overwrite it. The answer
+//! - A value of a *newer* version is not read at all, since the program would misread it, or overwrite it. The query
 //!   counts as failed. So an entity that needs the value to load refuses all work, and senders keep their messages.
 //! - A *damaged* value cannot be read by any version. The entity works without it. A log entry stays in the log. A
 //!   record may be overwritten later, so it is copied to the collection `damaged`.
@@ -43,16 +43,16 @@ pub(crate) fn decode_checked<T: DeserializeOwned>(value: &[u8]) -> Result<T, Dec
     record_error(value).map_or_else(|| decode(value).ok_or(DecodeError::Corrupt), Err)
 }
 
-/// Reports each value that cannot be read, and replaces answers that have one of a newer version.
+/// Reports each value that cannot be read, and fails the results that have a value of a newer version.
 pub(crate) fn validate(results: &mut [QueryResult], effects: &mut Effects) {
     for answer in results {
         let mut flaws = Vec::new();
         match &*answer {
             QueryResult::Record(record) => {
-                flaws.extend(record.iter().filter_map(|it| validate_record(it, effects)))
+                flaws.extend(record.iter().filter_map(|record| validate_record(record, effects)))
             }
             QueryResult::Records(records) => {
-                flaws.extend(records.iter().filter_map(|it| validate_record(it, effects)))
+                flaws.extend(records.iter().filter_map(|record| validate_record(record, effects)))
             }
             QueryResult::Log(query_result) => flaws.extend(query_result.iter().filter_map(|row| {
                 let error = entry_error(&row.value)?;
@@ -60,7 +60,7 @@ pub(crate) fn validate(results: &mut [QueryResult], effects: &mut Effects) {
             })),
             QueryResult::Tail(_) | QueryResult::Failed(_) => {}
         }
-        // One is enough: all values of an answer may be newer.
+        // One report is enough: all values of a result may be newer.
         if let Some(newer) =
             flaws.iter().find(|unreadable| unreadable.error == DecodeError::NewerVersion).cloned()
         {
@@ -106,7 +106,9 @@ fn entry_error(value: &[u8]) -> Option<DecodeError> {
     if value.starts_with(b"{") {
         return record_error(value);
     }
-    LogEntry::parse(value).err()?;
+    if LogEntry::parse(value).is_ok() {
+        return None;
+    }
     Some(if LogEntry::version(value).is_some_and(|version| version > VERSION) {
         DecodeError::NewerVersion
     } else {

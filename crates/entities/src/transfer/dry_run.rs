@@ -16,12 +16,12 @@ enum DryRunEntity {
     User(Box<User>),
     Room(Box<Room>),
     Node(Box<ServiceNode>),
-    /// A group is stored as it comes.
+    /// A group is stored unchanged.
     Group,
 }
 
 impl DryRun {
-    /// The settings for the rehearsal of all owners of this kind and domain.
+    /// The settings for the dry run of all owners of this kind and domain.
     pub fn hosts(owner: &TransferOwner, profile: HostProfile, limits: UserLimits) -> Arc<Hosts> {
         let domain = owner_key(owner).map(|key| key.jid().domain().to_owned()).unwrap_or_default();
         let mut host = VirtualHost::new("rehearsal.invalid", profile.clone());
@@ -46,7 +46,7 @@ impl DryRun {
         }))
     }
 
-    /// Takes the next portion at this time, in milliseconds since 1970 UTC.
+    /// Imports the next batch at the time `unix`, in milliseconds since 1970 UTC.
     pub fn import_batch(&mut self, unix: u64, batch: &ImportBatch) -> Vec<ImportWarning> {
         let now = Now { unix, monotonic: 0 };
         let mut remarks = Vec::new();

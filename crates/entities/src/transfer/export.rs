@@ -1,4 +1,4 @@
-//! Reads the records and the log of an entity as pieces, a page at a time. No entity is loaded for that.
+//! Exports the records and the log of an entity as transfer records, a page at a time. No entity is loaded for that.
 
 use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use crate::delivery::entry::{EntryDirection, LogEntry};
@@ -14,7 +14,7 @@ const BATCH_SIZE: u32 = 100;
 /// Bytes of stored values at which a page ends early.
 const PAGE_BYTES: usize = 256 * 1024;
 
-/// Turns a record into pieces, each with its position.
+/// Turns a stored record into transfer records, each with its position.
 type RecordExporter = fn(&StoredRecord) -> Option<Vec<(u64, TransferRecord)>>;
 
 /// A kind of data that an entity exports.
@@ -41,7 +41,7 @@ pub(crate) fn stanza_text(stanza: &Stanza) -> String {
     String::from_utf8_lossy(&stanza.to_bytes()).into_owned()
 }
 
-/// The questions to the store for the page at `cursor`.
+/// The store queries for the page at `cursor`.
 pub fn export_queries(key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery> {
     let after = cursor.after.as_deref();
     match stages(key).get(cursor.stage) {
@@ -61,7 +61,7 @@ pub fn export_queries(key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery>
     }
 }
 
-/// The page that the answers to [`export_queries`] make. `None` if the store has failed.
+/// Builds the page from the results of [`export_queries`]. `None` if the store has failed.
 pub fn export_page(
     key: &EntityKey,
     cursor: &ExportCursor,
@@ -97,7 +97,9 @@ pub fn export_page(
             let log = LogExporter::new(key, ids.as_ref(), open.as_ref(), other.as_ref());
             for row in query_result.iter().take_while(|row| fits(row.value.len())) {
                 match LogEntry::parse(&row.value) {
-                    Ok(entry) => page.pieces.extend(log.message(row.id, entry).map(|it| (row.id.0, it))),
+                    Ok(entry) => {
+                        page.pieces.extend(log.message(row.id, entry).map(|message| (row.id.0, message)))
+                    }
                     Err(_) => page.unreadable.push(format!("log entry {}", row.id.0)),
                 }
                 last = Some(row.id.0.to_string());
@@ -109,7 +111,7 @@ pub fn export_page(
     page.next = match count == BATCH_SIZE as usize || bytes >= PAGE_BYTES {
         true => Some(ExportCursor { stage: cursor.stage, after: last }),
         false => Some(ExportCursor { stage: cursor.stage + 1, after: None })
-            .filter(|it| it.stage < stages(key).len()),
+            .filter(|next| next.stage < stages(key).len()),
     };
     Some(page)
 }
@@ -142,7 +144,7 @@ impl<'a> LogExporter<'a> {
         }
     }
 
-    /// The message of an entry. `None` if the entry is only mail that is under way, or a second copy.
+    /// The message of an entry. `None` if the entry is only a reliable message in flight, or a second copy.
     fn message(&self, id: LogId, entry: LogEntry) -> Option<TransferRecord> {
         let LogEntry { at, direction, is_archived, duplicate_of, alias, mut stanza, .. } = entry;
         let is_waiting = matches!(direction, EntryDirection::In(_) | EntryDirection::ToSelf(..))

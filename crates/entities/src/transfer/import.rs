@@ -1,4 +1,4 @@
-//! The request that carries a portion to an entity, and the rules by which every entity takes it.
+//! The request that carries an import batch to an entity, and the rules by which every entity stores it.
 
 use crate::protocol::{InternalElement, operators};
 use crate::pubsub::model::{NodeRecord, address};
@@ -14,7 +14,7 @@ use stentor_xmpp::{BareJid, Stanza};
 /// The name of the record [`ImportState`].
 pub(crate) const IMPORT_RECORD: &str = "transfer";
 
-/// How far the import of an entity has come. The record stays after the import.
+/// The progress of an entity's import. The record stays after the import.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ImportState {
     v: u8,
@@ -24,7 +24,7 @@ pub(crate) struct ImportState {
     /// The node of an account to which the last piece belonged, and its size in the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Box<(String, NodeRecord, Option<u64>)>>,
-    /// What the last finished run has read. Without it, no second run is possible.
+    /// The manifest of the last finished run. Without it, no second run is possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     contents: Option<ImportManifest>,
     /// True once somebody has used the entity here.
@@ -38,7 +38,7 @@ impl ImportState {
         stored::decode(value)
     }
 
-    /// What a second run has to know.
+    /// The state that a second run needs.
     pub(super) fn into_known(self) -> Option<ImportedOwner> {
         Some(ImportedOwner { revision: self.revision(), is_used: self.is_used, contents: self.contents? })
     }
@@ -56,10 +56,10 @@ impl ImportState {
     }
 }
 
-/// Something that the operator has to know about an import.
+/// A warning for the operator about an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportWarning {
-    /// The position in the portion of the piece that it is about.
+    /// The index in the batch of the piece that the warning is about.
     pub piece: Option<usize>,
     /// The reason, in the same words for all pieces that have it.
     pub text: String,
@@ -75,7 +75,7 @@ pub(crate) fn invalid_address<E>(_: E) -> String {
     "the address is invalid".to_owned()
 }
 
-/// An entity that can be imported. `notes` get remarks about things that are stored nevertheless.
+/// An entity that can be imported. `notes` collect warnings about data that is stored nevertheless.
 pub(crate) trait Importer {
     /// The collection of the record [`IMPORT_RECORD`].
     const COLLECTION: Collection;
@@ -86,7 +86,7 @@ pub(crate) trait Importer {
     /// True if the entity cannot be imported, because it exists.
     fn already_exists(&self) -> bool;
 
-    /// Erases what an unfinished import has stored, if there is one.
+    /// Erases the data of an unfinished import, if there is one.
     fn discard_import(&mut self, now: Now, effects: &mut Effects);
 
     /// Stores a piece.
@@ -98,7 +98,7 @@ pub(crate) trait Importer {
         effects: &mut Effects,
     ) -> ImportResult;
 
-    /// Stores what the pieces of a portion have changed only in memory.
+    /// Stores the changes that the pieces of a batch have made only in memory.
     fn end_batch(&mut self, _: Now, effects: &mut Effects);
 
     /// Makes the entity exist, or ends its renewal. `last` is the last piece.
@@ -122,12 +122,12 @@ pub(crate) trait Importer {
     /// Ends an entity that its source no longer has. An account is disabled by a piece instead.
     fn remove_silently(&mut self, _: Now, _: &mut Effects) {}
 
-    /// Lets an archived message wait for its recipient.
+    /// Turns an archived message into an offline message for its recipient.
     fn reopen(&mut self, _: Now, _: &TransferMessage, _: LogId) {}
 
     /// Notes that somebody uses the entity here, so that no import changes it any more.
     fn record_use(&mut self, effects: &mut Effects) {
-        let Some(imported) = self.import_state().as_deref_mut().filter(|it| it.is_renewable()) else {
+        let Some(imported) = self.import_state().as_deref_mut().filter(|state| state.is_renewable()) else {
             return;
         };
         imported.is_used = true;
@@ -141,7 +141,7 @@ pub(crate) trait Importer {
 /// The entity of an owner. `None` if its address is invalid.
 pub fn owner_key(owner: &TransferOwner) -> Option<EntityKey> {
     let parse =
-        |jid: &str, has_local| BareJid::parse(jid).ok().filter(|it| it.local().is_some() == has_local);
+        |jid: &str, has_local| BareJid::parse(jid).ok().filter(|jid| jid.local().is_some() == has_local);
     match owner {
         TransferOwner::Account(jid) => parse(jid, true).map(EntityKey::User),
         TransferOwner::Host(domain) => parse(domain, false).map(EntityKey::User),
@@ -153,13 +153,13 @@ pub fn owner_key(owner: &TransferOwner) -> Option<EntityKey> {
     }
 }
 
-/// The command that brings a portion to its owner. It is safe to repeat.
+/// The command that delivers a batch to its owner. It is safe to retry.
 pub fn request(batch: &ImportBatch) -> EntityCommand {
     EntityCommand::Request(batch.to_iq())
 }
 
-/// The same for the JSON of a portion. It is mostly XML, so it travels as CDATA, which needs no escapes. `None` if it has
-/// characters that JSON does not allow.
+/// The command that delivers a batch that is already serialized as JSON. It is mostly XML, so it is sent as CDATA,
+/// which needs no escapes. `None` if it has characters that JSON does not allow.
 pub fn request_from_json(json: String) -> Option<EntityCommand> {
     const END: &str = "]]>";
     let json = crate::protocol::escape_for_xml(json);
@@ -170,15 +170,15 @@ pub fn request_from_json(json: String) -> Option<EntityCommand> {
     Stanza::parse(&request).ok().map(EntityCommand::Request)
 }
 
-/// The progress in the answer to a [`request`], and whether the entity has taken the portion without any remark. `None`
+/// The progress in the response to a [`request`], and whether the entity has stored the batch without warnings. `None`
 /// if the entity has failed.
 pub fn parse_progress(reply: &CommandReply) -> Option<(ImportProgress, bool)> {
-    let CommandReply::Response(handle_request) = reply else { return None };
-    operators::ImportBatchResponse::from_stanza(handle_request)
-        .and_then(|it| Some((it.progress?, it.is_plain)))
+    let CommandReply::Response(response) = reply else { return None };
+    operators::ImportBatchResponse::from_stanza(response)
+        .and_then(|response| Some((response.progress?, response.is_plain)))
 }
 
-/// Handles such a request.
+/// Handles a request with an import batch.
 pub(crate) fn handle_request<E: Importer>(
     entity: &mut E,
     now: Now,
@@ -187,7 +187,7 @@ pub(crate) fn handle_request<E: Importer>(
     effects: &mut Effects,
 ) -> CommandReply {
     let mut warnings = Vec::new();
-    // The answer to a repeat looks like the first one, but has none of its remarks.
+    // The response to a duplicate looks like the first one, but has none of its warnings.
     let revision = |entity: &mut E| entity.import_state().as_deref().map(ImportState::revision);
     let before = revision(entity);
     let progress = Some(import_batch(entity, now, batch, &mut warnings, effects));
@@ -197,7 +197,7 @@ pub(crate) fn handle_request<E: Importer>(
     )
 }
 
-/// Stores a portion if it is the next one.
+/// Stores a batch if it is the next one.
 pub(super) fn import_batch<E: Importer>(
     entity: &mut E,
     now: Now,
@@ -207,12 +207,13 @@ pub(super) fn import_batch<E: Importer>(
 ) -> ImportProgress {
     let already_exists = entity.already_exists();
     let import_state = entity.import_state().as_deref();
-    let same = import_state.filter(|it| *it.source == *batch.source);
-    let (pieces, is_finished) = same.map_or((0, false), |it| (it.pieces, it.is_finished));
+    let same = import_state.filter(|state| *state.source == *batch.source);
+    let (pieces, is_finished) = same.map_or((0, false), |state| (state.pieces, state.is_finished));
     let may_change = match &batch.renewal {
         None => !already_exists,
-        Some(renewal) => import_state
-            .is_some_and(|it| it.is_renewable() && (same.is_some() || it.revision() == renewal.after)),
+        Some(renewal) => import_state.is_some_and(|state| {
+            state.is_renewable() && (same.is_some() || state.revision() == renewal.after)
+        }),
     };
     if is_finished {
         return ImportProgress::FinishedBefore;
@@ -222,7 +223,7 @@ pub(super) fn import_batch<E: Importer>(
         return ImportProgress::Stored(pieces);
     } else if pieces == 0 {
         let contents = match batch.renewal {
-            Some(_) => entity.import_state().take().and_then(|it| it.contents),
+            Some(_) => entity.import_state().take().and_then(|state| state.contents),
             None => {
                 entity.discard_import(now, effects);
                 None
@@ -276,19 +277,19 @@ pub(super) fn import_batch<E: Importer>(
     ImportProgress::Finished
 }
 
-/// Deletes the kinds that are replaced. Until the last portion their digests fit no source, so after a break the next run
+/// Deletes the kinds that are replaced. Until the last batch their digests fit no source, so after a break the next run
 /// replaces them again.
 fn clear(entity: &mut impl Importer, now: Now, reimport_delta: &ReimportDelta, effects: &mut Effects) {
     for kind in &reimport_delta.replaced {
         entity.clear(now, *kind, reimport_delta, effects);
-        if let Some(contents) = entity.import_state().as_mut().and_then(|it| it.contents.as_mut()) {
+        if let Some(contents) = entity.import_state().as_mut().and_then(|state| state.contents.as_mut()) {
             contents.digests.insert(*kind, 0);
             contents.fingerprint = None;
         }
     }
 }
 
-/// Remarks about a piece, for the operator.
+/// Warnings about a piece, for the operator.
 pub(crate) type ImportNotes = Vec<String>;
 
 #[cfg(test)]

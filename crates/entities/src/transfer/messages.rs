@@ -45,8 +45,10 @@ pub(crate) fn append_entry(
     effects: &mut Effects,
 ) -> usize {
     entry.alias = message.id.as_deref().map(alias_of);
-    // A message that only waits leaves the log with its delivery, so nothing may lead to it.
-    if let Some(alias) = entry.alias.as_deref().filter(|_| entry.is_archived || !message.is_waiting) {
+    // An offline message that is not archived leaves the log when it is delivered, so no alias may point to it.
+    if (entry.is_archived || !message.is_waiting)
+        && let Some(alias) = entry.alias.as_deref()
+    {
         aliases::put(alias, id, effects);
     }
     let append = entry.to_append(id);

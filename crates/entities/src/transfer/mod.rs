@@ -1,6 +1,6 @@
 //! Import and export: entities turn the pieces of `stentor_transfer` into their records, and back.
 //!
-//! An account, a room or a node begins to exist with its last portion. Until then it refuses everything, and a record
+//! An account, a room or a node begins to exist with its last batch. Until then it refuses everything, and a record
 //! says how many pieces it has. So an import continues after any break, and stores nothing twice. An import sends
 //! nothing to clients or to other servers.
 //!

@@ -1,4 +1,4 @@
-//! Reads what earlier runs of an import have brought. No entity is loaded for that.
+//! Reads the data that earlier runs of an import have stored. No entity is loaded for that.
 
 use super::export::ExportStage;
 use super::import::{IMPORT_RECORD, ImportState, Importer};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use stentor_engine::{Collection, EntityKey, QueryResult, StoreQuery};
 use stentor_transfer::ImportedOwner;
 
-/// The question for an entity's record of its import.
+/// The query for an entity's record of its import.
 pub fn import_state_query(key: &EntityKey) -> StoreQuery {
     let collection = match key {
         EntityKey::Room(_) => Room::COLLECTION,
@@ -23,30 +23,31 @@ pub fn import_state_query(key: &EntityKey) -> StoreQuery {
     StoreQuery::Record { collection, key: IMPORT_RECORD.into() }
 }
 
-/// The answer. `None` if no second run can renew the entity.
+/// Parses the result of `import_state_query`. `None` if no second run can renew the entity.
 pub fn parse_import_state(query_result: &[QueryResult]) -> Option<ImportedOwner> {
     let [QueryResult::Record(Some(record))] = query_result else { return None };
     stored::decode_checked::<ImportState>(&record.value).ok()?.into_known()
 }
 
-/// The question for the archived messages with these old ids.
+/// The query for the archived messages with these old ids.
 pub fn archived_query(ids: &[String]) -> StoreQuery {
     aliases::query(ids.iter().map(|id| alias_of(id)).collect())
 }
 
-/// Those of the ids that the answer has, each with its log entry.
+/// The ids that `archived_query` has found, each with its log entry.
 pub fn parse_archived(ids: Vec<String>, query_result: &[QueryResult]) -> Option<Vec<(String, u64)>> {
     let [QueryResult::Records(records)] = query_result else { return None };
-    let found: BTreeMap<_, _> = records.iter().map(|it| (&it.key, aliases::parse_entry_id(it))).collect();
+    let found: BTreeMap<_, _> =
+        records.iter().map(|record| (&record.key, aliases::parse_entry_id(record))).collect();
     Some(ids.into_iter().filter_map(|id| Some((id.clone(), (*found.get(&alias_of(&id))?)?.0))).collect())
 }
 
-/// The question for an account's waiting messages.
+/// The query for an account's offline messages.
 pub fn offline_query() -> StoreQuery {
     StoreQuery::LogOpen { limit: ROWS_MAX }
 }
 
-/// The aliases of the imported ones among them, each with its log entry.
+/// The aliases of the imported offline messages, each with its log entry.
 pub fn parse_offline(query_result: &[QueryResult]) -> Option<impl Iterator<Item = (String, u64)>> {
     let [QueryResult::Log(query_result)] = query_result else { return None };
     Some(query_result.iter().filter_map(|row| Some((LogEntry::alias(&row.value)?.into(), row.id.0))))
@@ -61,12 +62,12 @@ fn collections() -> impl Iterator<Item = Collection> {
         .map(|(ExportStage::Records(collection, _) | ExportStage::LogExporter(collection, _))| collection)
 }
 
-/// The questions for the records of an account's nodes, which the account does not have in memory.
+/// The queries for the records of an account's nodes, which the account does not have in memory.
 pub fn nodes_queries() -> Vec<StoreQuery> {
     collections().map(|collection| StoreQuery::Records { collection, after: None, limit: ROWS_MAX }).collect()
 }
 
-/// The collection and the name of each record in the answers.
+/// The collection and the name of each record in the results of `nodes_queries`.
 pub fn parse_node_records(query_result: &[QueryResult]) -> Option<Vec<(String, String)>> {
     let mut names = Vec::new();
     for (at, collection) in collections().enumerate() {

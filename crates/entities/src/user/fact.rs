@@ -1,4 +1,5 @@
-//! What an account tells its listeners. A client is named by its index among [`AccountView::clients`](super::Account).
+//! The facts that an account reports to its listeners. A client is identified by its index among
+//! [`AccountView::clients`](super::Account).
 
 use super::iq::IqRequest;
 use crate::admin_tasks::reports::UserReport;
@@ -18,7 +19,7 @@ pub(crate) enum AccountFact<'a> {
     /// The account's records are erased, and the listeners' state is about to be. An account of an early version does
     /// not know the services at which it has rights.
     Removing { knows_services: bool },
-    /// The account was removed, and has told everybody.
+    /// The account was removed, and has notified everybody.
     Removed,
     /// The clients with such names have lost their access.
     ClientsRemoved(&'a dyn Fn(&str) -> bool),
@@ -72,23 +73,23 @@ pub(crate) enum AccountFact<'a> {
     Subscription(&'a str),
     /// A listener needs the number of unread messages. [`Self::Unread`] follows with this text, unless the store fails.
     UnreadRequested(&'a str),
-    /// The answer. It has no count if the account has no list of chats.
+    /// The response to `UnreadRequested`. It has no count if the account has no list of chats.
     Unread { ticket: &'a str, count: Option<u64> },
     /// The user has reported an address.
     Reported(&'a UserReport),
-    /// A listener has made an event of a change.
+    /// A listener has created an event for a change.
     EventEmitted(&'a EventDraft<'a>),
     /// A second run of an import replaces all nodes, the private storage and the vCard. They have these records.
     NodesReplaced(&'a [(String, String)]),
-    /// A portion of an import has no further pieces.
+    /// A batch of an import has no further records.
     ImportBatchEnd,
-    /// An event was handled. With `is_gathering`, sessions of the previous user may still attach.
+    /// An event was handled. With `is_reattaching`, sessions of the previous user may still attach.
     EventEnd { is_reattaching: bool },
     /// The account is about to be unloaded, or to move to another member.
     Retiring,
 }
 
-/// The places at which listeners judge a received stanza, in their order.
+/// The stages at which listeners filter a received stanza, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FilterStage {
     /// The sender may be blocked.

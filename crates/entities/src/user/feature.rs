@@ -1,5 +1,5 @@
-//! The declaration in which each specification's file says what it takes part in. [`super::features`] has the
-//! list of all.
+//! The declaration with which each specification's file registers its hooks. [`super::features`] has the list of all
+//! features.
 
 use super::User;
 use super::features::FEATURES;
@@ -24,9 +24,9 @@ pub struct ProtocolFeature {
     pub(crate) account_identities: &'static [(&'static str, &'static str)],
     /// Features that it adds to each account in service discovery.
     pub account_features: &'static [&'static str],
-    /// The requests that it answers: the recipient, the namespace of the payload, and the handler.
+    /// The requests that it handles: the recipient, the namespace of the payload, and the handler.
     pub(crate) requests: &'static [(IqTarget, &'static str, IqHandler)],
-    /// The namespaces of the requests on which it depends, if a listener answers them. A component can take those over.
+    /// The namespaces of the requests on which it depends, if a listener handles them. A component can take those over.
     pub(crate) namespaces: &'static [&'static str],
     /// Refuses stanzas, before anything else handles them.
     pub(crate) guard: Option<StanzaGuard>,
@@ -34,11 +34,11 @@ pub struct ProtocolFeature {
     pub(crate) messages: Option<MessageHook>,
     /// The names of its records in the collection `state`, each with the function that restores it.
     pub(crate) records: &'static [(&'static str, RecoverFn)],
-    /// Called when a timer has run out that the user itself does not handle.
+    /// Called when a timer fires that the user itself does not handle.
     pub(crate) on_timer: fn(&mut User, Now, UserTimer, &mut Effects),
     /// Called after the account was removed and its data erased. It resets the feature's state, and notifies others.
     pub(crate) on_removed: fn(&mut User, Now, &mut Effects),
-    /// True if the feature has nothing under way. Only then may the user be unloaded.
+    /// True if the feature has nothing in flight. Only then may the user be unloaded.
     pub(crate) is_idle: fn(&User) -> bool,
     /// True if the feature is on for a host. The four fields before also apply while it is off, since the account may
     /// have data from the time when it was on.
@@ -85,17 +85,17 @@ pub(crate) struct MessageHandling {
 /// The recipient of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IqTarget {
-    /// The account, if one of its own clients asks.
+    /// The account, for a request from one of its own clients.
     OwnAccount,
-    /// The account, if somebody else asks.
+    /// The account, for a request from somebody else.
     Account,
     /// The server.
     Server,
     /// The upload service of a host.
     Uploads,
-    /// Its proxy for file transfers.
+    /// The file transfer proxy of a host.
     Proxy,
-    /// The account, if an operator asks, or a session on behalf of its client.
+    /// The account, for a request from an operator, or from a session on behalf of its client.
     Operator,
 }
 
@@ -112,7 +112,7 @@ impl IqTarget {
 }
 
 impl ProtocolFeature {
-    /// A specification that takes part in nothing here. Its code is in another crate, or spread over this one.
+    /// A specification without any hooks. Its code is in another crate, or spread over this one.
     pub(crate) const fn named(number: &'static str, title: &'static str, version: &'static str) -> Self {
         let specification = (number, title, version);
         Self {
@@ -139,7 +139,7 @@ static STANZA_FEATURES: LazyLock<Vec<&ProtocolFeature>> = LazyLock::new(|| {
 });
 
 impl User {
-    /// Those of these features that this account's host has.
+    /// The features in `all` that are enabled for this account's host.
     fn features(
         &self,
         all: &'static [&ProtocolFeature],
@@ -173,7 +173,9 @@ impl User {
             return Some(super::admin_tasks::handle_request);
         }
         let requests = self.features(FEATURES).flat_map(|feature| feature.requests);
-        let mut answering = requests.filter(|(whom, of, _)| *whom == target && *of == namespace);
-        answering.next().map(|(_, _, handler)| *handler)
+        let mut matching = requests.filter(|(handled_target, handled_namespace, _)| {
+            *handled_target == target && *handled_namespace == namespace
+        });
+        matching.next().map(|(_, _, handler)| *handler)
     }
 }

@@ -1,4 +1,4 @@
-//! Requests that the server answers: from an account's own clients to the account, from others to the account, and to
+//! Requests that the server handles: from an account's own clients to the account, from others to the account, and to
 //! the server itself. The list of features has the handlers ([`super::features`]).
 
 use super::User;
@@ -17,12 +17,12 @@ use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaKind
 /// The number of requests that may wait for the store. Some clients store all their bookmarks at once. When somebody
 /// enters a room, all occupants ask for his picture at the same time.
 const WAITING_MAX: usize = 1_024;
-/// Their size in bytes.
+/// The total size in bytes of the requests that may wait for the store.
 const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The prefix of the ids of operators' requests.
 const OPERATOR_ID_PREFIX: &str = "operator-";
 
-/// Where a request comes from, and so where its answer goes.
+/// Where a request comes from, and so where its response goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestOrigin {
     /// The account's own resource at this index.
@@ -47,7 +47,7 @@ impl RequestOrigin {
     }
 }
 
-/// A request to be answered here.
+/// A request to be handled here.
 #[derive(Debug)]
 pub(crate) struct IqRequest<'a> {
     pub now: Now,
@@ -64,39 +64,39 @@ pub(crate) struct IqRequest<'a> {
 }
 
 impl IqRequest<'_> {
-    /// Its payload, which is an internal element.
+    /// Decodes the payload, which is an internal element.
     pub(crate) fn decode<T: IqPayload>(&self) -> Result<T, StanzaCondition> {
         T::decode(Some(&self.payload)).ok_or(StanzaCondition::BadRequest)
     }
 }
 
-/// How a request is answered.
+/// The result of a request handler.
 pub(crate) type HandlerResult = Result<HandlerResponse, StanzaError>;
 
-/// The answer to a request that was not refused.
+/// The response to a request that was not refused.
 pub(crate) enum HandlerResponse {
     /// An empty result.
     Empty,
     /// A result with this payload.
     Payload(Element),
-    /// Questions to the store, and the function that continues with the answers.
+    /// Store queries, and the function that continues with their results.
     Query(Vec<StoreQuery>, IqContinuation),
-    /// The request reads data before it changes them. So it waits until no other such request of this account is
-    /// under way. Then this handler answers.
+    /// The request reads data before it changes them. So it waits until no other exclusive request of this account is
+    /// in flight. Then this handler runs.
     Exclusive(ExclusiveHandler),
-    /// The handler answers by itself, now or later.
+    /// The handler sends the response itself, now or later.
     Deferred,
 }
 
-/// Continues a request with the store's answers. None of them is [`QueryResult::Failed`].
+/// Continues a request with the results of its store queries. None of them is [`QueryResult::Failed`].
 pub(crate) type IqContinuation =
     Box<dyn FnOnce(&mut User, &IqRequest<'_>, Vec<QueryResult>, &mut Effects) -> HandlerResult + Send>;
 
-/// Answers a request when its turn has come.
+/// Handles an exclusive request once it holds the lock.
 pub(crate) type ExclusiveHandler =
     Box<dyn FnOnce(&mut User, &IqRequest<'_>, &mut Effects) -> HandlerResult + Send>;
 
-/// Lets a request wait for its turn, see [`HandlerResponse::Exclusive`].
+/// Queues a request for the account's lock, see [`HandlerResponse::Exclusive`].
 pub(crate) fn exclusive(
     handler: impl FnOnce(&mut User, &IqRequest<'_>, &mut Effects) -> HandlerResult + Send + 'static,
 ) -> HandlerResult {
@@ -108,17 +108,17 @@ pub(crate) fn respond_with(response: &impl InternalElement) -> HandlerResult {
     Ok(HandlerResponse::Payload(response.to_element()))
 }
 
-/// Answers a request.
+/// Handles a request.
 pub(crate) type IqHandler = fn(&mut User, &IqRequest<'_>, &mut Effects) -> HandlerResult;
 
-/// Requests that wait for their turn, and those of operators.
+/// Exclusive requests that wait for the lock, and pending requests of operators.
 #[derive(Default)]
 pub(crate) struct PendingIqs {
-    /// True if a request that is answered in turn is under way.
+    /// True if an exclusive request is in flight.
     is_locked: bool,
-    /// Requests that wait for their turn.
+    /// Exclusive requests that wait for the lock.
     lock_queue: VecDeque<(RequestOrigin, Stanza, ExclusiveHandler)>,
-    /// Requests of operators without an answer, each with its recipient.
+    /// Requests of operators that have no response yet, each with its recipient.
     operator_requests: Vec<(RequestId, Option<Jid>)>,
     /// The last number that a request of a component got.
     last: u64,
@@ -134,7 +134,7 @@ pub(crate) struct SuspendedIq {
     origin: RequestOrigin,
     stanza: Stanza,
     next: IqContinuation,
-    /// True if the answer to this request allows the next request in turn to begin.
+    /// True if this is an exclusive request. Its response releases the lock.
     holds_lock: bool,
 }
 
@@ -151,36 +151,36 @@ impl PendingIqs {
         self.last
     }
 
-    /// Answers the open requests of operators, since the user is lost.
+    /// Fails the pending requests of operators, since the user is lost.
     pub(crate) fn fail_all(&mut self, effects: &mut Effects) {
         for (request_id, _) in self.operator_requests.drain(..) {
             effects.reply(request_id, stentor_engine::CommandReply::Failed);
         }
     }
 
-    /// Gives an operator's request the id by which its answer is known.
+    /// Gives an operator's request the id by which its response is recognized.
     pub(crate) fn track_operator_request(&mut self, request_id: RequestId, request: &mut Stanza) {
         request.set_id(Some(&format!("{OPERATOR_ID_PREFIX}{}", request_id.0)));
         if self.operator_requests.len() >= 2 * WAITING_MAX {
-            // Another server may never answer.
+            // Another server may never respond.
             self.operator_requests.remove(0);
         }
         self.operator_requests.push((request_id, request.to().cloned()));
     }
 
-    /// True if no operator waits for an answer.
+    /// True if no operator waits for a response.
     pub(crate) fn has_no_operator_request(&self) -> bool {
         self.operator_requests.is_empty()
     }
 
-    /// Passes a stanza to the operator whose request it answers, if there is one.
+    /// Passes a response to the operator whose request it belongs to, if there is one.
     pub(crate) fn respond_to_operator(&mut self, reply: &Stanza, effects: &mut Effects) {
         let request_id =
             reply.id().and_then(|id| id.strip_prefix(OPERATOR_ID_PREFIX)?.parse().ok()).map(RequestId);
-        let is_it = |(suspended, to): &(RequestId, Option<Jid>)| {
-            Some(*suspended) == request_id && to.as_ref() == reply.from()
+        let is_match = |(pending_id, to): &(RequestId, Option<Jid>)| {
+            Some(*pending_id) == request_id && to.as_ref() == reply.from()
         };
-        if let Some(at) = self.operator_requests.iter().position(is_it) {
+        if let Some(at) = self.operator_requests.iter().position(is_match) {
             effects.reply(
                 self.operator_requests.remove(at).0,
                 stentor_engine::CommandReply::Response(reply.clone()),
@@ -204,7 +204,7 @@ impl User {
         self.dispatch_iq(now, RequestOrigin::Operator, IqTarget::Operator, &stanza, effects);
     }
 
-    /// Handles a request from somebody else, to the account or to the server. The server answers for the account.
+    /// Handles a request from somebody else, to the account or to the server. The server responds for the account.
     pub(crate) fn handle_other_iq(
         &mut self,
         now: Now,
@@ -213,7 +213,7 @@ impl User {
     ) -> ForwardOutcome {
         let is_to_uploads = || stanza.to().is_some_and(|to| self.hosts.is_upload_service(to.domain()));
         let target = match (self.jid.local(), self.roster_privilege(stanza)) {
-            // Only components get here. For clients, their account answers such requests itself.
+            // Only components get here. For clients, their account handles such requests itself.
             (None, _) if is_to_uploads() => IqTarget::Uploads,
             (None, _) => IqTarget::Server,
             (Some(_), Some(true)) => IqTarget::OwnAccount,
@@ -225,7 +225,7 @@ impl User {
         ForwardOutcome::Accepted
     }
 
-    /// Answers a request.
+    /// Dispatches a request to its handler, and sends the response.
     pub(crate) fn dispatch_iq(
         &mut self,
         now: Now,
@@ -242,7 +242,7 @@ impl User {
         self.run_exclusive_queue(now, effects);
     }
 
-    /// The answer of the listeners behind this place, or else of the core.
+    /// Offers a request to the listeners after `listener_index`, and then to the core.
     pub(super) fn dispatch_after(
         &mut self,
         listener_index: u64,
@@ -252,7 +252,7 @@ impl User {
     ) -> HandlerResult {
         let namespace = request.payload.namespace();
         if (target, namespace, request.kind) == (IqTarget::OwnAccount, ns::ROSTER, IqType::Get) {
-            // The client gets the roster's changes, whoever answers.
+            // The client gets the roster's changes, no matter which handler responds.
             self.mark_interested(request, effects);
         }
         self.dispatch_to_listeners(listener_index, target, request, effects).unwrap_or_else(|| {
@@ -262,14 +262,16 @@ impl User {
         })
     }
 
-    /// XEP-0356 4.3: whether a component may send this roster request. `None` if it is not a roster request, or not from
-    /// a component of this host.
+    /// XEP-0356 4.3: whether a component may send this roster request. `None` if it is not a roster request, or not
+    /// from a component of this host.
     pub(crate) fn roster_privilege(&self, request: &Stanza) -> Option<bool> {
-        self.account.as_ref().filter(|_| request.has_child("query", ns::ROSTER))?;
+        if self.account.is_none() || !request.has_child("query", ns::ROSTER) {
+            return None;
+        }
         Some(self.hosts.privileges(request.from()?, self.jid.domain())?.roster.allows(request.iq_type()))
     }
 
-    /// Reads from the store for a request of the server itself, and continues with the answers.
+    /// Reads from the store for a request of the server itself, and continues with the results.
     pub(crate) fn read_for_server(
         &mut self,
         request: &Stanza,
@@ -286,7 +288,7 @@ impl User {
         );
     }
 
-    /// Handles the requests that are answered in turn, until one waits for the store.
+    /// Runs the queued exclusive requests, until one waits for the store.
     fn run_exclusive_queue(&mut self, now: Now, effects: &mut Effects) {
         while !self.pending_iqs.is_locked
             && !self.pending_iqs.lock_queue.is_empty()
@@ -309,7 +311,7 @@ impl User {
         self.account.is_none() && self.jid.local().is_some()
     }
 
-    /// Answers a request for which the handler returned [`HandlerResponse::Deferred`]. The payload of the request is not needed.
+    /// Responds to a request whose handler returned [`HandlerResponse::Deferred`]. The request's payload is not needed.
     pub(super) fn respond_later(&mut self, request: &Stanza, response: HandlerResult, effects: &mut Effects) {
         self.complete_request(
             self.current_origin(RequestOrigin::Other, request),
@@ -321,10 +323,13 @@ impl User {
     }
 
     /// The origin of a request that has waited. Its resource may have another index now. If it has ended, nobody gets
-    /// the answer.
+    /// the response.
     fn current_origin(&self, before: RequestOrigin, stanza: &Stanza) -> RequestOrigin {
-        let index =
-            || self.resources.iter().position(|it| stanza.from().map(Jid::as_str) == Some(it.jid.as_str()));
+        let index = || {
+            self.resources
+                .iter()
+                .position(|resource| stanza.from().map(Jid::as_str) == Some(resource.jid.as_str()))
+        };
         match before {
             RequestOrigin::Client(_) | RequestOrigin::Other => {
                 index().map_or(RequestOrigin::Other, RequestOrigin::Client)
@@ -349,7 +354,7 @@ impl User {
         })
     }
 
-    /// Continues a request with the store's answer.
+    /// Continues a request with the results of its store queries.
     pub(super) fn resume_request(
         &mut self,
         now: Now,
@@ -373,15 +378,15 @@ impl User {
     /// True if no further request of this kind may wait. Requests of the account's own clients, of the server and of
     /// others have separate limits. So nobody else can prevent a login.
     fn is_full_for(&self, stanza: &Stanza) -> bool {
-        let sender = |target: &Stanza| {
-            let from = target.from().map_or("", Jid::bare);
+        let sender = |request: &Stanza| {
+            let from = request.from().map_or("", Jid::bare);
             [self.jid.as_str(), self.jid.domain()].iter().position(|known| *known == from)
         };
         let pending_iqs =
             self.suspended_requests().chain(self.pending_iqs.lock_queue.iter().map(|(_, stanza, _)| stanza));
-        let operator_requests = sender(stanza);
+        let own_sender = sender(stanza);
         let (count, bytes) = pending_iqs
-            .filter(|other| sender(other) == operator_requests)
+            .filter(|other| sender(other) == own_sender)
             .fold((0, 0), |(count, bytes), other| (count + 1, bytes + other.size()));
         count >= WAITING_MAX || bytes >= WAITING_BYTES_MAX
     }
@@ -398,7 +403,7 @@ impl User {
             Ok(HandlerResponse::Empty) => Some(stanza.result_reply(None)),
             Ok(HandlerResponse::Payload(payload)) => Some(stanza.result_reply(Some(&payload))),
             Ok(HandlerResponse::Deferred) => None,
-            // A request that has its turn was counted already.
+            // A request that holds the lock was counted already.
             Ok(HandlerResponse::Query(..) | HandlerResponse::Exclusive(_))
                 if !holds_lock && self.is_full_for(stanza) =>
             {
@@ -441,7 +446,7 @@ fn request(now: Now, origin: RequestOrigin, stanza: &Stanza) -> Option<IqRequest
     Some(IqRequest { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
 }
 
-/// True for the answer to a request that an operator has sent in the name of an account or a host.
+/// True for the response to a request that an operator has sent in the name of an account or a host.
 pub(crate) fn is_for_operator(stanza: &Stanza) -> bool {
     stanza.kind() == StanzaKind::Iq
         && matches!(stanza.iq_type(), IqType::Result | IqType::Error)

@@ -1,4 +1,4 @@
-//! What a listener of accounts is, and how an account calls all of them.
+//! The trait of account listeners, and the functions with which an account calls all of them.
 
 use super::fact::{AccountFact, FilterStage};
 use super::feature::{IqTarget, ProtocolFeature};
@@ -27,22 +27,23 @@ pub(crate) trait AccountListener: Default + Send + 'static {
     /// True if its state stays when the account's data is erased.
     const OUTLIVES_ACCOUNT: bool = false;
 
-    /// Something has happened. Mark it `#[inline]`, as `judge`: a fact that it ignores then costs no call.
+    /// Handles a fact. Mark it `#[inline]`, like `filter_incoming`: a fact that it ignores then costs no call.
     fn on_fact(_: &mut AccountView<'_, Self>, _: AccountFact<'_>) {}
 
-    /// May take or refuse a received stanza. The first listener that does so counts.
+    /// May consume or refuse a received stanza. The first listener that does so decides.
     fn filter_incoming(_: &mut AccountView<'_, Self>, _: FilterStage, _: &Stanza) -> FilterStep {
         FilterStep::Continue
     }
 
-    /// May change or refuse a client's message, or let it wait. The message is no repeat, and has passed the guards.
+    /// May change, refuse or delay a client's message. The message is not a duplicate, and has passed the guards.
     ///
-    /// With `may_repeat`, there is no room for an error: if the message is refused, its client sends it again.
-    fn filter_outgoing(_: &mut AccountView<'_, Self>, _: &mut Stanza, _may_repeat: bool) -> FilterVerdict {
+    /// With `may_retry`, there is no room for an error: if the message is refused, its client sends it again.
+    fn filter_outgoing(_: &mut AccountView<'_, Self>, _: &mut Stanza, _may_retry: bool) -> FilterVerdict {
         FilterVerdict::Pass
     }
 
-    /// True while a stanza of this sender has to wait: after [`FilterVerdict::Wait`], or [`ForwardOutcome::Deferred`] from `judge`.
+    /// True while a stanza of this sender has to wait: after [`FilterVerdict::Wait`], or after
+    /// [`ForwardOutcome::Deferred`] from `filter_incoming`.
     fn waits_for(&self, _sender: &Jid) -> bool {
         false
     }
@@ -60,15 +61,15 @@ pub(crate) trait AccountListener: Default + Send + 'static {
     /// May change what a client sends: a message, available presence, or an IQ to another entity.
     fn rewrite_outgoing(_: &mut AccountView<'_, Self>, _client: usize, _: &mut Stanza) {}
 
-    /// May answer a request, in place of later listeners and the core.
+    /// May handle a request, in place of later listeners and the core.
     fn handle_iq(_: &mut AccountView<'_, Self>, _: IqTarget, _: &IqRequest<'_>) -> Option<HandlerResult> {
         None
     }
 
-    /// Its timer with this number has run out.
+    /// Called when the listener's timer with this number fires.
     fn on_timer(_: &mut AccountView<'_, Self>, _timer: u64) {}
 
-    /// May store an imported piece. The notes are for the operator.
+    /// May store an imported record. The notes are for the operator.
     fn import(
         _: &mut AccountView<'_, Self>,
         _: &TransferRecord,
@@ -77,7 +78,7 @@ pub(crate) trait AccountListener: Default + Send + 'static {
         None
     }
 
-    /// The pieces in a record of `state`, if that is one of its own.
+    /// The transfer records for a record of `state`, if that belongs to this listener.
     fn export(_: &StoredRecord) -> Vec<TransferRecord> {
         Vec::new()
     }
@@ -117,16 +118,16 @@ pub(crate) struct WakeableClient<'a> {
     pub is_disabled: bool,
     /// When it was woken, in milliseconds since 1970 UTC. `None` if it has come back since.
     pub woken_at: Option<u64>,
-    /// The condition, if the service's last answer was an error.
+    /// The condition, if the service's last response was an error.
     pub last_error: Option<&'a str>,
 }
 
-/// The place of a listener in the list, from 1.
-pub(super) fn listener_index<Meant: AccountListener>() -> u64 {
+/// The position of a listener in the list, starting at 1.
+pub(super) fn listener_index<Target: AccountListener>() -> u64 {
     let mut index = 0;
     each!(L => {
         index += 1;
-        if TypeId::of::<L>() == TypeId::of::<Meant>() {
+        if TypeId::of::<L>() == TypeId::of::<Target>() {
             return index;
         }
     });
@@ -141,12 +142,12 @@ pub(crate) fn features() -> Vec<&'static ProtocolFeature> {
 }
 
 impl User {
-    /// Tells all listeners a fact.
+    /// Reports a fact to all listeners.
     pub(crate) fn emit(&mut self, now: Now, fact: AccountFact<'_>, effects: &mut Effects) {
         each!(L => L::on_fact(&mut AccountView::new(self, now, effects), fact));
     }
 
-    /// Lets the listeners judge a stanza, until one decides.
+    /// Runs the listeners' filters on a received stanza, until one decides.
     pub(super) fn filter_incoming(
         &mut self,
         stage: FilterStage,
@@ -162,7 +163,7 @@ impl User {
         FilterStep::Continue
     }
 
-    /// Lets the listeners vet a message, until one stops it.
+    /// Runs the listeners' filters on a client's message, until one stops it.
     pub(super) fn filter_outgoing(
         &mut self,
         now: Now,
@@ -181,7 +182,7 @@ impl User {
 
     pub(super) fn waits_for(&self, sender: &Jid) -> bool {
         let mut waits = false;
-        each!(L => waits |= self.listeners.get().is_some_and(|it| L::waits_for(it, sender)));
+        each!(L => waits |= self.listeners.get().is_some_and(|listener| L::waits_for(listener, sender)));
         waits
     }
 
@@ -195,7 +196,7 @@ impl User {
         each!(L => L::rewrite_outgoing(&mut AccountView::new(self, now, effects), client, stanza));
     }
 
-    /// The answer of the first listener behind this place that has one. Nobody listens at a domain that is not served.
+    /// The response of the first listener after `after_index` that has one. No listener runs for an unserved domain.
     pub(super) fn dispatch_to_listeners(
         &mut self,
         after_index: u64,
@@ -212,7 +213,7 @@ impl User {
         None
     }
 
-    /// A timer has run out that is not the core's.
+    /// Passes a timer that is not the core's to its listener.
     pub(super) fn on_listener_timer(&mut self, now: Now, token: u64, effects: &mut Effects) {
         let (index, timer) = split_timer_token(token);
         each!(L => if index == listener_index::<L>() { L::on_timer(&mut AccountView::new(self, now, effects), timer) });
@@ -224,7 +225,7 @@ impl User {
         });
     }
 
-    /// The account's data was erased.
+    /// Resets the listeners' state after the account's data was erased.
     pub(super) fn reset_listeners(&mut self) {
         each!(L => if !L::OUTLIVES_ACCOUNT { self.listeners.remove::<L>() });
     }
@@ -243,9 +244,9 @@ impl User {
     }
 
     pub(super) fn is_absence_watched(&self) -> bool {
-        let mut is_minded = false;
-        each!(L => is_minded |= L::watches_absence(&self.hosts, self.jid.domain()));
-        is_minded
+        let mut is_watched = false;
+        each!(L => is_watched |= L::watches_absence(&self.hosts, self.jid.domain()));
+        is_watched
     }
 
     pub(crate) fn all_listeners(&self) -> AllListeners<'_> {
@@ -259,7 +260,7 @@ impl User {
     }
 }
 
-/// The knowledge of all listeners of an account together.
+/// A combined view of all listeners of an account.
 #[derive(Clone, Copy)]
 pub(crate) struct AllListeners<'a>(&'a ListenerStates);
 
@@ -288,7 +289,7 @@ impl<'a> AllListeners<'a> {
     /// True if a listener has records in this collection.
     pub(crate) fn has_records_in(self, collection: Collection) -> bool {
         let mut has = false;
-        each!(L => has |= self.0.get().is_some_and(|it| L::stores(it, collection)));
+        each!(L => has |= self.0.get().is_some_and(|listener| L::stores(listener, collection)));
         has
     }
 }

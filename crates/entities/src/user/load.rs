@@ -1,4 +1,4 @@
-//! Loading a user, and its answers while the store cannot be read.
+//! Loading a user, and how it responds while the store cannot be read.
 
 use super::account::{AccountMetadata, CREDENTIALS, DISABLED, DisabledRecord};
 use super::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
@@ -20,10 +20,10 @@ use stentor_xmpp::{StanzaCondition, StanzaError, StanzaErrorType, StreamConditio
 
 /// Milliseconds for which the number of handled stanzas is remembered after a stream has ended.
 const ENDED_STREAM_TTL: u64 = 24 * 3_600 * 1_000;
-/// Ended streams of one account that are remembered.
+/// The maximum number of ended streams of one account that are remembered.
 const STREAMS_MAX: usize = 256;
 
-/// Milliseconds until a page that could not be read is asked for again.
+/// Milliseconds until the query for a page that could not be read is retried.
 const READ_RETRY_DELAY: u64 = 5_000;
 
 /// The low bits of an attachment's number, below the epoch.
@@ -45,7 +45,7 @@ pub(crate) struct EndedStream {
     pub superseded_by: u64,
 }
 
-/// The questions to the store before the first event.
+/// The store queries that run before the first event.
 pub(crate) fn queries(hosts: &Hosts) -> Vec<StoreQuery> {
     let all = |collection| StoreQuery::Records { collection, after: None, limit: ROWS_MAX };
     let mut queries = vec![
@@ -99,11 +99,12 @@ fn field(value: &[u8], name: &str) -> Option<u64> {
 }
 
 impl User {
-    /// Takes the state from the store's answers, in the order of [`queries`].
+    /// Restores the state from the query results, which are in the order of [`queries`].
     pub(crate) fn load(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
         self.last_attachment = attachment_base(self.epoch, now);
         if query_result.iter().any(|query_result| matches!(query_result, QueryResult::Failed(_))) {
-            return self.is_unreadable = true;
+            self.is_unreadable = true;
+            return;
         }
         let mut query_result = query_result.into_iter();
         let mut next = || query_result.next();
@@ -116,27 +117,30 @@ impl User {
                 Some(QueryResult::Records(state)),
                 Some(QueryResult::Records(streams)),
                 Some(QueryResult::Tail(tail)),
-                Some(QueryResult::Records(about_log)),
+                Some(QueryResult::Records(log_records)),
                 Some(QueryResult::Log(log)),
             ) => {
                 self.account = account.map(|_| AccountMetadata { created: 0, knows_services: false });
                 self.delivery.recover_tail(tail);
-                self.delivery.recover_unsettled(&about_log, !log.is_empty());
+                self.delivery.recover_unsettled(&log_records, !log.is_empty());
                 self.load_roster(&roster);
                 self.load_state(&state);
                 self.delivery.recover_history(&seen, &self.hosts);
                 self.delivery.recover_dedup_keys(&sent);
                 self.load_streams(now, &streams, effects);
-                let Some(QueryResult::Records(online)) = next() else { return self.is_unreadable = true };
+                let Some(QueryResult::Records(online)) = next() else {
+                    self.is_unreadable = true;
+                    return;
+                };
                 self.load_log(&log);
-                if let Some(taken) = state.iter().find(|record| &*record.key == DELIVERED_RECORD) {
-                    for dedup_key in self.inbox.recover_delivered(&taken.value) {
+                if let Some(delivered) = state.iter().find(|record| &*record.key == DELIVERED_RECORD) {
+                    for dedup_key in self.inbox.recover_delivered(&delivered.value) {
                         self.delivery.forget_dedup_key(dedup_key);
                     }
                 }
                 self.load_online(&online);
-                if let Some(QueryResult::Records(resting)) = next() {
-                    self.load_suspended(now, &resting, effects);
+                if let Some(QueryResult::Records(suspended)) = next() {
+                    self.load_suspended(now, &suspended, effects);
                 }
                 self.delivery.retry(now, None, effects);
             }
@@ -167,7 +171,7 @@ impl User {
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
                 name => {
                     let mut records = FEATURES.iter().flat_map(|feature| feature.records);
-                    match records.find(|(of, _)| *of == name) {
+                    match records.find(|(known, _)| *known == name) {
                         Some((_, recover)) => recover(self, &record.value),
                         None => self.recover_listeners(record),
                     }
@@ -180,8 +184,11 @@ impl User {
         for row in rows {
             let Ok(entry) = LogEntry::parse(&row.value) else { continue };
             let dedup_key = entry.original_key.or_else(|| {
-                DedupKey::from_stanza(&entry.stanza)
-                    .filter(|_| !matches!(entry.direction, EntryDirection::In(_)))
+                if matches!(entry.direction, EntryDirection::In(_)) {
+                    None
+                } else {
+                    DedupKey::from_stanza(&entry.stanza)
+                }
             });
             if let Some(dedup_key) = dedup_key {
                 self.delivery.recover_dedup_key(entry.at, dedup_key);
@@ -247,8 +254,7 @@ impl User {
         }
     }
 
-    /// Answers an event with an error, since the store could not be read. Nothing is changed, so the sender can try
-    /// again.
+    /// Rejects an event with an error, since the store could not be read. Nothing is changed, so the sender can retry.
     pub(crate) fn reject_unavailable(&mut self, event: EntityEvent, effects: &mut Effects) {
         // The condition's own type is `cancel`. Some apps would then not connect again until they are restarted.
         let error =
@@ -261,7 +267,7 @@ impl User {
                 let error = StreamError::new(StreamCondition::InternalServerError);
                 effects.send_to_session(session, ToSession::End(error));
             }
-            // No answer: the sender's outbox keeps it and sends it again.
+            // No response: the sender's outbox keeps the stanza and retransmits it.
             EntityEvent::Forward(_) => {}
             EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::Failed),
             EntityEvent::Relay(stanza) => {
@@ -280,7 +286,7 @@ impl User {
         }
     }
 
-    /// A page of the log could not be read. The resource asks for it again later.
+    /// Schedules a retry for a resource whose page of the log could not be read.
     pub(crate) fn on_page_failed(&mut self, attachment: u64, effects: &mut Effects) {
         UserTimer::ReadRetry(attachment).set(READ_RETRY_DELAY, effects);
     }

@@ -3,8 +3,8 @@
 //! [`sent`] handles the stanzas of its sessions, and decides where each goes. A stanza that must be kept is sent by
 //! [`ReliableDelivery`], others directly. [`received`] handles the stanzas of others. It decides by RFC 6121 8.5, and
 //! passes them to the inbox in [`messages`] if they must be kept, or else directly to resources. [`sessions`] handles
-//! attachments. Listeners hear each [`AccountFact`] through an [`AccountView`]. Each subject has a folder, which others use only through its `mod.rs`. Each specification has a file of
-//! its own.
+//! attachments. Listeners receive each [`AccountFact`] through an [`AccountView`]. Each subject has a folder, which
+//! others use only through its `mod.rs`. Each specification has a file of its own.
 
 mod account;
 mod admin_tasks;
@@ -77,7 +77,7 @@ pub(crate) use view::{AccountView, and_then, exclusive, query_then};
 pub(crate) use xep_0227_transfer::EXPORTED;
 pub use xep_0227_transfer::parse_credentials;
 
-/// Collections of a user's records, besides those of its mail.
+/// Collections of a user's records, besides those of reliable delivery.
 pub mod collection {
     use super::Collection;
     /// One record, [`super::CREDENTIALS`]. Without it there is no account.
@@ -95,7 +95,7 @@ pub mod collection {
     pub const STATE: Collection = Collection("state");
 }
 
-/// What continues when a question has its answer.
+/// The work that continues when a query has its result.
 enum UserContinuation {
     Request(Box<SuspendedIq>),
     /// The resource with this attachment catches up.
@@ -104,7 +104,7 @@ enum UserContinuation {
     Expired,
     /// Watched entries count as missed.
     Unacknowledged,
-    /// The listener at this place goes on.
+    /// The listener with this index continues.
     Listener(u64, view::ListenerContinuation),
     Password(Box<PasswordChange>),
 }
@@ -140,7 +140,7 @@ pub struct User {
     /// everything that this owner sent.
     handover_at: Option<u64>,
     online: OnlineRecords,
-    /// Resources that ended lately.
+    /// Resources that ended recently.
     ended: Vec<FullJid>,
     pending_presence: PendingPresenceResync,
     recent_unavailable: RecentUnavailable,
@@ -167,7 +167,7 @@ pub struct User {
     /// Streams that have ended.
     streams: BTreeMap<StreamId, EndedStream>,
     queries: PendingQueries<UserContinuation>,
-    /// Requests that wait for their turn, or for their answer.
+    /// Requests that wait for the exclusive lock, or for their response.
     pending_iqs: LazyBox<PendingIqs>,
     rooms: UserRoomState,
     listeners: ListenerStates,
@@ -317,7 +317,7 @@ impl Entity for User {
     }
 
     fn is_vacant(&self) -> bool {
-        // A served domain needs no account to answer.
+        // A served domain needs no account to respond.
         self.account.is_none() && (self.host.is_none() || self.jid.local().is_some())
     }
 
@@ -336,11 +336,11 @@ impl User {
         self.host.as_ref().is_some_and(|host| host.keep)
     }
 
-    /// Continues with what the store has read.
+    /// Continues with the results of a store query.
     fn on_rows(&mut self, now: Now, token: u64, query_result: Vec<QueryResult>, effects: &mut Effects) {
         match (self.queries.complete(token), &query_result[..]) {
-            (Some(UserContinuation::Request(waits)), _) => {
-                self.resume_request(now, *waits, query_result, effects)
+            (Some(UserContinuation::Request(suspended)), _) => {
+                self.resume_request(now, *suspended, query_result, effects)
             }
             (Some(UserContinuation::Page(attachment)), [QueryResult::Log(query_result)]) => {
                 self.on_page(attachment, Some(query_result), effects)
@@ -348,7 +348,9 @@ impl User {
             (Some(UserContinuation::Page(attachment)), _) => self.on_page_failed(attachment, effects),
             (Some(UserContinuation::Expired), _) => self.remove_expired(&query_result, effects),
             (Some(UserContinuation::Unacknowledged), _) => self.report_missed(now, &query_result, effects),
-            (Some(UserContinuation::Listener(_, then)), _) => then(self, now, query_result, effects),
+            (Some(UserContinuation::Listener(_, continuation)), _) => {
+                continuation(self, now, query_result, effects)
+            }
             (Some(UserContinuation::Password(_)) | None, _) => {}
         }
     }

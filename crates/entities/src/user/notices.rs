@@ -6,8 +6,8 @@ use stentor_xml::ElementBuilder;
 use stentor_xmpp::{MessageType, Stanza, ns};
 
 impl User {
-    /// Tells the account's available clients of a limit that was reached, if there is no request to refuse. Without such
-    /// a client, the operator is told.
+    /// Notifies the account's available clients of a limit that was reached, if there is no request to refuse. Without
+    /// such a client, the operator is notified.
     pub(super) fn notify_limit(&self, text: &str, effects: &mut Effects) {
         if self.resources.iter().all(|resource| resource.priority().is_none_or(|priority| priority < 0)) {
             return effects.limit_reached(text);

@@ -1,7 +1,7 @@
 //! Slows down clients that send faster than their recipients confirm.
 //!
-//! A session stops reading when too many of its stanzas are unconfirmed. So while the outbox is crowded, the user
-//! withholds its confirmations, and its answers to `<r/>`, which confirm too.
+//! A session stops reading when too many of its stanzas are unconfirmed. So while the outbox is congested, the user
+//! withholds its confirmations, and its responses to `<r/>`, which confirm too.
 
 use super::User;
 use super::timer::UserTimer;
@@ -9,9 +9,9 @@ use crate::lazy_box::ConstEmpty;
 use stentor_engine::{Effects, FromSession, Now, SessionKey};
 
 /// Milliseconds for which a session is held back at a time. It reads no pings and acknowledgements meanwhile, so it
-/// must go on even if a recipient hangs.
+/// must continue even if a recipient hangs.
 const PAUSE_MAX: u64 = 3_000;
-/// Requests for an acknowledgement that wait. A session has one, and another when its client closes the stream.
+/// The maximum number of pending ack requests. A session has one, and another when its client closes the stream.
 const REQUESTS_MAX: usize = 256;
 
 #[derive(Debug, Default)]
@@ -37,13 +37,13 @@ impl User {
         self.backpressure.is_withholding = true;
     }
 
-    /// Withholds the answer to an `<r/>`.
+    /// Withholds the response to an `<r/>`.
     pub(super) fn withhold_ack(&mut self, session: SessionKey, attachment: u64) {
         self.backpressure.requests.push((session, attachment));
         self.withhold_confirmation();
     }
 
-    /// Lets the sessions go on if there is room again. Called at the end of each event.
+    /// Lets the sessions continue if there is room again. Called at the end of each event.
     pub(super) fn update_backpressure(&mut self, now: Now, effects: &mut Effects) {
         if !self.backpressure.is_withholding {
             return;
@@ -55,7 +55,7 @@ impl User {
         }
     }
 
-    /// The timer [`UserTimer::Pace`] has run out.
+    /// Called when the timer [`UserTimer::Pace`] fires.
     pub(super) fn on_pace_timer(&mut self, now: Now, effects: &mut Effects) {
         self.backpressure.is_timer_set = false;
         self.release_backpressure(now, effects);
@@ -68,7 +68,11 @@ impl User {
         }
         self.backpressure.is_withholding = false;
         for (session, attachment) in std::mem::take(&mut self.backpressure.requests) {
-            if self.resources.iter().any(|it| (it.session, it.attachment) == (Some(session), attachment)) {
+            if self
+                .resources
+                .iter()
+                .any(|resource| (resource.session, resource.attachment) == (Some(session), attachment))
+            {
                 self.on_session_event(now, session, FromSession::AckRequest { attachment }, effects);
             }
         }

@@ -6,14 +6,14 @@ use stentor_engine::{Effects, EntityEvent, FromSession, Now};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
 
 impl User {
-    /// The last stanza of this resource waits, and counts as not handled.
+    /// Parks the last stanza of this resource, which then counts as not handled.
     pub(super) fn park(&mut self, index: usize, stanza: Stanza) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let number = resource.handled;
         let attachment = resource.attachment;
         let management = &resource.management;
         let is_managed = management.is_some();
-        let is_resumable = management.as_ref().is_some_and(|it| it.is_resumable);
+        let is_resumable = management.as_ref().is_some_and(|management| management.is_resumable);
         resource.handled = number.saturating_sub(1);
         if let Some(session) = resource.session {
             self.parked.park_for_client(
@@ -34,7 +34,7 @@ impl User {
             let leaving = self
                 .resources
                 .iter_mut()
-                .filter(|it| it.session == Some(*session) && it.management.is_none());
+                .filter(|resource| resource.session == Some(*session) && resource.management.is_none());
             for resource in leaving {
                 resource.is_leaving = true;
             }
@@ -42,7 +42,7 @@ impl User {
         self.parked.pass_or_park(event, &self.hosts, effects)
     }
 
-    /// Declines the stanzas of others that wait, since the user ends or moves.
+    /// Rejects the parked stanzas of other entities, since the user ends or moves.
     pub(super) fn reject_parked(&mut self, effects: &mut Effects) {
         if !self.parked.is_empty() {
             self.parked.reject(&self.hosts, effects);
@@ -52,14 +52,16 @@ impl User {
     /// Decides the stanzas for which no listener waits any more.
     pub(super) fn unpark(&mut self, now: Now, effects: &mut Effects) {
         for sender in self.parked.senders() {
-            let Some(line) = (!self.waits_for(&sender)).then(|| self.parked.release(&sender)).flatten()
-            else {
+            if self.waits_for(&sender) {
                 continue;
+            }
+            let Some(line) = self.parked.release(&sender) else { continue };
+            let is_attached = |client: ParkedClient| {
+                self.resources
+                    .iter()
+                    .any(|r| (r.session, r.attachment) == (Some(client.session), client.attachment))
             };
-            let is_there = |it: ParkedClient| {
-                self.resources.iter().any(|r| (r.session, r.attachment) == (Some(it.session), it.attachment))
-            };
-            match line.client.filter(|client| !is_there(*client)) {
+            match line.client.filter(|client| !is_attached(*client)) {
                 None => {
                     for event in line.events {
                         self.dispatch_event(now, event, effects);
@@ -75,7 +77,7 @@ impl User {
                             continue;
                         };
                         for stanza in
-                            stanzas.into_iter().filter(|it| self.should_store(it)).collect::<Vec<_>>()
+                            stanzas.into_iter().filter(|stanza| self.should_store(stanza)).collect::<Vec<_>>()
                         {
                             self.reject_reliable(
                                 now,

@@ -1,5 +1,5 @@
-//! Stanzas from other entities. Each passes through [`FILTERS`] until one takes it. RFC 6121 8.5 decides what happens
-//! with the rest.
+//! Stanzas from other entities. Each passes through [`FILTERS`] until one consumes it. RFC 6121 8.5 decides what
+//! happens with the rest.
 
 use super::contacts::{SubscriptionType, hidden_from, without_directed_marker};
 use super::feature::StanzaDirection;
@@ -37,7 +37,7 @@ impl FilterStep {
     /// The step has accepted the stanza.
     pub(crate) const CONSUMED: Self = Self::Done(ForwardOutcome::Accepted);
 
-    /// [`Self::CONSUMED`] if the condition holds. Otherwise the stanza goes on.
+    /// [`Self::CONSUMED`] if the condition holds. Otherwise the stanza continues to the next step.
     pub(crate) fn consumed_if(is_consumed: bool) -> Self {
         if is_consumed { Self::CONSUMED } else { Self::Continue }
     }
@@ -51,7 +51,8 @@ const MESSAGE: StanzaClasses = 1;
 const PRESENCE: StanzaClasses = 2;
 const IQ: StanzaClasses = 4;
 const ANY: StanzaClasses = MESSAGE | PRESENCE | IQ;
-/// A message of a room's log, which [`User::handle_occupant_signal`] has unwrapped. Its children are no orders to the account.
+/// A message of a room's log, which [`User::handle_occupant_signal`] has unwrapped. Its children are not commands to
+/// the account.
 const ROOM_LOG: StanzaClasses = 8;
 
 /// Everything that sees a received stanza before its delivery, in order, each with the classes that it wants.
@@ -70,7 +71,7 @@ const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     (MESSAGE, |user, received, effects| user.filter_incoming(FilterStage::Admitted, received, effects)),
     (MESSAGE, User::store_late_error),
     (MESSAGE, User::store_notification),
-    // Behind the mail of rooms and nodes, which a domain needs when it is opened again.
+    // After the reliable messages of rooms and nodes, which a domain needs when it is opened again.
     (ANY | ROOM_LOG, User::reject_if_closed),
     (PRESENCE, User::handle_presence_overflow),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::Last, received, effects)),
@@ -86,8 +87,8 @@ fn class_of(stanza: &Stanza) -> StanzaClasses {
 }
 
 impl User {
-    /// Decides one stanza. If `is_reliable`, the sender keeps it in an outbox, and gets the outcome. Otherwise, a refusal
-    /// is sent as an error stanza.
+    /// Decides one stanza. If `is_reliable`, the sender keeps it in an outbox, and gets the outcome. Otherwise, a
+    /// refusal is sent as an error stanza.
     pub(crate) fn receive(
         &mut self,
         now: Now,
@@ -117,13 +118,15 @@ impl User {
             is_logged: tail != self.delivery.tail(),
         };
         self.emit(received.now, decided, effects);
-        if let (ForwardOutcome::Rejected(error), false) = (&outcome, received.is_reliable) {
+        if !received.is_reliable
+            && let ForwardOutcome::Rejected(error) = &outcome
+        {
             self.bounce(received.stanza, error.clone(), effects);
         }
         outcome
     }
 
-    /// Passes a stanza through all steps, and delivers it if none takes it.
+    /// Passes a stanza through all steps, and delivers it if none consumes it.
     pub(crate) fn run_filters(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -139,8 +142,8 @@ impl User {
         effects: &mut Effects,
     ) -> ForwardOutcome {
         let ReceivedStanza { now, stanza, .. } = received;
-        for (_, take) in FILTERS.iter().filter(|(wanted, _)| wanted & class != 0) {
-            if let FilterStep::Done(outcome) = take(self, received, effects) {
+        for (_, step) in FILTERS.iter().filter(|(wanted, _)| wanted & class != 0) {
+            if let FilterStep::Done(outcome) = step(self, received, effects) {
                 return outcome;
             }
         }
@@ -158,7 +161,7 @@ impl User {
             return FilterStep::Continue;
         };
         match stanza.kind() {
-            // XEP-0191 3.3: presence from a blocked sender gets no answer.
+            // XEP-0191 3.3: presence from a blocked sender gets no response.
             StanzaKind::Presence => FilterStep::CONSUMED,
             StanzaKind::Message if self.is_from_blocked_occupant(stanza, is_reliable) => FilterStep::CONSUMED,
             StanzaKind::Message | StanzaKind::Iq => FilterStep::Done(ForwardOutcome::Rejected(error)),
@@ -202,7 +205,7 @@ impl User {
     }
 
     /// Stores a message of the account to itself. One log entry serves as outbox, delivery
-    /// decision and waiting message, so nothing is forwarded or confirmed.
+    /// decision and inbox entry, so nothing is forwarded or confirmed.
     pub(crate) fn send_to_self(
         &mut self,
         now: Now,
@@ -213,7 +216,7 @@ impl User {
     ) {
         let delivery = self.delivery_decision(&stanza).0;
         let client = origin.client();
-        let whom = match delivery {
+        let targets = match delivery {
             DeliveryDecision::Named => TargetResources::Addressed,
             DeliveryDecision::All | DeliveryDecision::Offline => TargetResources::Any,
             DeliveryDecision::Ignore => return,
@@ -232,12 +235,12 @@ impl User {
         }
         let stream_position = client.and_then(|index| self.resources.get_mut(index)?.mark_logged());
         if let Some(dedup_key) = dedup_key {
-            // The mark is stored at once, because entries of the inbox are settled without one.
+            // The dedup key is stored at once, because entries of the inbox are settled without one.
             self.delivery.record_accepted(now, dedup_key, effects);
         }
         self.store_and_deliver(
             now,
-            LogEntry::new(now, EntryDirection::ToSelf(whom, stream_position), stanza),
+            LogEntry::new(now, EntryDirection::ToSelf(targets, stream_position), stanza),
             effects,
         );
     }
@@ -267,14 +270,14 @@ impl User {
                 // XEP-0160 3: if the queue is full, the message is refused before anything is written.
                 return ForwardOutcome::Rejected(self.inbox_full_error());
             }
-            let whom = if delivery == DeliveryDecision::Named {
+            let targets = if delivery == DeliveryDecision::Named {
                 TargetResources::Addressed
             } else {
                 TargetResources::Any
             };
             self.store_and_deliver(
                 now,
-                LogEntry::new(now, EntryDirection::In(whom), stanza.clone()),
+                LogEntry::new(now, EntryDirection::In(targets), stanza.clone()),
                 effects,
             );
             return ForwardOutcome::Accepted;
@@ -288,9 +291,9 @@ impl User {
         match index {
             Some(named) => self.deliver_transient(named, bytes, source, effects),
             None => {
-                for taker in 0..self.resources.len() {
-                    if self.resources.get(taker).is_some_and(|resource| resource.accepts_messages()) {
-                        self.deliver_transient(taker, bytes.clone(), source.clone(), effects);
+                for recipient in 0..self.resources.len() {
+                    if self.resources.get(recipient).is_some_and(|resource| resource.accepts_messages()) {
+                        self.deliver_transient(recipient, bytes.clone(), source.clone(), effects);
                     }
                 }
             }
@@ -355,7 +358,7 @@ impl User {
     fn receive_iq(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> ForwardOutcome {
         let is_request = matches!(stanza.iq_type(), IqType::Get | IqType::Set);
         match self.address_match(stanza) {
-            // 8.5.3.1 would refuse requests from strangers. But file transfer and ad-hoc commands need their
+            // 8.5.3.1 would refuse requests from non-contacts. But file transfer and ad-hoc commands need their
             // delivery, and only somebody who was shown the resource knows it. Roster requests are not delivered,
             // since only the server changes rosters.
             (AddressMatch::Match, Some(index)) if !is_request || !stanza.has_child("query", ns::ROSTER) => {
@@ -363,7 +366,7 @@ impl User {
                 self.emit(now, AccountFact::DeliveredTransient(stanza), effects);
                 ForwardOutcome::Accepted
             }
-            // RFC 6121 8.5.2.1.3: the server answers for the account.
+            // RFC 6121 8.5.2.1.3: the server responds for the account.
             (AddressMatch::Bare, _) if is_request => self.handle_other_iq(now, stanza, effects),
             // Only listeners and operators send requests in the account's name.
             (AddressMatch::Bare, _) => {

@@ -9,7 +9,7 @@ use stentor_engine::{
 };
 use stentor_xmpp::{Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind};
 
-/// The same error without its text, and without the message that it may quote.
+/// A copy of an error without its text, and without the message that it may quote.
 fn truncate_error(error: &Stanza) -> Option<Stanza> {
     let mut message = Stanza::message(MessageType::Normal);
     message.set_from(error.to().cloned());
@@ -25,7 +25,7 @@ pub(crate) fn changes_subscription(kind: PresenceType) -> bool {
 }
 
 impl User {
-    /// Handles a stanza from another server or a component, once. The answer leaves after the writes. A refusal is sent
+    /// Handles a stanza from another server or a component, once. The reply is sent after the writes. A refusal is sent
     /// as an error stanza.
     pub(crate) fn deliver_from_remote(
         &mut self,
@@ -65,8 +65,8 @@ impl User {
     /// Sends an error to another server. That server forgets its message as soon as this one has handled it. So the
     /// error of a message is stored until it has arrived. Addresses without an account store nothing.
     fn send_remote_error(&mut self, now: Now, error: Stanza, effects: &mut Effects) {
-        let keeps = self.stores_outgoing() && error.kind() == StanzaKind::Message;
-        let target = error.to().filter(|_| keeps).and_then(|to| self.hosts.entity_of(to));
+        let is_stored = self.stores_outgoing() && error.kind() == StanzaKind::Message;
+        let target = if is_stored { error.to().and_then(|to| self.hosts.entity_of(to)) } else { None };
         match target.filter(|target| self.delivery.has_capacity_for_bounce(target, error.size())) {
             Some(target) => self.delivery.post(now, target, error, effects),
             None => self.route(error, effects),
@@ -75,10 +75,10 @@ impl User {
 
     /// Stores an error for a message that another server had already accepted. It stays like the errors that this
     /// server makes, until a client has received it. This can be another client than the sender. The same holds for a
-    /// message that a removed account returns. Any other error goes on like other stanzas.
+    /// message that a removed account returns. Any other error is handled like other stanzas.
     ///
     /// The other server cannot be asked to wait for room. So the error is stored even without room, but then only with
-    /// its condition. Such errors are few: each answers one message, and the sender is held back meanwhile.
+    /// its condition. Such errors are few: each refers to one message, and the sender is held back meanwhile.
     pub(crate) fn store_late_error(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -89,14 +89,14 @@ impl User {
             return FilterStep::Continue;
         }
         self.delivery.on_late_error(error);
-        // Errors of clients do not come by mail.
+        // Errors of clients do not arrive by reliable delivery.
         let is_account = |from| matches!(self.hosts.entity_of(from), Some(EntityKey::User(_)));
         let is_returned = is_reliable && error.from().is_some_and(is_account);
         if !self.stores_outgoing() || !(is_returned || self.delivery.match_error(error)) {
             return FilterStep::Continue;
         }
         self.delivery.record_rejection(now, error, effects);
-        let short = (!self.has_capacity_for_error(error.size())).then(|| truncate_error(error)).flatten();
+        let short = if self.has_capacity_for_error(error.size()) { None } else { truncate_error(error) };
         self.store_and_deliver(
             now,
             LogEntry::error_reply(now, short.unwrap_or_else(|| error.clone()), None),
@@ -105,7 +105,7 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    /// Refuses a message from an unwanted stranger. A room that sends for a contact is none.
+    /// Refuses a message from an unwanted non-contact. A room that sends for a contact does not count as one.
     pub(crate) fn reject_non_contact(&mut self, received: ReceivedStanza<'_>, _: &mut Effects) -> FilterStep {
         let stanza = received.stanza;
         let is_unwanted = |from: &Jid| {
@@ -113,7 +113,7 @@ impl User {
             let is_at = |author: &Jid| {
                 from.domain()
                     .strip_suffix(author.domain())
-                    .is_some_and(|it| it.is_empty() || it.ends_with('.'))
+                    .is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.'))
             };
             self.is_unwanted_non_contact(from)
                 && named_author(stanza)
@@ -126,8 +126,8 @@ impl User {
         FilterStep::Continue
     }
 
-    /// True for a stranger on another server or of another tenant, if this server does not accept their messages. Contacts are no strangers.
-    /// The same holds for addresses to which a client has sent presence, such as rooms.
+    /// True for a non-contact on another server or of another tenant, if this server does not accept their messages.
+    /// Addresses to which a client has sent presence, such as rooms, count as contacts.
     pub(crate) fn is_unwanted_non_contact(&self, from: &Jid) -> bool {
         let accepts_non_contacts =
             self.hosts.federation.as_ref().is_none_or(|federation| federation.accepts_non_contacts);

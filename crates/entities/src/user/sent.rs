@@ -16,7 +16,7 @@ use stentor_xmpp::{
 /// Inbound stanzas that are handled without a confirmation to the session. The session's window is several times as
 /// large.
 const UNCONFIRMED_STANZAS_MAX: u64 = 16;
-/// The size of these stanzas in bytes.
+/// Bytes of inbound stanzas that are handled without a confirmation to the session.
 const UNCONFIRMED_BYTES_MAX: usize = 32 * 1024;
 
 /// Where a stanza goes.
@@ -27,7 +27,7 @@ enum StanzaDestination {
     Server,
     /// Another entity, or a resource of this account.
     Entity(EntityKey),
-    /// Nobody answers for the address.
+    /// No entity is responsible for the address.
     Unroutable,
 }
 
@@ -37,14 +37,14 @@ impl User {
         self.resources.iter().position(|resource| resource.attachment == attachment)
     }
 
-    /// Answers a stanza of somebody else with an error, unless it must not be answered.
+    /// Responds to a stanza of somebody else with an error, unless it must not get one.
     pub(super) fn bounce(&self, stanza: &Stanza, error: impl Into<StanzaError>, effects: &mut Effects) {
         if let Some(reply) = stanza.error_reply(error.into()) {
             self.route(reply, effects);
         }
     }
 
-    /// Handles the stanzas of one read, numbered from `first`. Stanzas that a session repeats are skipped if they
+    /// Handles the stanzas of one read, numbered from `first`. Stanzas that a session retransmits are skipped if they
     /// were handled before.
     pub(crate) fn on_inbound(
         &mut self,
@@ -99,8 +99,8 @@ impl User {
         }
     }
 
-    /// Confirms handled stanzas to the session from time to time, so that it can send more. With `is_immediate`, it does
-    /// so at once. This is for stanzas that are in no log: otherwise the session would hand them over to the next
+    /// Confirms handled stanzas to the session from time to time, so that it can send more. With `is_immediate`, it
+    /// does so at once. This is for stanzas that are in no log: otherwise the session would hand them over to the next
     /// user, although they were handled.
     pub(crate) fn confirm_handled(&mut self, index: usize, is_immediate: bool, effects: &mut Effects) {
         if !is_immediate && self.needs_backpressure() {
@@ -136,7 +136,9 @@ impl User {
         if number > resource.handled {
             resource.handled = number;
             resource.unconfirmed.0 += 1;
-            reply.iter().for_each(|reply| self.reply(index, reply, effects));
+            if let Some(reply) = &reply {
+                self.reply(index, reply, effects);
+            }
             self.confirm_handled(index, true, effects);
         }
     }
@@ -214,8 +216,9 @@ impl User {
         effects: &mut Effects,
     ) {
         if let Some(reply) = stanza.error_reply(error.into()) {
-            let is_managed =
-                |index: &usize| self.resources.get(*index).is_some_and(|it| it.management.is_some());
+            let is_managed = |index: &usize| {
+                self.resources.get(*index).is_some_and(|resource| resource.management.is_some())
+            };
             if self.has_capacity_for_error(reply.size()) {
                 let dedup_key = DedupKey::from_stanza(stanza);
                 if let Some(dedup_key) = dedup_key {
@@ -235,7 +238,7 @@ impl User {
     }
 
     /// Treats the last stanza of a resource as not handled, and ends the stream. To resume it, the client
-    /// acknowledges what it has. The session cannot just wait, because the acknowledgement arrives behind the stanza.
+    /// acknowledges what it has. The session cannot just wait, because the acknowledgement arrives after the stanza.
     /// A client that cannot resume streams, and acknowledges nothing before it sends again, makes no progress.
     fn hold_back(&mut self, index: usize, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
@@ -304,7 +307,7 @@ impl User {
         }
     }
 
-    /// Answers a stanza of the resource at `index` with an error, if it may be answered.
+    /// Responds to a stanza of the resource at `index` with an error, if it may get one.
     pub(crate) fn reject(
         &mut self,
         index: usize,
@@ -317,7 +320,7 @@ impl User {
         }
     }
 
-    /// Sends an answer to the resource at `index`. It is dropped when the stream ends.
+    /// Sends a transient stanza to the resource at `index`. It is dropped when the stream ends.
     pub(crate) fn reply(&mut self, index: usize, reply: &Stanza, effects: &mut Effects) {
         if let Some(resource) = self.resources.get_mut(index) {
             resource.deliver(reply.to_bytes(), StanzaSource::Transient, effects);
@@ -325,7 +328,7 @@ impl User {
         self.check_queue(index, effects);
     }
 
-    /// Sends a stanza to another entity. It is dropped if nobody answers for its address.
+    /// Sends a stanza to another entity. It is dropped if no entity is responsible for its address.
     pub(crate) fn route(&self, mut stanza: Stanza, effects: &mut Effects) {
         if self.hides_from(&stanza) || self.hosts.is_blocked_by_ban(&stanza) {
             return;

@@ -17,7 +17,7 @@ const INITIAL_PRESENCE: u64 = 1 << 63;
 pub(crate) enum UserTimer {
     /// Forwards unconfirmed messages again.
     Retry,
-    /// Lets sessions go on that were held back.
+    /// Lets sessions continue that were held back.
     Pace,
     /// Removes settled entries of received messages from the log.
     SettleReceived,
@@ -33,13 +33,13 @@ pub(crate) enum UserTimer {
     Resync,
     /// Continues to remove old entries from the archive.
     Retention,
-    /// Asks rooms of other servers whether clients are still there.
+    /// Pings rooms of other servers to check whether clients are still there.
     SelfPing,
-    /// Repeats questions to rooms that have no answer.
+    /// Retries sync requests to rooms that have no response.
     RoomCatchUp,
     /// Looks for messages that no client has acknowledged.
     Absence,
-    /// Asks again for a page of the log that could not be read for this attachment.
+    /// Retries the query for a page of the log that could not be read for this attachment.
     ReadRetry(u64),
     /// Ends the time in which the lost stream of this attachment can be resumed.
     Resumption(u64),
@@ -50,7 +50,7 @@ pub(crate) enum UserTimer {
 }
 
 impl UserTimer {
-    /// Starts the timer. It runs out after so many milliseconds.
+    /// Starts the timer. It fires after `after` milliseconds.
     pub(crate) fn set(self, after: u64, effects: &mut Effects) {
         effects.set_timer(after, self.token());
     }
@@ -101,7 +101,7 @@ impl UserTimer {
 }
 
 impl User {
-    /// A timer has run out.
+    /// Dispatches a timer that has fired.
     pub(super) fn on_timer(&mut self, now: Now, token: u64, effects: &mut Effects) {
         let Some(timer) = UserTimer::from_token(token) else {
             return self.on_listener_timer(now, token, effects);

@@ -1,4 +1,4 @@
-//! An account as one listener sees it, and what the listener can let it do.
+//! An account as one listener sees it, and the operations that the listener can call on it.
 
 use super::contacts::{Roster, SharedContacts};
 use super::fact::AccountFact;
@@ -105,7 +105,7 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.has_archive() && self.user.wants_archived(with)
     }
 
-    /// A view of all listeners, for questions such as the groups of the account.
+    /// A view of all listeners, for lookups such as the groups of the account.
     pub(crate) fn all_listeners(&self) -> AllListeners<'_> {
         self.user.all_listeners()
     }
@@ -115,7 +115,7 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.account.as_ref().map_or(0, |account| account.created)
     }
 
-    /// The state to change, while the clients are read.
+    /// Borrows the listener's state and effects mutably, together with the clients.
     pub(crate) fn split(&mut self) -> (&mut L, &[Resource], &mut ListenerEffects<'a>) {
         (self.user.listeners.entry(), &self.user.resources, &mut self.out)
     }
@@ -125,7 +125,8 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.resources.get_mut(client).map(|resource| &mut resource.listener_data)
     }
 
-    /// Changes the marks that move with a client to the next user. Its session is told if `change` returns true.
+    /// Changes the properties and room cursors that move with a client to the next user. Its session gets a snapshot if
+    /// `change` returns true.
     pub(crate) fn update_client(
         &mut self,
         client: usize,
@@ -138,29 +139,29 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         }
     }
 
-    /// The record of the import that is under way.
+    /// The state of the import that is in progress.
     pub(crate) fn imported(&mut self) -> &mut ImportState {
         self.user.imported.get_or_insert_default()
     }
 
-    /// Asks the store, and goes on with its answers. Returns false if too many such questions wait.
+    /// Queries the store, and continues with the results. Returns false if the listener has too many pending queries.
     pub(crate) fn query(
         &mut self,
         queries: Vec<StoreQuery>,
         then: impl FnOnce(&mut AccountView<'_, L>, Vec<QueryResult>) + Send + 'static,
     ) -> bool {
         let index = self.out.listener_index;
-        let questions = &mut self.user.queries;
-        questions
-            .count(|continuation| matches!(continuation, UserContinuation::Listener(of, _) if *of == index))
-            < READS_MAX
-            && {
-                let then: ListenerContinuation = Box::new(|user, now, query_result, effects| {
-                    then(&mut AccountView::new(user, now, effects), query_result)
-                });
-                questions.query(UserContinuation::Listener(index, then), queries, self.out.effects);
-                true
-            }
+        let pending = self.user.queries.count(
+            |continuation| matches!(continuation, UserContinuation::Listener(owner, _) if *owner == index),
+        );
+        if pending >= READS_MAX {
+            return false;
+        }
+        let continuation: ListenerContinuation = Box::new(|user, now, query_result, effects| {
+            then(&mut AccountView::new(user, now, effects), query_result)
+        });
+        self.user.queries.query(UserContinuation::Listener(index, continuation), queries, self.out.effects);
+        true
     }
 
     /// Sends stanzas that must not be lost.
@@ -168,7 +169,7 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.delivery.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
-    /// Tells the listeners of an event, and sends it to each webhook that wants it.
+    /// Notifies the listeners of an event, and sends it to each webhook that wants it.
     pub(crate) fn emit_event(&mut self, event_draft: EventDraft<'_>) {
         self.emit(AccountFact::EventEmitted(&event_draft));
         self.user.delivery.emit_event(self.now, &self.user.hosts, event_draft, self.out.effects);
@@ -194,12 +195,12 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.resources.get_mut(client).map(Resource::next_iq_id)
     }
 
-    /// Tells the person of a limit, if there is no request to refuse.
+    /// Notifies the person of a limit, if there is no request to refuse.
     pub(crate) fn notify_limit(&mut self, text: &str) {
         self.user.notify_limit(text, self.out.effects);
     }
 
-    /// Tells all listeners a fact of its own.
+    /// Reports one of this listener's own facts to all listeners.
     pub(crate) fn emit(&mut self, fact: AccountFact<'_>) {
         self.user.emit(self.now, fact, self.out.effects);
     }
@@ -209,17 +210,17 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.dispatch_iq(self.now, origin, target, request, self.out.effects);
     }
 
-    /// The answer that later listeners, or the core, have for a request.
+    /// Passes a request to the later listeners and the core, and returns their response.
     pub(crate) fn call_next(&mut self, target: IqTarget, request: &IqRequest<'_>) -> HandlerResult {
         self.user.dispatch_after(self.out.listener_index, target, request, self.out.effects)
     }
 
-    /// Answers a request for which the listener has returned [`HandlerResponse::Deferred`].
+    /// Responds to a request for which the listener has returned [`HandlerResponse::Deferred`].
     pub(crate) fn respond_later(&mut self, request: &Stanza, response: HandlerResult) {
         self.user.respond_later(request, response, self.out.effects);
     }
 
-    /// Makes the roster have exactly these contacts from one source. Returns the number of those that find no room.
+    /// Makes the roster have exactly these contacts from one source. Returns the number of contacts that do not fit.
     pub(crate) fn share_contacts(&mut self, contacts: SharedContacts<'_>) -> usize {
         self.user.share_contacts(self.now, contacts, self.out.effects)
     }
@@ -235,10 +236,10 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
     }
 }
 
-/// Continues a listener's work with the store's answers.
+/// Continues a listener's work with the results of its store queries.
 pub(super) type ListenerContinuation = Box<dyn FnOnce(&mut User, Now, Vec<QueryResult>, &mut Effects) + Send>;
 
-/// The answer that asks the store, and continues the request. None of the rows is [`QueryResult::Failed`].
+/// The handler result that queries the store, and continues the request. None of the rows is [`QueryResult::Failed`].
 pub(crate) fn query_then<L: AccountListener>(
     queries: Vec<StoreQuery>,
     next: impl FnOnce(&mut AccountView<'_, L>, &IqRequest<'_>, Vec<QueryResult>) -> HandlerResult + Send + 'static,
@@ -249,7 +250,7 @@ pub(crate) fn query_then<L: AccountListener>(
     Ok(HandlerResponse::Query(queries, next))
 }
 
-/// The answer that waits until no other such request of the account is under way.
+/// The handler result that waits until no other exclusive request of the account is in flight.
 pub(crate) fn exclusive<L: AccountListener>(
     handler: impl FnOnce(&mut AccountView<'_, L>, &IqRequest<'_>) -> HandlerResult + Send + 'static,
 ) -> HandlerResult {
@@ -258,7 +259,7 @@ pub(crate) fn exclusive<L: AccountListener>(
     })
 }
 
-/// Lets a part of a request ask the store until it is finished. Then the request goes on, with that part's error.
+/// Lets a part of a request query the store until it is finished. Then the request continues, with that part's error.
 pub(crate) fn and_then<L: AccountListener>(
     account: &mut AccountView<'_, L>,
     request: &IqRequest<'_>,

@@ -1,5 +1,5 @@
 //! XEP-0227 Portable Import/Export Format, version 1.1: the data of an account that moves, and the names that a host
-//! reserves. The crate `import` reads and writes the format itself. Each feature stores its own pieces.
+//! reserves. The crate `import` reads and writes the format itself. Each feature stores its own records.
 
 use super::account::{CREDENTIALS, DISABLED, DisabledRecord, REMOVED};
 use super::collection::{ACCOUNT, ROSTER, STATE};
@@ -54,35 +54,38 @@ pub fn parse_credentials(value: &[u8]) -> Option<TransferCredentials> {
 }
 
 fn exported_state(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
-    let pieces = match &*record.key {
+    let exported = match &*record.key {
         DISABLED => {
             let reason = stored::decode::<Value>(&record.value)
-                .and_then(|it| Some(it.get("reason")?.as_str()?.into()));
+                .and_then(|value| Some(value.get("reason")?.as_str()?.into()));
             vec![TransferRecord::Disabled { reason }]
         }
         _ => {
-            let mut pieces: Vec<TransferRecord> =
+            let mut exported: Vec<TransferRecord> =
                 Blocklist::exported(record).into_iter().chain(ArchivePreferences::exported(record)).collect();
-            each!(L => pieces.extend(L::export(record)));
-            pieces
+            each!(L => exported.extend(L::export(record)));
+            exported
         }
     };
-    Some(pieces.into_iter().map(|piece| (0, piece)).collect())
+    Some(exported.into_iter().map(|transfer_record| (0, transfer_record)).collect())
 }
 
 /// The stored form of those keys that can be used here.
 fn usable_keys(credentials: Option<&TransferCredentials>, notes: &mut ImportNotes) -> Credential {
     let mut usable = Map::from_iter([("v".to_owned(), json!(1))]);
-    for (hash, keys) in credentials.into_iter().flat_map(|it| &it.keys) {
+    for (hash, keys) in credentials.into_iter().flat_map(|credentials| &credentials.keys) {
         match Credential::from_json(&json!({ "v": 1, hash: keys }).to_string()) {
-            Ok(_) => drop(usable.insert(hash.clone(), json!(keys))),
+            Ok(_) => {
+                usable.insert(hash.clone(), json!(keys));
+            }
             Err(_) => notes.push(format!("its {hash} keys are malformed, or have fewer than 4,096 rounds")),
         }
     }
     let credential = Credential::from_json(&Value::from(usable).to_string()).unwrap_or_default();
-    // The server derives the keys of a clear password before the portion arrives. A rehearsal does not.
-    let is_clear =
-        credentials.and_then(|it| it.password.as_deref()).is_some_and(|it| prepare_password(it).is_ok());
+    // The server derives the keys of a clear password before the batch arrives. A dry run does not.
+    let is_clear = credentials
+        .and_then(|credentials| credentials.password.as_deref())
+        .is_some_and(|password| prepare_password(password).is_ok());
     if !is_clear
         && ![HashAlgorithm::Sha1, HashAlgorithm::Sha256, HashAlgorithm::Sha512]
             .into_iter()
@@ -118,7 +121,10 @@ impl Importer for User {
         self.ids = ArchiveIdCipher::default();
         self.delivery.rewrite_after_erase(effects);
         self.delivery.preserve_tail(effects);
-        (self.imported, self.blocklist, self.preferences, self.last_activity) = Default::default();
+        self.imported = None;
+        self.blocklist = Blocklist::default();
+        self.preferences = None;
+        self.last_activity = None;
         self.reset_listeners();
     }
 
@@ -182,7 +188,7 @@ impl Importer for User {
         }
         let credentials =
             if let Some(TransferRecord::Credentials(credentials)) = last { Some(credentials) } else { None };
-        // With a provider, a missing password is no news.
+        // With a provider, a missing password needs no note.
         let has_provider = self.host.as_ref().is_some_and(|host| host.has_provider);
         let mut suppressed = Vec::new();
         let keys = usable_keys(credentials, if has_provider { &mut suppressed } else { notes });

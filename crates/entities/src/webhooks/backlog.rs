@@ -39,7 +39,7 @@ pub struct WebhookQueueState {
 }
 
 impl WebhookQueueState {
-    /// The question for it.
+    /// The query for the record.
     pub(super) fn query() -> StoreQuery {
         StoreQuery::Record { collection: STATE.0, key: STATE.1.into() }
     }
@@ -61,7 +61,8 @@ pub struct QueuedEvent {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WebhookQueueRequest {
-    /// The answer is `HandlerResponse::Empty` once the queue has something to send, or `HandlerResponse::NotFound` after some seconds.
+    /// The reply is `CommandReply::Done` once the queue has something to send, or `CommandReply::NotFound` after some
+    /// seconds.
     Wait,
     /// The receiver has accepted all events up to the one with this id and serial number.
     Settle(u64, u64),
@@ -70,7 +71,7 @@ pub enum WebhookQueueRequest {
 }
 
 impl WebhookQueueRequest {
-    /// The command that carries it.
+    /// The command that carries the request.
     pub fn command(&self) -> EntityCommand {
         let mut request = Stanza::iq(IqType::Set, "queue");
         request.push(&WebhookQueueEnvelope { request: Some(self.clone()) }.to_element());
@@ -103,12 +104,12 @@ pub struct WebhookBatch {
 }
 
 impl QueueHead {
-    /// The questions to the store.
+    /// The store queries that read the head of a queue.
     pub fn queries() -> Vec<StoreQuery> {
         vec![StoreQuery::LogAfter { after: LogId(0), limit: 1 }, WebhookQueueState::query()]
     }
 
-    /// Reads the answers. `None` if the store has failed, or the record cannot be read.
+    /// Reads the query results. `None` if the store has failed, or the record cannot be read.
     pub fn from_rows(query_result: &[QueryResult]) -> Option<Self> {
         let (log, state) = log_and_state(query_result)?;
         Some(Self { state, oldest: log.first().map(|row| (row.id, stored::decode_checked(&row.value).ok())) })
@@ -120,7 +121,7 @@ impl QueueHead {
             Some((_, Some(oldest))) => oldest.serial.saturating_sub(1),
             Some((_, None)) => self.state.settled,
             None if self.state.removed >= self.state.bytes => self.state.count,
-            // The first entry came between the two answers.
+            // The first entry was appended between the two queries.
             None => self.state.settled,
         }
     }
@@ -130,7 +131,7 @@ impl QueueHead {
         self.state.count.saturating_sub(self.last_removed_serial())
     }
 
-    /// Their size in bytes.
+    /// The size of the waiting events, in bytes.
     pub fn bytes(&self) -> u64 {
         self.oldest.as_ref().map_or(0, |(id, _)| (self.state.bytes + 1).saturating_sub(id.0))
     }
@@ -140,7 +141,7 @@ impl QueueHead {
         self.last_removed_serial().saturating_sub(self.state.settled)
     }
 
-    /// When the oldest event came, in milliseconds since 1970 UTC.
+    /// When the oldest event was received, in milliseconds since 1970 UTC.
     pub fn oldest_at(&self) -> Option<u64> {
         Some(self.oldest.as_ref()?.1.as_ref()?.at)
     }
@@ -150,7 +151,8 @@ impl QueueHead {
         self.state.count
     }
 
-    /// The questions for [`WebhookBatch::from_rows`]: so many events at most, which begin in the first `bytes` of the queue.
+    /// The queries for [`WebhookBatch::from_rows`]: at most `events` events, which begin in the first `bytes` of the
+    /// queue.
     pub fn batch_queries(&self, events: u32, bytes: u64) -> Vec<StoreQuery> {
         let first = self.oldest.as_ref().map_or(self.state.removed + 1, |(id, _)| id.0);
         let after = LogId(first.saturating_sub(1));
@@ -163,7 +165,7 @@ impl QueueHead {
 }
 
 impl WebhookBatch {
-    /// The entries in the store's answers that fit in `bytes`, and at least one. An entry that cannot be read counts
+    /// The entries in the query results that fit in `bytes`, and at least one. An entry that cannot be read counts
     /// as dropped. `None` if the store has failed, or there is nothing to send.
     pub fn from_rows(queue: &EntityKey, query_result: &[QueryResult], bytes: u64, now: u64) -> Option<Self> {
         let (query_result, state) = log_and_state(query_result)?;
@@ -204,12 +206,12 @@ impl WebhookBatch {
     }
 }
 
-/// The answers about a log and about the record. The record is read last, so it covers every entry that was read,
-/// and every settled one that was not.
+/// Splits the query results into the log and the record. The record is read last, so it covers every entry that was
+/// read, and every settled one that was not.
 fn log_and_state(query_result: &[QueryResult]) -> Option<(&[LogRow], WebhookQueueState)> {
     let [QueryResult::Log(log), QueryResult::Record(record)] = query_result else { return None };
     let state = record
         .as_ref()
-        .map_or_else(|| Ok(WebhookQueueState::default()), |it| stored::decode_checked(&it.value));
+        .map_or_else(|| Ok(WebhookQueueState::default()), |record| stored::decode_checked(&record.value));
     Some((log, state.ok()?))
 }

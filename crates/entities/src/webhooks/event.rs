@@ -12,10 +12,10 @@ use sha2::{Digest, Sha256};
 use stentor_engine::EntityKey;
 use stentor_xmpp::{Jid, MessageType, Stanza};
 
-/// Bytes of the text in one event, as JSON. Many web frameworks refuse a body of more than 100 kB, and an event that
-/// is always refused would hold up its queue.
+/// Maximum size of the text in one event, in bytes of JSON. Many web frameworks reject a body of more than 100 kB, and
+/// an event that is always rejected would block its queue.
 const TEXT_BYTES_MAX: usize = 48 * 1024;
-/// Bytes of an id that a sender or another server has chosen.
+/// Maximum size in bytes of an id that a sender or a remote server has chosen.
 const ID_BYTES_MAX: usize = 1_024;
 
 /// The kind of an event that entities make.
@@ -29,7 +29,7 @@ pub enum WebhookEventKind {
     MessageSent,
     /// A room has stored a message.
     RoomMessage,
-    /// People who belong to a room have missed a message.
+    /// Members of a room have missed a message.
     RoomMessageOffline,
     /// A room was opened.
     RoomCreated,
@@ -86,7 +86,7 @@ impl WebhookEventKind {
 /// An event as its receiver gets it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WebhookEvent {
-    /// 32 hexadecimal digits. A repeat has the same.
+    /// 32 hexadecimal digits. A duplicate of the event has the same id.
     pub id: String,
     /// The name of its kind.
     #[serde(rename = "type")]
@@ -100,7 +100,7 @@ pub struct WebhookEvent {
 }
 
 impl WebhookEvent {
-    /// An event at a time in milliseconds since 1970 UTC. Its id is a hash, which shows nothing of `identity`.
+    /// Creates an event. `at` is in milliseconds since 1970 UTC. The id is a hash, which reveals nothing of `identity`.
     pub fn new(kind: &str, identity: &str, at: u64, data: Value) -> Self {
         let hash = Sha256::new().chain_update(kind).chain_update([0]).chain_update(identity).finalize();
         let id = format!("{:.32}", data_encoding::HEXLOWER.encode(&hash));
@@ -113,7 +113,7 @@ impl WebhookEvent {
         message.with(&WebhookEventEnvelope { event: Some(self) }.to_element())
     }
 
-    /// The event in such a message.
+    /// Extracts the event from a message that carries one to a queue.
     pub(super) fn from_stanza(message: &Stanza) -> Option<Self> {
         WebhookEventEnvelope::from_stanza(message)?.event
     }
@@ -121,11 +121,15 @@ impl WebhookEvent {
 
 /// The queue for which a stanza carries an event. No client can send that element.
 pub(crate) fn target_queue(stanza: &Stanza) -> Option<EntityKey> {
-    let queue = stanza.to().filter(|_| WebhookEventEnvelope::is_in(stanza))?.to_bare();
+    let to = stanza.to()?;
+    if !WebhookEventEnvelope::is_in(stanza) {
+        return None;
+    }
+    let queue = to.to_bare();
     webhook_name(&queue).is_some().then_some(EntityKey::Service(queue))
 }
 
-/// What a person has written. Only webhooks that ask for text get it.
+/// User-written content. Only webhooks that are configured to receive text get it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum EventText<'a> {
     /// A message: its `body`, and the whole stanza as `xml`.
@@ -135,7 +139,7 @@ pub(crate) enum EventText<'a> {
 }
 
 impl EventText<'_> {
-    /// Adds it to the data of an event, or says that it is too long.
+    /// Adds the text to the data of an event, or sets `is_text_too_long` instead.
     pub(crate) fn add_to(self, data: &mut Value) {
         let mut text = match self {
             Self::Field(name, text) => json!({ name: text }),
@@ -156,7 +160,7 @@ impl EventText<'_> {
     }
 }
 
-/// A change of which a source makes an event.
+/// A change from which a source builds an event.
 #[derive(Debug)]
 pub(crate) struct EventDraft<'a> {
     pub kind: WebhookEventKind,
@@ -165,7 +169,7 @@ pub(crate) struct EventDraft<'a> {
     pub text: Option<EventText<'a>>,
     /// Identifies a change that its source may see twice. Both events then have the same id.
     pub identity: Option<String>,
-    /// The name of the only queues that get it, whichever kinds they want.
+    /// If set, only the queues with this name get the event, whichever kinds they subscribe to.
     pub receiver: Option<String>,
 }
 
@@ -175,7 +179,7 @@ impl<'a> EventDraft<'a> {
         Self { kind, data, text: None, identity: None, receiver: None }
     }
 
-    /// The same change with text.
+    /// Attaches text to the draft.
     pub(crate) fn with_text(self, text: EventText<'a>) -> Self {
         Self { text: Some(text), ..self }
     }

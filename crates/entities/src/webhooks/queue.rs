@@ -1,7 +1,7 @@
 //! The entity of a queue. It stores each event at once, so no source waits for a receiver.
 //!
-//! It remembers the last event of each source only in memory. After it was loaded again, it reports a gap, and the
-//! source repeats all that is unconfirmed. So an event may be stored twice, but never before an earlier one.
+//! It remembers the last event of each source only in memory. After a reload, it reports a gap, and the source
+//! retransmits all unconfirmed events. So an event may be stored twice, but never before an earlier one.
 
 use super::backlog::{QueuedEvent, STATE, WebhookQueueRequest, WebhookQueueState};
 use super::{QUEUE_COUNT, Webhook, WebhookEvent, webhook_name};
@@ -15,24 +15,24 @@ use stentor_engine::{
     RetireReason, StoreQuery, StoreWrite,
 };
 
-/// Sources whose last event is remembered.
+/// Maximum number of sources whose last event is remembered.
 const SOURCES_MAX: usize = 10_000;
-/// Bytes that one event removes from a queue that is too long. It is more than an event has, so a lower limit takes
-/// effect step by step.
+/// Maximum bytes that one new event evicts from a queue that is too long. This exceeds the size of an event, so a
+/// lowered limit takes effect gradually.
 const DROPPED_BYTES_MAX: u64 = 256 * 1024;
-/// Milliseconds after which [`WebhookQueueRequest::Wait`] is answered, well before its sender gives up.
+/// Milliseconds after which [`WebhookQueueRequest::Wait`] gets a response, well before its sender times out.
 const LONG_POLL_TIMEOUT: u64 = 5_000;
-/// Milliseconds between two looks at whether the settings still have the webhook.
+/// Milliseconds between checks that the settings still contain the webhook.
 const ORPHAN_CHECK_INTERVAL: u64 = 10 * 60_000;
-/// Milliseconds for which the events of a webhook outlive its settings. This covers a mistake in the file, and members
+/// Milliseconds for which the events of a webhook outlive its settings. This covers an error in the file, and members
 /// that are reloaded one after another.
 const ORPHAN_TTL: u64 = 24 * 3_600_000;
 
 /// The tokens of timers.
 mod timer {
-    /// Answers the member that waits.
+    /// Responds to the pending long poll.
     pub(super) const WAIT: u64 = 0;
-    /// Looks at the settings.
+    /// Checks that the settings still contain the webhook.
     pub(super) const ORPHAN: u64 = 1;
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct WebhookQueue {
     state: WebhookQueueState,
     /// The last stored event of each source.
     sources: HashMap<EntityKey, LogId>,
-    /// The open [`WebhookQueueRequest::Wait`].
+    /// The pending [`WebhookQueueRequest::Wait`].
     long_poll: Option<RequestId>,
     /// For each timer: true if it runs.
     is_timer_set: [bool; 2],
@@ -95,7 +95,8 @@ impl WebhookQueue {
         let value = stored::encode(&queued);
         self.state.bytes += value.len() as u64;
         effects.append(LogAppend { id: LogId(before + 1), contact: None, value: value.into() });
-        let bytes_max = self.webhook().map_or(u64::MAX, |it| it.backlog_bytes_max / u64::from(QUEUE_COUNT));
+        let bytes_max =
+            self.webhook().map_or(u64::MAX, |webhook| webhook.backlog_bytes_max / u64::from(QUEUE_COUNT));
         let excess = self.state.bytes.saturating_sub(bytes_max).min(before);
         self.remove(excess.min(self.state.removed + DROPPED_BYTES_MAX), effects);
         self.put_state(effects);
@@ -120,7 +121,8 @@ impl WebhookQueue {
             WebhookQueueRequest::Wait => {
                 // Two members may send for a moment, while the queue's slot moves.
                 self.respond(CommandReply::NotFound, effects);
-                return self.long_poll = Some(request_id);
+                self.long_poll = Some(request_id);
+                return;
             }
             WebhookQueueRequest::Settle(id, serial)
                 if serial <= self.state.count && id <= self.state.bytes =>
@@ -130,7 +132,10 @@ impl WebhookQueue {
                 self.state.delivered_at = Some(now.unix);
                 self.state.failure = None;
             }
-            WebhookQueueRequest::Settle(..) => return effects.reply(request_id, CommandReply::Failed),
+            WebhookQueueRequest::Settle(..) => {
+                effects.reply(request_id, CommandReply::Failed);
+                return;
+            }
             WebhookQueueRequest::Fail(reason) => {
                 let since = self.state.failure.as_ref().map_or(now.unix, |(since, _)| *since);
                 self.state.failure = Some((since, reason));
@@ -141,12 +146,13 @@ impl WebhookQueue {
     }
 
     fn respond(&mut self, reply: CommandReply, effects: &mut Effects) {
-        if let Some(ask) = self.long_poll.take() {
-            effects.reply(ask, reply);
+        if let Some(request_id) = self.long_poll.take() {
+            effects.reply(request_id, reply);
         }
     }
 
-    /// Erases the events of a webhook that the settings have lacked for long. If it returns, they count as dropped.
+    /// Erases the events of a webhook that has long been missing from the settings.
+    /// If the webhook is configured again, they count as dropped.
     fn check_orphan(&mut self, now: Now, effects: &mut Effects) {
         let is_orphan = self.has_events() && self.webhook().is_none();
         match (self.state.orphaned_at, is_orphan) {
@@ -177,7 +183,8 @@ impl WebhookQueue {
             (timer::ORPHAN, ORPHAN_CHECK_INTERVAL, self.has_events()),
         ];
         for ((token, after, is_wanted), is_timer_set) in wanted.into_iter().zip(&mut self.is_timer_set) {
-            if is_wanted && !std::mem::replace(is_timer_set, true) {
+            if is_wanted && !*is_timer_set {
+                *is_timer_set = true;
                 effects.set_timer(after, token);
             }
         }
@@ -202,7 +209,8 @@ impl Entity for WebhookQueue {
 
     fn on_loaded(&mut self, _: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
         let [QueryResult::Record(record), QueryResult::Tail(tail)] = &query_result[..] else {
-            return self.is_unreadable = true;
+            self.is_unreadable = true;
+            return;
         };
         match record.as_ref().map(|record| stored::decode(&record.value)) {
             Some(Some(state)) => self.state = state,
@@ -218,18 +226,21 @@ impl Entity for WebhookQueue {
 
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.reject_unavailable(event, effects);
+            self.hosts.reject_unavailable(event, effects);
+            return;
         }
         match event {
             EntityEvent::Forward(forward) => self.handle_forward(now, forward, effects),
-            EntityEvent::Command(ask, EntityCommand::Request(request)) => {
+            EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
                 match WebhookQueueRequest::from_stanza(&request) {
-                    Some(request) => self.handle_request(now, ask, request, effects),
-                    None => effects.reply(ask, CommandReply::Failed),
+                    Some(request) => self.handle_request(now, request_id, request, effects),
+                    None => effects.reply(request_id, CommandReply::Failed),
                 }
             }
-            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
-            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
+            EntityEvent::Command(request_id, EntityCommand::Flush) => {
+                effects.reply(request_id, CommandReply::Done)
+            }
+            EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             EntityEvent::Timer(timer::WAIT) => {
                 self.is_timer_set[0] = false;
                 self.respond(CommandReply::NotFound, effects);
@@ -252,13 +263,13 @@ impl Entity for WebhookQueue {
         self.respond(CommandReply::Failed, effects);
     }
 
-    /// A queue with events stays loaded, so that it notices the end of its webhook. A start or a takeover loads it,
+    /// A queue with events stays loaded, so that it notices the removal of its webhook. A start or a takeover loads it,
     /// as it loads every owner of a log without the record `quiet`.
     fn is_idle(&self) -> bool {
         self.long_poll.is_none() && !self.has_events()
     }
 
-    /// An entity that could not read the store ends soon, and the next event loads it again.
+    /// An entity that could not read the store is unloaded soon, and the next event loads it again.
     fn is_vacant(&self) -> bool {
         self.is_unreadable
     }

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use stentor_engine::{EntityKey, FormatLevel, InjectedBugs};
 use stentor_xmpp::BareJid;
 
-/// The queues of one webhook. Another number would reorder the events that wait, so it never changes.
+/// The number of queues per webhook. A different number would reorder the queued events, so it never changes.
 pub const QUEUE_COUNT: u16 = 8;
-/// The beginning and the end of a queue's address. No stanza reaches a service with such a localpart.
+/// The prefix and the suffix of a queue's address. No stanza reaches a service with such a localpart.
 const ADDRESS: (&str, &str) = ("+webhook.", "@stentor.invalid");
 
-/// A receiver of events. The queues for the actions of a script are one too, which wants no kind.
+/// A receiver of events. The action queues of a script also count as a webhook, which subscribes to no event kind.
 #[derive(Clone, Debug)]
 pub struct Webhook {
     /// Its name: lower-case letters, digits and `-`.
@@ -21,7 +21,7 @@ pub struct Webhook {
     pub kinds: Vec<WebhookEventKind>,
     /// The hosts whose events it gets. If it is empty, all.
     pub domains: BTreeSet<String>,
-    /// True if its events have what people wrote.
+    /// True if its events include user-written content.
     pub has_text: bool,
     /// The size of all its queues together.
     pub backlog_bytes_max: u64,
@@ -64,7 +64,7 @@ impl Hosts {
         })
     }
 
-    /// True if there is such a webhook, or a script that wants such events.
+    /// True if a webhook or a script subscribes to events of this kind from this domain.
     pub(crate) fn has_webhook(&self, kind: WebhookEventKind, domain: &str) -> bool {
         self.webhooks_for(kind, domain).next().is_some()
             || self

@@ -1,4 +1,4 @@
-//! A client of a scene, with its session.
+//! A client of a scenario, with its session.
 
 use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey, StreamId, ToSession};
 
@@ -7,7 +7,7 @@ pub(crate) struct TestClient {
     pub key: EntityKey,
     pub session: SessionKey,
     pub attachment: Option<Attachment>,
-    /// The client's question that has no answer yet.
+    /// The client's request that has no response yet.
     pub pending_request: Option<AttachRequest>,
     pub stream: StreamId,
     pub received: Vec<String>,
@@ -16,10 +16,12 @@ pub(crate) struct TestClient {
 }
 
 impl TestClient {
-    /// Handles a message from the user. Returns the session's answer.
+    /// Handles a message from the user entity. Returns the session's response.
     pub(crate) fn handle(&mut self, message: ToSession) -> Option<FromSession> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        self.pending_request.take_if(|pending_request| pending_request.is_answered_by(&message));
+        if self.pending_request.as_ref().is_some_and(|request| request.is_answered_by(&message)) {
+            self.pending_request = None;
+        }
         match message {
             ToSession::Bound { attachment, jid } => {
                 self.attachment = Some(Attachment::bound(attachment, jid))

@@ -10,17 +10,17 @@ thread_local! {
 }
 
 #[expect(unsafe_code, reason = "an allocator can be counted in no other way; each call goes on as it came")]
-// SAFETY: all is left to the system's allocator.
+// SAFETY: every call is delegated to the system allocator.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // Allocations of a thread that is ending are not counted.
         let _ = ALLOCATIONS.try_with(|times| times.set(times.get() + 1));
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract, and the arguments are passed on unchanged.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract, and the arguments are passed on unchanged.
         unsafe { System.dealloc(pointer, layout) }
     }
 }

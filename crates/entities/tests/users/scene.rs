@@ -1,4 +1,4 @@
-//! A scene: users around one store in memory, with clients that send and receive text.
+//! A scenario: users that share one in-memory store, with clients that send and receive text.
 //!
 //! A write is durable immediately. Events are delivered in order. Time passes only when a test says so.
 
@@ -29,7 +29,7 @@ use stentor_entities::{AnyEntity, ArchiveRetention, Hosts, UserLimits};
 use stentor_store::MemoryStore;
 use stentor_xmpp::{BareJid, FullJid, Stanza, StanzaCounter};
 
-/// The time at which a scene starts: 2023-11-14T22:13:20Z.
+/// The time at which a scenario starts: 2023-11-14T22:13:20Z.
 const START: u64 = 1_700_000_000_000;
 
 /// Users, their store and their clients.
@@ -41,7 +41,7 @@ pub(crate) struct Scenario {
     timers: Vec<(u64, EntityKey, u64)>,
     clients: BTreeMap<String, TestClient>,
     replies: Vec<CommandReply>,
-    /// The orders for connections to other servers.
+    /// The commands for connections to remote servers.
     peer_commands: Vec<PeerCommand>,
     /// The open connection to another server, and how many stanzas that server has acknowledged.
     peer: Option<(EntityKey, PeerConnectionId, u64)>,
@@ -49,19 +49,19 @@ pub(crate) struct Scenario {
     pub(crate) reports: Vec<AbuseReport>,
     /// The requests that entities have passed to the server.
     pub(crate) calls: Vec<Stanza>,
-    /// The records that loaded entities have read from the store.
+    /// The number of records that loaded entities have read from the store.
     pub(crate) records_read: usize,
     /// The limits that entities have reported to the operator.
     pub(crate) limits_reached: Vec<String>,
-    /// Why entities could not read stored values.
+    /// The errors for stored values that entities could not read.
     pub(crate) unreadable: Vec<DecodeError>,
     /// Messages to sessions of components and other servers.
     to_components: Vec<ToSession>,
     /// True if messages between entities are lost.
     pub(crate) loses_forwards: bool,
-    /// The same for those to this entity.
+    /// If set, the reliable messages forwarded to this entity are lost.
     pub(crate) unreachable: Option<EntityKey>,
-    /// An entity that gets no relayed stanzas, and those that it has not got.
+    /// An entity that gets no relayed stanzas, and the stanzas that it has missed.
     pub(crate) cut_off: Option<(EntityKey, Vec<Stanza>)>,
     /// If set, events for nodes of services wait here.
     pub(crate) delayed: Option<Vec<(EntityKey, EntityEvent)>>,
@@ -76,17 +76,17 @@ pub(crate) struct Scenario {
 }
 
 impl Scenario {
-    /// A scene with three hosts. `memory.example` keeps no messages, and has an upload service.
+    /// A scenario with three hosts. `memory.example` keeps no messages, and has an upload service.
     pub(crate) fn new() -> Self {
         Self::with_limits(UserLimits::default())
     }
 
-    /// Like [`Scenario::new`], with archives.
+    /// A scenario with the hosts of [`Scenario::new`], and archives that keep messages for ever.
     pub(crate) fn archiving() -> Self {
         Self::with_archive(UserLimits::default(), ArchiveRetention::Forever)
     }
 
-    /// Like [`Scenario::new`], with archives that keep messages for this many days.
+    /// A scenario with the hosts of [`Scenario::new`], and archives that keep messages for this many days.
     pub(crate) fn archiving_for(days: u32) -> Self {
         Self::with_archive(UserLimits::default(), ArchiveRetention::Days(days))
     }
@@ -125,7 +125,7 @@ impl Scenario {
         }
     }
 
-    /// A scene in which these accounts exist. A client of each is connected and available, and has asked for the
+    /// A scenario in which these accounts exist. A client of each is connected and available, and has requested the
     /// roster.
     pub(crate) fn online(clients: &[&str]) -> Self {
         let mut scenario = Self::new();
@@ -164,7 +164,7 @@ impl Scenario {
         self.commands(key(jid), command)
     }
 
-    /// The same for an entity of any kind.
+    /// Sends a command to an entity of any kind, and returns its reply.
     pub(crate) fn commands(&mut self, key: EntityKey, command: EntityCommand) -> CommandReply {
         self.dispatch(key, EntityEvent::Command(RequestId(1), command));
         self.replies.pop().expect("a reply")
@@ -231,7 +231,7 @@ impl Scenario {
         });
     }
 
-    /// Asks for an acknowledgement.
+    /// Requests an acknowledgement.
     pub(crate) fn requests_ack(&mut self, client: &str) {
         self.send_session_event(client, |attachment| FromSession::AckRequest {
             attachment: attachment.number(),
@@ -319,8 +319,8 @@ impl Scenario {
         loop {
             let due = self.timers.iter().filter(|(at, ..)| *at <= end).min_by_key(|(at, ..)| *at);
             let Some((at, key, token)) = due.cloned() else { break };
-            let place = self.timers.iter().position(|timer| *timer == (at, key.clone(), token)).unwrap();
-            self.timers.remove(place);
+            let index = self.timers.iter().position(|timer| *timer == (at, key.clone(), token)).unwrap();
+            self.timers.remove(index);
             self.now.unix += at - self.now.monotonic;
             self.now.monotonic = at;
             self.dispatch(key, EntityEvent::Timer(token));
@@ -406,7 +406,7 @@ impl Scenario {
             OutgoingEffect::Event(to, EntityEvent::Forward(_))
                 if self.loses_forwards || self.unreachable.as_ref() == Some(&to) => {}
             OutgoingEffect::Event(to, EntityEvent::Relay(stanza))
-                if self.cut_off.as_ref().is_some_and(|it| it.0 == to) =>
+                if self.cut_off.as_ref().is_some_and(|cut_off| cut_off.0 == to) =>
             {
                 if let Some((_, lost)) = &mut self.cut_off {
                     lost.push(stanza.clone());
@@ -424,13 +424,16 @@ impl Scenario {
             }
             OutgoingEffect::Session(session, message) => {
                 let client = self.clients.values_mut().find(|client| client.session == session);
-                let Some(client) = client else { return self.to_components.push(message) };
+                let Some(client) = client else {
+                    self.to_components.push(message);
+                    return;
+                };
                 if let Some(event) = client.handle(message) {
                     self.events.push_back((client.key.clone(), EntityEvent::Session(session, event)));
                 }
             }
             OutgoingEffect::Reply(_, reply) => self.replies.push(reply),
-            OutgoingEffect::Peer(order) => self.peer_commands.push(order),
+            OutgoingEffect::Peer(command) => self.peer_commands.push(command),
             OutgoingEffect::Unreadable(value) => self.unreadable.push(value.error),
             OutgoingEffect::LimitReached(text) => self.limits_reached.push(text),
             OutgoingEffect::AbuseReport(report) => self.reports.push(report),

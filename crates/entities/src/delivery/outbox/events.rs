@@ -1,13 +1,13 @@
-//! Events for webhooks in an outbox. They have room of their own, so they never refuse a message, or slow its sender.
+//! Webhook events in an outbox. They have their own quota, so they never get a message refused, or slow its sender.
 
 use super::{Outbox, OutboxEntry, ReliableDelivery};
 use crate::Hosts;
 use crate::webhooks::{EventDraft, WebhookEvent, webhook_name};
 use stentor_engine::{Effects, EntityKey, Now};
 
-/// Events of one source that no queue has confirmed. They pile up only while the member of a queue is away.
+/// Unconfirmed events of one source. They pile up only while the member of a queue is unreachable.
 const EVENTS_MAX: u16 = 10_000;
-/// Their size in bytes.
+/// The total size in bytes of one source's unconfirmed events.
 const EVENT_BYTES_MAX: u32 = 32 * 1024 * 1024;
 
 impl OutboxEntry {
@@ -61,7 +61,9 @@ impl ReliableDelivery {
                 continue;
             }
             let mut event = event.clone();
-            if let Some(text) = text.filter(|_| webhook.has_text) {
+            if webhook.has_text
+                && let Some(text) = text
+            {
                 text.add_to(&mut event.data);
             }
             let stanza = event.into_stanza(&queue);

@@ -1,4 +1,4 @@
-//! How much an outbox holds. A sender is slowed down long before a message has to be refused.
+//! The limits of an outbox. A sender is slowed down long before a message has to be refused.
 
 use super::{OutboxEntry, ReliableDelivery};
 use crate::UserLimits;
@@ -10,24 +10,25 @@ const REMOTE_MAX: usize = 500;
 /// Refused messages that wait for room for their errors. Their recipients remember each of them, in a record that
 /// they write with every message.
 const REJECTED_MAX: usize = 64;
-/// Errors with which an account answers messages of other servers. They have room of their own, so that strangers
-/// cannot fill the account's outbox. One domain may take half of it.
+/// Bounces: errors that an account returns for messages of other servers. They have their own quota, so that
+/// non-contacts cannot fill the account's outbox. One domain may take half of it.
 const BOUNCES_MAX: usize = 4_096;
-/// The size of one such error in bytes. It only has addresses, an id and a condition.
+/// The size of one bounce in bytes. It only has addresses, an id and a condition.
 const BOUNCE_BYTES_MAX: usize = 4 * 1024;
 
 impl ReliableDelivery {
-    /// True for an error with which an account answers a message of another server.
+    /// True for an error that an account returns for a message of another server.
     fn is_bounce(&self, entry: &OutboxEntry) -> bool {
         matches!((&self.key, &entry.target), (EntityKey::User(_), EntityKey::Domain(_)))
             && entry.message.stanza.is_error()
     }
 
-    /// True if one more such error, of this size, may be sent to this domain.
+    /// True if one more bounce of this size may be sent to this domain.
     pub(crate) fn has_capacity_for_bounce(&self, target: &EntityKey, bytes: usize) -> bool {
         let all = || self.outbox.unsettled.values().filter(|entry| self.is_bounce(entry));
         let has_room = || {
-            all().count() < BOUNCES_MAX && all().filter(|it| it.target == *target).count() < BOUNCES_MAX / 2
+            all().count() < BOUNCES_MAX
+                && all().filter(|entry| entry.target == *target).count() < BOUNCES_MAX / 2
         };
         bytes <= BOUNCE_BYTES_MAX && (self.outbox.remote < BOUNCES_MAX / 2 || has_room())
     }
@@ -44,7 +45,7 @@ impl ReliableDelivery {
         let own = || outbox.unsettled.values().filter(|entry| !self.is_bounce(entry));
         let remote = || own().filter(|entry| matches!(entry.target, EntityKey::Domain(_))).count();
         let same = || own().filter(|entry| entry.target == *target).count();
-        let (most, what) = match target {
+        let (limit, what) = match target {
             _ if outbox.rejected >= REJECTED_MAX => (REJECTED_MAX, "errors wait for your acknowledgement"),
             EntityKey::Domain(_) if outbox.remote >= limits.outbox_max && remote() >= limits.outbox_max => {
                 (limits.outbox_max, "of your messages wait for other servers")
@@ -61,19 +62,19 @@ impl ReliableDelivery {
             }
             _ => return None,
         };
-        Some(format!("The limit is reached: {most} {what}."))
+        Some(format!("The limit is reached: {limit} {what}."))
     }
 
-    /// True if so much is under way that the sender should wait. There is still room for what several sessions have
-    /// read. Messages for a server that is away do not count, since waiting would not help.
+    /// True if so much is in flight that the sender should wait. There is still room for what several sessions have
+    /// read. Messages for an unreachable server do not count, since waiting would not help.
     pub(crate) fn is_congested(&self, limits: &UserLimits) -> bool {
         let outbox = &self.outbox;
-        let most = (limits.outbox_max.min(REMOTE_MAX) / 4).max(INBOUND_STANZAS_MAX);
+        let limit = (limits.outbox_max.min(REMOTE_MAX) / 4).max(INBOUND_STANZAS_MAX);
         let is_moving = |entry: &OutboxEntry| {
             !entry.is_deferred && entry.rejection.is_none() && !self.is_bounce(entry) && !entry.is_event()
         };
         let mut moving = outbox.unsettled.values().filter(|entry| is_moving(entry));
-        outbox.message_count() >= most && moving.nth(most - 1).is_some()
+        outbox.message_count() >= limit && moving.nth(limit - 1).is_some()
             || outbox.rejected == 0 && outbox.bytes > limits.outbox_bytes_max / 2
     }
 }

@@ -1,4 +1,4 @@
-//! Messages that the entity sent and nobody has confirmed: the log entries with `way='out'`, and their forwards.
+//! The entity's sent but unconfirmed messages: the log entries with `way='out'`, and their forwards.
 
 mod events;
 mod inspect;
@@ -16,15 +16,15 @@ use stentor_engine::{
 };
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
 
-/// The token of the timer by which forwards are repeated. The entity hands it to [`ReliableDelivery::on_retry_timer`].
+/// The token of the timer that retransmits forwards. The entity hands it to [`ReliableDelivery::on_retry_timer`].
 pub(crate) const RETRY_TIMER: u64 = 0;
 /// Milliseconds after which an unconfirmed forward is sent again.
 const RETRY_TIMEOUT: u64 = 5_000;
-/// The same if the recipient cannot be reached. It reports when it can, but that report may be lost.
+/// Milliseconds until a retry if the recipient is unreachable. It reports when it is back, but that report may be lost.
 const DEFERRED_RETRY_TIMEOUT: u64 = 60_000;
 /// Milliseconds after which a message to another server is stamped with the time at which it was sent.
 const DELAY_STAMP_THRESHOLD: u64 = 10_000;
-/// Milliseconds after a repeat in which reports of a gap are ignored. They were sent before the repeat arrived.
+/// Milliseconds after a retry in which reports of a gap are ignored. They were sent before the retry arrived.
 const GAP_RETRY_INTERVAL: u64 = 1_000;
 /// Entries that are searched for the last one to a recipient. If that is not enough, the outbox gets an index.
 const LINEAR_SCAN_MAX: usize = 256;
@@ -34,7 +34,7 @@ const LINEAR_SCAN_MAX: usize = 256;
 pub(super) struct Outbox {
     /// In boxes, because an empty map keeps room for eleven values.
     unsettled: BTreeMap<LogId, Box<OutboxEntry>>,
-    /// The same by recipient, only in a large outbox.
+    /// An index of the unconfirmed messages by recipient. Only a large outbox has one.
     #[expect(clippy::box_collection, reason = "each account has an outbox, and hardly any an index")]
     index: Option<Box<BTreeSet<(EntityKey, LogId)>>>,
     /// The size of their stanzas in bytes, without events and those for other servers.
@@ -52,7 +52,7 @@ pub(super) struct Outbox {
     /// True if one of the confirmed messages went to another server. The other server would show the message twice if
     /// it were sent again after a crash.
     has_remote_settled: bool,
-    /// The receivers and ids of such messages, because an error can still come for them.
+    /// The receivers and ids of confirmed messages to other servers, because an error can still arrive for them.
     bounceable: Vec<DedupKey>,
 }
 
@@ -62,11 +62,11 @@ pub(crate) struct OutgoingMessage {
     pub stanza: Stanza,
     /// The client's stream, and the number of the stanza in it.
     pub stream_position: Option<(StreamId, u64)>,
-    /// The mark that identifies it if the client sends it again.
+    /// The key that identifies it if the client sends it again.
     pub dedup_key: Option<DedupKey>,
     /// True if the message stays in the log after it has arrived.
     pub is_archived: bool,
-    /// True if the mark is not that of the stanza, so that the entry has to name it.
+    /// True if the dedup key is not that of the stanza, so that the entry has to store it.
     pub is_changed: bool,
 }
 
@@ -82,7 +82,7 @@ impl OutgoingMessage {
 pub(crate) struct SettledEntry {
     pub id: LogId,
     pub is_archived: bool,
-    /// The mark that identifies its message if the client sends it again.
+    /// The key that identifies its message if the client sends it again.
     pub dedup_key: Option<DedupKey>,
     /// The client's stream, and the number of the stanza in it.
     pub stream_position: Option<(StreamId, u64)>,
@@ -96,7 +96,7 @@ struct OutboxEntry {
     accepted_at: u64,
     /// True if the message's recipient cannot be reached at the moment.
     is_deferred: bool,
-    /// When it was last sent, on the monotonic clock, and whether that was a repeat. Zero if it was not sent since
+    /// When it was last sent, on the monotonic clock, and whether that was a retry. Zero if it was not sent since
     /// the entity was loaded.
     sent_at: u64,
     is_retry: bool,
@@ -147,11 +147,16 @@ impl Outbox {
             _ => self.bytes -= entry.message.stanza.size(),
         }
         self.rejected -= usize::from(entry.rejection.is_some());
-        self.index.take_if(|index| index.remove(&(entry.target.clone(), id)) && index.is_empty());
+        if let Some(index) = &mut self.index {
+            let was_indexed = index.remove(&(entry.target.clone(), id));
+            if was_indexed && index.is_empty() {
+                self.index = None;
+            }
+        }
         Some(entry)
     }
 
-    /// True if a range has entries that are under way, or whose end is not stored yet.
+    /// True if a range has entries that are in flight, or whose confirmation is not stored yet.
     pub(super) fn has_open(&self, range: &RangeInclusive<LogId>) -> bool {
         self.unsettled.range(range.clone()).next().is_some()
             || self.settled.iter().any(|settled| range.contains(&settled.id))
@@ -161,35 +166,38 @@ impl Outbox {
     fn last_to(&mut self, target: &EntityKey) -> Option<LogId> {
         if self.index.is_none() {
             let found =
-                self.unsettled.iter().rev().take(LINEAR_SCAN_MAX).find(|(_, it)| it.target == *target);
+                self.unsettled.iter().rev().take(LINEAR_SCAN_MAX).find(|(_, entry)| entry.target == *target);
             if found.is_some() || self.unsettled.len() <= LINEAR_SCAN_MAX {
                 return found.map(|(id, _)| *id);
             }
         }
-        let all = || Box::new(self.unsettled.iter().map(|(id, it)| (it.target.clone(), *id)).collect());
+        let all = || Box::new(self.unsettled.iter().map(|(id, entry)| (entry.target.clone(), *id)).collect());
         let last = self.index.get_or_insert_with(all).range(..=(target.clone(), LogId::END)).next_back();
         last.filter(|(to, _)| to == target).map(|(_, id)| *id)
     }
 }
 
 impl ReliableDelivery {
-    /// True if no forward waits for an answer. Refused messages do not count, since they are in the log too.
+    /// True if no forward waits for a confirmation. Refused messages do not count, since they are in the log too.
     pub(crate) fn is_idle(&self) -> bool {
         self.outbox.unsettled.len() == self.outbox.rejected
     }
 
     /// The oldest message to this address with this id that is not delivered yet.
     pub(crate) fn find_in_flight(&self, to: &Jid, id: &str) -> Option<LogId> {
-        let is_it = |stanza: &Stanza| stanza.id() == Some(id) && stanza.to() == Some(to);
+        let is_match = |stanza: &Stanza| stanza.id() == Some(id) && stanza.to() == Some(to);
         let mut found = self.outbox.unsettled.iter();
-        found.find(|(_, entry)| entry.rejection.is_none() && is_it(&entry.message.stanza)).map(|(id, _)| *id)
+        found
+            .find(|(_, entry)| entry.rejection.is_none() && is_match(&entry.message.stanza))
+            .map(|(id, _)| *id)
     }
 
     /// Restores a log entry with `way='out'`. If the recipient's domain has left the settings, the message counts as
     /// refused, so that its sender gets one error.
     pub(crate) fn recover_sent(&mut self, id: LogId, at: u64, message: OutgoingMessage, hosts: &Hosts) {
         if let Some(queue) = webhooks::target_queue(&message.stanza) {
-            return self.outbox.insert(id, OutboxEntry::new(queue, at, message));
+            self.outbox.insert(id, OutboxEntry::new(queue, at, message));
+            return;
         }
         let Some(to) = message.stanza.to() else { return };
         let entry = match hosts.resolve(to) {
@@ -209,7 +217,7 @@ impl ReliableDelivery {
         self.outbox.insert(id, entry);
     }
 
-    /// Returns true if the message with this mark was accepted in the last day, and no error has come for it since.
+    /// Returns true if the message with this dedup key was accepted in the last day, and has had no error since.
     pub(crate) fn check_duplicate(&mut self, now: Now, dedup_key: DedupKey, stanza: &Stanza) -> bool {
         if !self.dedup_cache.contains(now, dedup_key) {
             return false;
@@ -222,14 +230,14 @@ impl ReliableDelivery {
         !is_refused
     }
 
-    /// Stores that an error has come for a message, together with that error.
+    /// Stores that an error was received for a message, in the same write as that error.
     pub(crate) fn record_rejection(&mut self, now: Now, error: &Stanza, effects: &mut Effects) {
         if let Some(dedup_key) = rejection_key(error.from(), error.id()) {
             self.record_accepted(now, dedup_key, effects);
         }
     }
 
-    /// Notes an error for a message that had already arrived. The error comes from another server, or from a client
+    /// Records an error for a message that was already delivered. The error is from another server, or from a client
     /// of the recipient.
     pub(crate) fn on_late_error(&mut self, error: &Stanza) {
         self.dedup_cache.on_late_error(error);
@@ -244,23 +252,23 @@ impl ReliableDelivery {
         }
     }
 
-    /// True if an error answers a message that another server has accepted, or is about to accept. Each accepted
+    /// True if an error refers to a message that another server has accepted, or is about to accept. Each accepted
     /// message is matched only once.
     pub(crate) fn match_error(&mut self, error: &Stanza) -> bool {
-        let is_under_way =
+        let is_in_flight =
             || error.from().zip(error.id()).is_some_and(|(from, id)| self.find_in_flight(from, id).is_some());
-        is_under_way()
+        is_in_flight()
             || exchange_key(error.from(), error.id()).is_some_and(|sent| self.dedup_cache.take(sent))
     }
 
-    /// Remembers the mark of a message that was accepted without the outbox. The mark is stored at once.
+    /// Records the dedup key of a message that was accepted without the outbox. The key is stored at once.
     pub(crate) fn record_accepted(&mut self, now: Now, dedup_key: DedupKey, effects: &mut Effects) {
         self.dedup_cache.add(now.unix, dedup_key);
         self.dedup_cache.record(now, &[dedup_key], effects);
     }
 
-    /// The mail of an entity that has erased everything else ([`ReliableDelivery::reset`]). Messages that are under way are written
-    /// again with their ids, so their recipients still recognise a repeat. They leave nothing behind.
+    /// Resets the state of an entity that has erased everything else ([`ReliableDelivery::reset`]). In-flight messages
+    /// are written again with their ids, so their recipients still detect duplicates. They leave nothing behind.
     pub(crate) fn rewrite_after_erase(&mut self, effects: &mut Effects) {
         let mut before = std::mem::replace(self, self.reset()).outbox;
         for (id, unsettled) in &mut before.unsettled {
@@ -288,7 +296,7 @@ impl ReliableDelivery {
         self.send(now, target, OutgoingMessage::internal(stanza), effects);
     }
 
-    /// The same for many messages.
+    /// Sends several messages of the entity itself, which are not archived.
     pub(crate) fn post_all(&mut self, now: Now, stanzas: Vec<(EntityKey, Stanza)>, effects: &mut Effects) {
         for (target, stanza) in stanzas {
             self.post(now, target, stanza, effects);
@@ -303,7 +311,8 @@ impl ReliableDelivery {
         message: OutgoingMessage,
         effects: &mut Effects,
     ) -> LogId {
-        let previous = self.outbox.last_to(&target).filter(|_| self.links_previous());
+        let last = self.outbox.last_to(&target);
+        let previous = if self.links_previous() { last } else { None };
         if let Some(dedup_key) = message.dedup_key {
             self.dedup_cache.add(now.unix, dedup_key);
         }
@@ -312,7 +321,7 @@ impl ReliableDelivery {
         let stanza = message.stanza.clone();
         let mut entry = LogEntry::new(now, EntryDirection::Out(message.stream_position), stanza.clone());
         entry.is_archived = message.is_archived;
-        entry.original_key = message.dedup_key.filter(|_| message.is_changed);
+        entry.original_key = if message.is_changed { message.dedup_key } else { None };
         effects.append(entry.to_append(id));
         let entry = OutboxEntry::new(target.clone(), now.unix, message);
         self.outbox.insert(id, OutboxEntry { sent_at: now.monotonic, ..entry });
@@ -322,7 +331,7 @@ impl ReliableDelivery {
         id
     }
 
-    /// Handles the recipient's answer to a forward. Returns the stanza if it has arrived.
+    /// Handles the recipient's confirmation of a forward. Returns the stanza if it was accepted.
     pub(crate) fn on_confirm(
         &mut self,
         now: Now,
@@ -359,22 +368,26 @@ impl ReliableDelivery {
         None
     }
 
-    /// The oldest refused stanza, and why it was refused. It takes room until it is [withdrawn](ReliableDelivery::remove_rejected).
-    /// After a crash it is forwarded again, and refused again for the same reason.
+    /// The oldest refused stanza, and why it was refused. It counts against the limits until it is
+    /// [removed](ReliableDelivery::remove_rejected). After a crash it is forwarded again, and refused for the same
+    /// reason.
     pub(crate) fn first_rejected(&self) -> Option<(LogId, &Stanza, &StanzaError)> {
-        let mut entries = self.outbox.unsettled.iter().filter(|_| self.outbox.rejected > 0);
+        if self.outbox.rejected == 0 {
+            return None;
+        }
+        let mut entries = self.outbox.unsettled.iter();
         entries.find_map(|(id, entry)| Some((*id, &entry.message.stanza, entry.rejection.as_deref()?)))
     }
 
-    /// Removes a refused stanza whose error is in the log. The caller settles the entry that this returns. The mark
-    /// stays until it is [forgotten](ReliableDelivery::forget_dedup_key): a client that has not seen the error may send the message
-    /// again, and then gets only that error.
+    /// Removes a refused stanza whose error is in the log. The caller settles the entry that this returns. The dedup
+    /// key stays until it is [forgotten](ReliableDelivery::forget_dedup_key): a client that has not seen the error may
+    /// send the message again, and then gets only that error.
     pub(crate) fn remove_rejected(&mut self, id: LogId) -> Option<SettledEntry> {
         let OutgoingMessage { stream_position, dedup_key, is_archived, .. } = self.outbox.remove(id)?.message;
         Some(SettledEntry { id, is_archived, dedup_key, stream_position })
     }
 
-    /// Forgets the mark of a refused message. Its client has the error, and may send the message again.
+    /// Forgets the dedup key of a refused message. Its client has the error, and may send the message again.
     pub(crate) fn forget_dedup_key(&mut self, dedup_key: DedupKey) {
         self.dedup_cache.forget(dedup_key);
     }
@@ -389,7 +402,7 @@ impl ReliableDelivery {
         self.outbox.has_remote_settled
     }
 
-    /// Returns the confirmed entries, which the caller settles in the log. The marks of their messages are stored.
+    /// Returns the confirmed entries, which the caller settles in the log. Their dedup keys are stored.
     pub(crate) fn take_settled(&mut self, now: Now, effects: &mut Effects) -> Vec<SettledEntry> {
         self.outbox.has_remote_settled = false;
         let settled = std::mem::take(&mut self.outbox.settled);
@@ -401,23 +414,24 @@ impl ReliableDelivery {
         settled
     }
 
-    /// The recipient misses a message, and reports that for each message behind it. The first report causes all of
-    /// them to be sent again. Further reports are ignored until that repeat can have arrived, so that repeats do not
+    /// The recipient is missing a message, and reports that for each later message. The first report causes all of
+    /// them to be retransmitted. Further reports are ignored until that retry can have arrived, so that retries do not
     /// multiply.
     fn retry_after_gap(&mut self, now: Now, target: &EntityKey, effects: &mut Effects) {
         let missing = self.outbox.unsettled.values().find(|entry| entry.target == *target);
         if missing.is_some_and(|entry| !entry.is_retry || entry.sent_at + GAP_RETRY_INTERVAL <= now.monotonic)
         {
-            return self.retry(now, Some(target), effects);
+            self.retry(now, Some(target), effects);
+            return;
         }
-        // This may be the only report that the recipient can be reached again. So the timer repeats the messages soon.
+        // This may be the only report that the recipient is reachable again. So the timer retries the messages soon.
         let own = self.outbox.unsettled.values_mut().filter(|entry| entry.target == *target);
         for entry in own {
             entry.is_deferred = false;
         }
     }
 
-    /// The timer [`RETRY_TIMER`] has run out.
+    /// Handles the timer [`RETRY_TIMER`].
     pub(crate) fn on_retry_timer(&mut self, now: Now, effects: &mut Effects) {
         self.outbox.is_retry_due = false;
         self.retry(now, None, effects);
@@ -431,13 +445,13 @@ impl ReliableDelivery {
             None if entry.is_deferred => entry.sent_at + DEFERRED_RETRY_TIMEOUT <= now.monotonic,
             None => entry.sent_at == 0 || entry.sent_at + RETRY_TIMEOUT <= now.monotonic,
         };
-        let is_named = self.links_previous();
+        let links_previous = self.links_previous();
         let mut last = HashMap::new();
         let mut due = Vec::new();
         for (id, entry) in &self.outbox.unsettled {
             let previous = last.insert(&entry.target, *id);
             if is_due(entry) {
-                due.push((*id, previous.filter(|_| is_named)));
+                due.push((*id, if links_previous { previous } else { None }));
             }
         }
         for (id, previous) in due {

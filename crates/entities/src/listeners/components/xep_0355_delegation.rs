@@ -1,4 +1,4 @@
-//! XEP-0355 Namespace Delegation, version 0.5, in admin mode: a component answers the requests of a namespace, in place
+//! XEP-0355 Namespace Delegation, version 0.5, in admin mode: a component handles the requests of a namespace, in place
 //! of its host and the accounts there. The administrator chooses the namespaces. `xep_0355_discovery.rs` has the
 //! features of such components. Not here: client mode, and delegation that depends on an attribute of the request.
 
@@ -21,38 +21,39 @@ const FEATURE: ProtocolFeature = ProtocolFeature {
 const NODE_INFO: &str = "urn:xmpp:delegation:2:bare:disco#info:*";
 /// Stands for requests for the list of an account's nodes, and of their items (7.2.5).
 const NODE_ITEMS: &str = "urn:xmpp:delegation:2:bare:disco#items:*";
-/// Open questions for the account's own clients. Further requests get `resource-constraint`.
+/// Pending delegated requests of the account's own clients. Further requests get `resource-constraint`.
 const OWN_REQUESTS_MAX: usize = 64;
-/// The same for everybody else. When somebody enters a room, all occupants ask for his picture at the same time.
+/// Pending delegated requests of all other senders. When a user enters a room, all occupants request that user's
+/// picture at the same time.
 const OTHER_REQUESTS_MAX: usize = 1_024;
-/// Milliseconds after which a request without an answer gets `service-unavailable`.
+/// Milliseconds after which a request without a response gets `service-unavailable`.
 const RESPONSE_TIMEOUT: u64 = 60_000;
 
-/// Questions to components that have no answer yet.
+/// Tracks the requests to components that have no response yet.
 #[derive(Debug, Default)]
 pub(crate) struct DelegationListener {
     last: u64,
     pending: Vec<PendingDelegation>,
-    /// When the timer runs out, on the monotonic clock.
+    /// When the timer fires, on the monotonic clock.
     deadline: Option<u64>,
 }
 
-/// An open question to a component.
+/// A pending request to a component.
 #[derive(Debug)]
 struct PendingDelegation {
-    /// The question without its payload.
+    /// The request without its payload.
     request: Stanza,
     context: DelegationContext,
 }
 
-/// The reason for a question.
+/// The origin and the deadline of a request to a component.
 #[derive(Debug)]
 pub(super) struct DelegationContext {
     /// The request that led to it, without its payload.
     pub(crate) request: Stanza,
-    /// When the wait for an answer ends, on the monotonic clock.
+    /// When the wait for a response ends, on the monotonic clock.
     pub(crate) deadline: u64,
-    /// Set if the component is asked for its features. Otherwise, it answers the request itself.
+    /// Set if the component is queried for its features. Otherwise, it handles the request itself.
     pub(super) discovery: Option<PendingDiscovery>,
 }
 
@@ -73,7 +74,7 @@ impl AccountListener for DelegationListener {
         filter_stage: FilterStage,
         stanza: &Stanza,
     ) -> FilterStep {
-        // A user who blocks the component still gets its answers in the server's name.
+        // A user who blocks the component still gets its responses in the server's name.
         if filter_stage == FilterStage::First {
             account.handle_delegated_response(stanza)
         } else {
@@ -106,11 +107,11 @@ impl AccountListener for DelegationListener {
     }
 }
 
-/// An account with its open questions to components.
+/// An account with its pending requests to components.
 pub(super) type DelegationView<'a> = crate::user::AccountView<'a, DelegationListener>;
 
 impl DelegationView<'_> {
-    /// The component that answers a request in place of the account or the server. `None` for requests that this
+    /// The component that handles a request in place of the account or the server. `None` for requests that this
     /// component has sent itself (4.3.1).
     pub(crate) fn delegate_for(&self, iq_target: IqTarget, request: &IqRequest<'_>) -> Option<Jid> {
         let is_to_account = iq_target != IqTarget::Server;
@@ -120,13 +121,13 @@ impl DelegationView<'_> {
             namespace => namespace,
         };
         let mut delegations = self.hosts().delegations_of(request.to_domain);
-        let delegation = delegations.find(|it| *it.namespace == *namespace)?;
+        let delegation = delegations.find(|delegation| *delegation.namespace == *namespace)?;
         let sender = self.hosts().requester_domain(request.stanza)?;
-        let is_its_own = delegation.domains.iter().any(|domain| **domain == *sender);
-        Jid::parse(&delegation.component).ok().filter(|_| !is_its_own)
+        let is_from_component = delegation.domains.iter().any(|domain| **domain == *sender);
+        if is_from_component { None } else { Jid::parse(&delegation.component).ok() }
     }
 
-    /// 4.3: forwards a request to the component that answers it.
+    /// 4.3: forwards a request to the component that handles it.
     pub(crate) fn forward_to_component(&mut self, request: &IqRequest<'_>, component: Jid) -> HandlerResult {
         if !self.status().exists && self.jid().local().is_some() {
             return Err(StanzaCondition::ServiceUnavailable.into());
@@ -139,7 +140,7 @@ impl DelegationView<'_> {
         self.send_request(IqType::Set, component, &delegation, context)
     }
 
-    /// Sends a question to a component, from the host that somebody has asked.
+    /// Sends a request to a component, from the host to which the original request was addressed.
     pub(super) fn send_request(
         &mut self,
         kind: IqType,
@@ -148,47 +149,50 @@ impl DelegationView<'_> {
         context: DelegationContext,
     ) -> HandlerResult {
         let is_own = |request: &Stanza| request.from().is_some_and(|from| from.bare() == self.jid().as_str());
-        let asks = is_own(&context.request);
-        let pending = self.pending.iter().filter(|pending| is_own(&pending.context.request) == asks).count();
-        let most = if asks { OWN_REQUESTS_MAX } else { OTHER_REQUESTS_MAX };
-        if pending >= most {
-            return Err(limit::full("requests that wait for a component", most));
+        let is_own_request = is_own(&context.request);
+        let pending =
+            self.pending.iter().filter(|pending| is_own(&pending.context.request) == is_own_request).count();
+        let pending_max = if is_own_request { OWN_REQUESTS_MAX } else { OTHER_REQUESTS_MAX };
+        if pending >= pending_max {
+            return Err(limit::full("requests that wait for a component", pending_max));
         }
         self.last += 1;
         let id = format!("{DELEGATED_ID_PREFIX}{}-{}-{}", self.now.unix, self.last, self.jid());
-        let mut send_request = Stanza::iq(kind, &id);
-        let asked = context.request.to().or(context.request.from());
-        send_request.set_from(asked.map(|asked| asked.to_bare().to_domain().to_jid()));
-        send_request.set_to(Some(component));
-        self.pending.push(PendingDelegation { request: send_request.clone(), context });
-        send_request.push(payload);
-        if let Some(target) = send_request.to().and_then(|to| self.hosts().entity_of(to)) {
-            self.out.relay(target, send_request);
+        let mut request = Stanza::iq(kind, &id);
+        let addressee = context.request.to().or(context.request.from());
+        request.set_from(addressee.map(|addressee| addressee.to_bare().to_domain().to_jid()));
+        request.set_to(Some(component));
+        self.pending.push(PendingDelegation { request: request.clone(), context });
+        request.push(payload);
+        if let Some(target) = request.to().and_then(|to| self.hosts().entity_of(to)) {
+            self.out.relay(target, request);
         }
         self.schedule_timeout();
         Ok(HandlerResponse::Deferred)
     }
 
-    /// Takes a component's answer to such a question. An answer to no open question is ignored.
-    pub(crate) fn handle_delegated_response(&mut self, answer: &Stanza) -> FilterStep {
-        let is_answer =
-            answer.kind() == StanzaKind::Iq && !matches!(answer.iq_type(), IqType::Get | IqType::Set);
-        if !is_answer
-            || self.hosts().delegation_requester(answer).is_none_or(|account| account.jid() != self.jid())
+    /// Handles a component's response to a delegated request. A response that matches no pending request is ignored.
+    pub(crate) fn handle_delegated_response(&mut self, response: &Stanza) -> FilterStep {
+        let is_response =
+            response.kind() == StanzaKind::Iq && !matches!(response.iq_type(), IqType::Get | IqType::Set);
+        if !is_response
+            || self.hosts().delegation_requester(response).is_none_or(|account| account.jid() != self.jid())
         {
             return FilterStep::Continue;
         }
-        let is_it = |PendingDelegation { request, .. }: &PendingDelegation| {
-            answer.id() == request.id() && answer.from() == request.to() && answer.to() == request.from()
+        let is_match = |PendingDelegation { request, .. }: &PendingDelegation| {
+            response.id() == request.id()
+                && response.from() == request.to()
+                && response.to() == request.from()
         };
-        if let Some(at) = self.pending.iter().position(is_it) {
+        if let Some(at) = self.pending.iter().position(is_match) {
             let delegation = self.pending.swap_remove(at);
-            self.complete_request(delegation.context, Some(answer));
+            self.complete_request(delegation.context, Some(response));
         }
         FilterStep::CONSUMED
     }
 
-    /// Ends the questions to which no answer has come in time.
+    /// Ends the requests that have timed out.
     fn expire_delegated(&mut self) {
         self.deadline = None;
         let time = self.now.monotonic;
@@ -199,7 +203,7 @@ impl DelegationView<'_> {
         self.schedule_timeout();
     }
 
-    /// Ends all questions, since the account is about to move to another member. That one would not know them.
+    /// Ends all pending requests, since the account is about to move to another member, which would not know them.
     pub(crate) fn abort_delegated(&mut self) {
         for mut pending in std::mem::take(&mut self.pending) {
             pending.context.deadline = self.now.monotonic;
@@ -217,40 +221,41 @@ impl DelegationView<'_> {
         }
     }
 
-    /// Answers a request after the component has answered, or has not.
-    fn complete_request(&mut self, mut context: DelegationContext, answer: Option<&Stanza>) {
+    /// Responds to the original request after the component has responded or timed out.
+    fn complete_request(&mut self, mut context: DelegationContext, response: Option<&Stanza>) {
         if let Some(discovery) = context.discovery.take() {
-            return self.on_disco_response(context, discovery, answer);
+            self.on_disco_response(context, discovery, response);
+            return;
         }
-        let reply = answer.and_then(|answer| validate_response(answer, &context.request));
+        let reply = response.and_then(|response| validate_response(response, &context.request));
         self.respond_later(&context.request, reply.ok_or(StanzaCondition::ServiceUnavailable.into()));
     }
 }
 
 impl DelegationContext {
-    /// The reason for a question, which is this request.
+    /// The context for delegating this request.
     pub(crate) fn new(request: &IqRequest<'_>, timeout: u64, discovery: Option<PendingDiscovery>) -> Self {
-        let mut asked = request.stanza.clone();
-        asked.remove(|_| true);
-        Self { request: asked, deadline: request.now.monotonic + timeout, discovery }
+        let mut header = request.stanza.clone();
+        header.remove(|_| true);
+        Self { request: header, deadline: request.now.monotonic + timeout, discovery }
     }
 }
 
 /// 4.3: the reply that a component has sent for this request. `None` if it is an error, or if its id or an address is
 /// wrong.
-fn validate_response(answer: &Stanza, request: &Stanza) -> Option<HandlerResponse> {
-    if answer.iq_type() != IqType::Result {
+fn validate_response(response: &Stanza, request: &Stanza) -> Option<HandlerResponse> {
+    if response.iq_type() != IqType::Result {
         return None;
     }
-    let delegation = answer.child("delegation", ns::DELEGATION)?;
+    let delegation = response.child("delegation", ns::DELEGATION)?;
     let inner = delegation.child("forwarded", ns::FORWARD)?.child("iq", ns::CLIENT)?;
     let address = |name| inner.attribute(name).map(|address| Jid::parse(address).ok());
     // A request without `to` is for the account. In the specification's examples, replies have no `from`.
-    let asked = request.to().cloned().or_else(|| request.from().map(|from| from.to_bare().to_jid()));
+    let addressee = request.to().cloned().or_else(|| request.from().map(|from| from.to_bare().to_jid()));
     let is_right = inner.attribute("type") == Some(IqType::Result.name())
         && inner.attribute("id") == request.id()
         && address("to").is_some_and(|to| to.as_ref() == request.from())
-        && address("from").is_none_or(|from| from == asked);
+        && address("from").is_none_or(|from| from == addressee);
     let mut payload = inner.children();
     match (payload.next(), payload.next()) {
         _ if !is_right => None,

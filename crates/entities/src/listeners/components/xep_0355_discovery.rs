@@ -1,27 +1,27 @@
 //! XEP-0355 Namespace Delegation, version 0.5, section 7.2: service discovery shows the features of a component for its
-//! delegated namespaces, and not the server's own. The server asks the component each time. So every member of a
-//! cluster gives the same answer, also after the component has changed.
+//! delegated namespaces, and not the server's own. The server queries the component each time. So every member of a
+//! cluster gives the same response, even after the component has changed.
 
 use super::xep_0355_delegation::{DelegationContext, DelegationView};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
-/// Milliseconds for all components together. Then the features of the others are missing. Clients wait for this answer
-/// when they log in.
+/// The timeout in milliseconds for all components together. After it, the features of the remaining ones are left out.
+/// Clients wait for this response when they log in.
 const RESPONSE_TIMEOUT: u64 = 5_000;
 
-/// A request for features, while components are asked for theirs.
+/// A request for features that is pending while components are queried for theirs.
 #[derive(Debug)]
 pub(crate) struct PendingDiscovery {
-    /// The answer so far.
+    /// The response so far.
     info: Element,
-    /// The components that are still to be asked, each with the node that has its features.
+    /// The components that are still to be queried, each with the node that has its features.
     remaining: Vec<(Jid, String)>,
 }
 
 impl DelegationView<'_> {
-    /// Adds the features of components to the answer about the server or an account.
+    /// Adds the features of components to the response about the server or an account.
     pub(super) fn query_components(
         &mut self,
         iq_target: IqTarget,
@@ -33,7 +33,7 @@ impl DelegationView<'_> {
         let separator = if iq_target == IqTarget::Server { "::" } else { ":bare:" };
         let delegations = self.hosts().delegations_of(request.to_domain);
         // The names of this specification stand for requests, and have no features.
-        let delegations = delegations.filter(|it| !it.namespace.starts_with(ns::DELEGATION));
+        let delegations = delegations.filter(|delegation| !delegation.namespace.starts_with(ns::DELEGATION));
         let remaining = delegations.filter_map(|delegation| {
             let node = format!("{}{separator}{}", ns::DELEGATION, delegation.namespace);
             Some((Jid::parse(&delegation.component).ok()?, node))
@@ -48,34 +48,34 @@ impl DelegationView<'_> {
         })
     }
 
-    /// Asks the next component, or returns the whole answer.
+    /// Queries the next component, or returns the complete response.
     fn query_next_component(
         &mut self,
         mut context: DelegationContext,
         mut discovery: PendingDiscovery,
     ) -> HandlerResult {
-        let next = discovery.remaining.pop().filter(|_| context.deadline > self.now.monotonic);
+        let next = if context.deadline > self.now.monotonic { discovery.remaining.pop() } else { None };
         let Some((component, node)) = next else { return Ok(HandlerResponse::Payload(discovery.info)) };
         let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", node).build();
         context.discovery = Some(discovery);
         self.send_request(IqType::Get, component, &query, context)
     }
 
-    /// Continues after a component has answered, or has not.
+    /// Continues after a component has responded or timed out.
     pub(super) fn on_disco_response(
         &mut self,
         context: DelegationContext,
         mut discovery: PendingDiscovery,
-        answer: Option<&Stanza>,
+        response: Option<&Stanza>,
     ) {
-        let answer = answer.filter(|answer| answer.iq_type() == IqType::Result);
-        if let Some(theirs) = answer.and_then(|answer| answer.child("query", ns::DISCO_INFO)) {
+        let response = response.filter(|response| response.iq_type() == IqType::Result);
+        if let Some(theirs) = response.and_then(|response| response.child("query", ns::DISCO_INFO)) {
             discovery.info = merge_disco_info(&discovery.info, &theirs);
         }
         let request = context.request.clone();
         match self.query_next_component(context, discovery) {
             Ok(HandlerResponse::Deferred) => {}
-            answer => self.respond_later(&request, answer),
+            result => self.respond_later(&request, result),
         }
     }
 }

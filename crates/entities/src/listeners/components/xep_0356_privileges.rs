@@ -16,7 +16,7 @@ const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0356", "Privileged Entity", "0.4.1")
 };
 
-/// Requests in one user's name that may wait for an answer.
+/// Requests in one user's name that may wait for a response.
 const PENDING_MAX: usize = 64;
 
 /// Requests that components have sent in a user's name.
@@ -27,7 +27,7 @@ pub(crate) struct PrivilegeListener {
     last: u64,
 }
 
-/// A request that waits for its answer.
+/// A request that waits for its response.
 #[derive(Debug)]
 struct PendingPrivilegedIq {
     /// The id with which it was sent.
@@ -60,7 +60,7 @@ impl AccountListener for PrivilegeListener {
             }
             AccountFact::PresenceReceived(presence) => account.forward_contact_presence(presence),
             AccountFact::RosterChanged(query) => account.push_to_components(query),
-            AccountFact::IqResponse(None, answer) => account.forward_iq_response(answer),
+            AccountFact::IqResponse(None, response) => account.forward_iq_response(response),
             _ => {}
         }
     }
@@ -113,8 +113,9 @@ impl PrivilegeView<'_> {
     /// The components that have such rights over this account.
     fn components_with(&self, has_right: impl Fn(ComponentPrivileges) -> bool) -> Vec<Jid> {
         let components = &self.hosts().components;
-        let is_privileged =
-            move |domain: &&str| components.get(domain).is_some_and(|it| has_right(it.privileges));
+        let is_privileged = move |domain: &&str| {
+            components.get(domain).is_some_and(|component| has_right(component.privileges))
+        };
         let privileged = components.for_host(self.jid().domain()).filter(is_privileged);
         privileged.filter_map(|domain| Jid::parse(domain).ok()).collect()
     }
@@ -134,8 +135,8 @@ impl PrivilegeView<'_> {
         let exists = self.status().exists || self.jid().local().is_none();
         let is_allowed =
             exists && self.hosts().impersonated_sender(outer).is_some_and(|named| named == *self.jid());
-        let said = if is_allowed { stanza(&message) } else { Err(StanzaCondition::Forbidden) };
-        match said.map_err(StanzaError::from).and_then(|said| self.send(RequestOrigin::Component, said)) {
+        let inner = if is_allowed { stanza(&message) } else { Err(StanzaCondition::Forbidden) };
+        match inner.map_err(StanzaError::from).and_then(|inner| self.send(RequestOrigin::Component, inner)) {
             Ok(()) => FilterStep::CONSUMED,
             Err(error) => FilterStep::Done(ForwardOutcome::Rejected(error)),
         }
@@ -156,8 +157,10 @@ impl PrivilegeView<'_> {
 
     /// 5.3: a component sends a request in the user's name.
     fn send_iq_on_behalf(&mut self, request: &IqRequest<'_>) -> HandlerResult {
-        let rights =
-            self.hosts().privileges(request.from, self.jid().domain()).filter(|_| self.status().exists);
+        if !self.status().exists {
+            return Err(StanzaCondition::ServiceUnavailable.into());
+        }
+        let rights = self.hosts().privileges(request.from, self.jid().domain());
         let rights = rights.ok_or(StanzaCondition::ServiceUnavailable)?;
         let inner =
             request.payload.child("iq", ns::CLIENT).ok_or(match request.payload.children().next() {
@@ -186,7 +189,7 @@ impl PrivilegeView<'_> {
         let to = inner.to().cloned().unwrap_or_else(|| self.jid().to_jid());
         let is_here = to.as_str() == self.jid().as_str() || self.hosts().resolve(&to) == RouteTarget::Server;
         inner.set_to(Some(to.clone()));
-        // The answer goes to the account's address, wherever it comes from.
+        // The response is sent to the account's address, wherever it comes from.
         if is_here {
             self.handle_iq(RequestOrigin::Component, IqTarget::for_own_request(&inner, self.hosts()), &inner);
         } else {
@@ -195,25 +198,25 @@ impl PrivilegeView<'_> {
         Ok(HandlerResponse::Deferred)
     }
 
-    /// Passes the answer to such a request to its component. Other stanzas are ignored.
-    pub(crate) fn forward_iq_response(&mut self, answer: &Stanza) {
+    /// Passes the response to a request in the user's name on to its component. Other stanzas are ignored.
+    pub(crate) fn forward_iq_response(&mut self, response: &Stanza) {
         let iq = |iq: &PendingPrivilegedIq| {
-            let asked = iq.outer.payload();
-            let asked = asked.as_ref().and_then(|asked| asked.child("iq", ns::CLIENT));
-            // Only the recipient of the request may answer it.
-            let to = asked.and_then(|asked| asked.attribute("to")).and_then(|to| Jid::parse(to).ok());
+            let request = iq.outer.payload();
+            let request = request.as_ref().and_then(|request| request.child("iq", ns::CLIENT));
+            // Only the recipient of the request may respond to it.
+            let to = request.and_then(|request| request.attribute("to")).and_then(|to| Jid::parse(to).ok());
             let to = to.unwrap_or_else(|| self.jid().to_jid());
-            answer.id() == Some(&*iq.id) && answer.from().is_none_or(|from| *from == to)
+            response.id() == Some(&*iq.id) && response.from().is_none_or(|from| *from == to)
         };
         let Some(index) = self.pending.iter().position(iq) else { return };
         let PendingPrivilegedIq { original_id, outer, .. } = self.pending.swap_remove(index);
-        let mut inner = answer.clone();
+        let mut inner = response.clone();
         inner.set_id(Some(&original_id));
         let text = String::from_utf8_lossy(&inner.to_bytes()).into_owned();
         let Ok(inner) = Element::parse(&text, ns::CLIENT) else { return };
         let forwarded = ElementBuilder::new("privilege", ns::PRIVILEGE).open("forwarded", ns::FORWARD);
-        // The outer answer has the type of the inner one.
-        let mut reply = Stanza::iq(answer.iq_type(), outer.id().unwrap_or_default()).with_from(self.jid());
+        // The outer response has the type of the inner one.
+        let mut reply = Stanza::iq(response.iq_type(), outer.id().unwrap_or_default()).with_from(self.jid());
         reply.push(&forwarded.child(inner.root()).close().build());
         if let Some(to) = outer.from() {
             self.send_copy(&reply, to.clone());

@@ -1,7 +1,7 @@
 //! Counts a chat from its newest entry backward, until it has the last message and meets one that is read.
 //!
-//! A message is read if the person has answered behind it, or has marked it or a later one (XEP-0333, XEP-0490).
-//! Receipts, reactions and corrections are no messages, and a retracted one is gone.
+//! A message is read if the person has replied after it, or has marked it or a later one (XEP-0333, XEP-0490).
+//! Receipts, reactions and corrections do not count as messages, and neither does a retracted one.
 
 use super::records::ChatRecord;
 use crate::archive::ArchiveIdCipher;
@@ -20,26 +20,26 @@ const ENTRIES_MAX: usize = 10_000;
 /// XEP-0308.
 const CORRECTION_NS: &str = "urn:xmpp:message-correct:0";
 
-/// The message that a marker says was read (XEP-0333).
+/// The id of the message that a marker says was read (XEP-0333).
 pub(super) fn displayed_marker_id(message: &Stanza) -> Option<String> {
     child_id(message, "displayed", ns::MARKERS)
 }
 
-/// The same for an item of the account's node (XEP-0490).
-pub(super) fn synced_marker_id(displayed_marker_id: &Element) -> Option<String> {
-    Some(displayed_marker_id.child("stanza-id", ns::STANZA_IDS)?.attribute("id")?.to_owned())
+/// The id of the message that an item of the account's node says was read (XEP-0490).
+pub(super) fn synced_marker_id(item: &Element) -> Option<String> {
+    Some(item.child("stanza-id", ns::STANZA_IDS)?.attribute("id")?.to_owned())
 }
 
 fn child_id(message: &Stanza, name: &str, namespace: &str) -> Option<String> {
     Some(message.child(name, namespace)?.attribute("id")?.to_owned())
 }
 
-/// A count that is under way.
+/// The state of a running count of one chat's unread messages.
 pub(super) struct UnreadCounter {
     chat: ChatRecord,
     /// The last message before this count.
     previous: u64,
-    /// The ids in read marks, and the entries that those of the archive name.
+    /// The ids in read markers, and the entries that the archive ids among them name.
     markers: BTreeSet<String>,
     marked: BTreeSet<LogId>,
     /// Ids with their authors, and the entry that corrects each. `None` is a retraction.
@@ -71,12 +71,12 @@ impl UnreadCounter {
         }
     }
 
-    /// Takes the next older entry. Returns true if the count needs no further one.
+    /// Processes the next older entry. Returns true if the count needs no further one.
     pub(super) fn process_row(&mut self, row: &LogRow) -> bool {
         self.entries += 1;
         if let Some(entry) = LogEntry::parse(&row.value)
             .ok()
-            .filter(|it| it.is_archived || matches!(it.direction, EntryDirection::Groupchat(_)))
+            .filter(|entry| entry.is_archived || matches!(entry.direction, EntryDirection::Groupchat(_)))
         {
             self.count_entry(row.id, &entry);
         }
@@ -101,7 +101,9 @@ impl UnreadCounter {
         if is_marked || id.0 <= self.chat.read {
             self.mark_read_up_to(id);
         }
-        self.markers.extend(displayed_marker_id(message).filter(|_| is_own));
+        if is_own {
+            self.markers.extend(displayed_marker_id(message));
+        }
         if let Some(retracted) = child_id(message, "retract", ns::RETRACT) {
             self.changed.insert((author, retracted), None);
         } else if let Some(corrected) = child_id(message, "replace", CORRECTION_NS) {
@@ -131,7 +133,9 @@ impl UnreadCounter {
 
     /// The chat, unless it has no message any more. A new message brings it back from the archived ones.
     pub(super) fn finish(mut self, room: Option<&BareJid>) -> Option<ChatRecord> {
-        if let Some(room) = room.filter(|_| self.chat.last != 0) {
+        if self.chat.last != 0
+            && let Some(room) = room
+        {
             self.chat.last = super::rooms::sort_position(room, self.chat.last);
         }
         if self.chat.last > self.previous && self.chat.folder == ChatFolder::Archive {

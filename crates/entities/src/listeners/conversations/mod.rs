@@ -1,7 +1,7 @@
-//! The list of an account's chats, each with its last message, its unread count and its read mark.
+//! The list of an account's chats, each with its last message, its unread count and its read marker.
 //!
 //! The list sums up the archive, and stores ids but no text. A message never waits for it: [`refresh`] reads the log
-//! behind a cursor, a while later and before each answer. An account has no list before the first request.
+//! after a cursor, with a delay and before each response. An account has no list before the first request.
 
 mod count;
 mod mongooseim;
@@ -25,10 +25,10 @@ use stentor_xmpp::{Jid, StanzaCondition, StanzaError, ns};
 
 /// Milliseconds from a message to the refresh. One refresh then takes all messages of that time.
 const REFRESH_DELAY: u64 = 30_000;
-/// Read marks that wait for a refresh. It begins at once when there are [`MARKERS_REFRESH_THRESHOLD`].
+/// Read markers that wait for a refresh. It begins at once when there are [`MARKERS_REFRESH_THRESHOLD`].
 const MARKERS_MAX: usize = 500;
 const MARKERS_REFRESH_THRESHOLD: usize = 16;
-/// Bytes of the id in a read mark.
+/// Bytes of the id in a read marker.
 const ID_BYTES_MAX: usize = 256;
 
 /// The part of the list that is in memory.
@@ -45,7 +45,7 @@ type ConversationView<'a> = AccountView<'a, ConversationListener>;
 impl AccountListener for ConversationListener {
     const FEATURES: &[ProtocolFeature] = &[xep_0430_inbox::FEATURE];
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
-        &[(SUMMARY, |it, value| it.summary = stored::decode(value))];
+        &[(SUMMARY, |listener, value| listener.summary = stored::decode(value))];
 
     #[inline]
     fn on_fact(view: &mut ConversationView<'_>, fact: AccountFact<'_>) {
@@ -82,7 +82,7 @@ impl AccountListener for ConversationListener {
         iq_target: IqTarget,
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
-        let handler_result: fn(&mut ConversationView<'_>, &IqRequest<'_>) -> HandlerResult =
+        let handler: fn(&mut ConversationView<'_>, &IqRequest<'_>) -> HandlerResult =
             match (iq_target, request.payload.namespace()) {
                 (IqTarget::OwnAccount, xep_0430_inbox::NS) => xep_0430_inbox::handle_inbox,
                 (IqTarget::OwnAccount, mongooseim::NS) => mongooseim::handle_list,
@@ -91,7 +91,9 @@ impl AccountListener for ConversationListener {
                     ChatListRequest::ListChats(list) => page::handle_api_request(view, &list),
                     ChatListRequest::RefreshChats(RefreshChats { ticket }) => {
                         let count = Some(view.summary()?.unread_messages);
-                        ticket.iter().for_each(|ticket| view.emit(AccountFact::Unread { ticket, count }));
+                        if let Some(ticket) = &ticket {
+                            view.emit(AccountFact::Unread { ticket, count });
+                        }
                         Ok(HandlerResponse::Empty)
                     }
                 },
@@ -101,7 +103,7 @@ impl AccountListener for ConversationListener {
             exclusive(move |view: &mut ConversationView<'_>, request| {
                 let refreshed = refresh::begin(view);
                 and_then(view, request, refreshed, move |view, request, error| {
-                    error.map_or_else(|| handler_result(view, request), Err)
+                    error.map_or_else(|| handler(view, request), Err)
                 })
             })
         }))
@@ -124,17 +126,19 @@ impl ConversationView<'_> {
         if !has_archive || !self.status().exists {
             return Err(refused("The list of chats needs an archive, and this account has none.".to_owned()));
         }
-        hosts.level.require(FormatLevel::V3, "The list of chats").map_err(|it| refused(it.to_string()))
+        hosts.level.require(FormatLevel::V3, "The list of chats").map_err(|error| refused(error.to_string()))
     }
 
-    /// Notes that the person has read a chat up to a message.
+    /// Records that the person has read a chat up to a message.
     fn record_read_marker(&mut self, with: &Jid, id: &str) {
         let with = self.chat_with(with);
-        let Some(summary) = self.summary.as_mut().filter(|_| id.len() <= ID_BYTES_MAX) else { return };
+        if id.len() > ID_BYTES_MAX {
+            return;
+        }
+        let Some(summary) = self.summary.as_mut() else { return };
         if summary.marks.len() >= MARKERS_MAX {
-            return self
-                .out
-                .limit_reached("Read marks arrive too fast, so a chat may stay unread in the list.");
+            self.out.limit_reached("Read marks arrive too fast, so a chat may stay unread in the list.");
+            return;
         }
         summary.marks.push(ReadMarker { with, id: id.into() });
         match summary.marks.len() % MARKERS_REFRESH_THRESHOLD {
@@ -145,12 +149,13 @@ impl ConversationView<'_> {
     }
 
     fn schedule_refresh(&mut self) {
-        if !std::mem::replace(&mut self.is_timer_set, true) {
+        if !self.is_timer_set {
+            self.is_timer_set = true;
             self.out.set_timer(REFRESH_DELAY, 0);
         }
     }
 
-    /// Tells the listeners the number of unread messages, once the list is up to date.
+    /// Reports the number of unread messages to the listeners, once the list is up to date.
     fn count_unread(&mut self, ticket: &str) {
         match self.check_available() {
             Ok(()) => self.refresh_now(Some(ticket.to_owned())),
@@ -158,7 +163,7 @@ impl ConversationView<'_> {
         }
     }
 
-    /// A refresh is a request, so that it waits for its turn. Nobody gets the answer.
+    /// Starts a refresh as a request, so that it waits for its turn. Nobody receives the response.
     fn refresh_now(&mut self, ticket: Option<String>) {
         let request = RefreshChats { ticket }.to_command(self.jid());
         self.handle_iq(RequestOrigin::Operator, IqTarget::Operator, &request);

@@ -1,4 +1,4 @@
-//! The list in the form of MongooseIM, which apps have built in. It adds boxes, muting, and read marks by request.
+//! The list in the form of MongooseIM, which apps have built in. It adds boxes, muting, and read markers by request.
 
 use super::ConversationView;
 use super::page::{self, ChatQuery, add_forwarded};
@@ -36,18 +36,15 @@ fn value<T>(
 }
 
 fn parse_archive_flag(text: &str) -> Option<ChatFolder> {
-    parse_bool(text)
-        .map(|parse_archive_flag| if parse_archive_flag { ChatFolder::Archive } else { ChatFolder::Inbox })
+    parse_bool(text).map(|is_archived| if is_archived { ChatFolder::Archive } else { ChatFolder::Inbox })
 }
 
 fn add_text_children<const N: usize>(
     parent: ElementBuilder,
     namespace: &str,
-    add_text_children: [(&str, String); N],
+    children: [(&str, String); N],
 ) -> ElementBuilder {
-    add_text_children
-        .iter()
-        .fold(parent, |parent, (name, text)| parent.open(name, namespace).text(text).close())
+    children.iter().fold(parent, |parent, (name, text)| parent.open(name, namespace).text(text).close())
 }
 
 /// Adds a chat's properties to an element.
@@ -64,7 +61,7 @@ fn properties(parent: ElementBuilder, namespace: &str, chat: &ChatRecord, now: u
     )
 }
 
-/// Answers a request for the list, or for its form.
+/// Handles a request for the list, or for its form.
 pub(super) fn handle_list(view: &mut ConversationView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     match (request.kind, request.payload.name()) {
         (IqType::Get, _) => {
@@ -115,21 +112,22 @@ fn parse_query(view: &ConversationView<'_>, inbox: &Element) -> Result<ChatQuery
     let start = value("start", field("start"), parse_timestamp)?.map_or(0, |(_, up)| up);
     let end = value("end", field("end"), parse_timestamp)?.map_or(u64::MAX, |(down, _)| down);
     let is_only_unread = value("hidden_read", field("hidden_read"), parse_bool)? == Some(true);
-    let order = value("order", field("order"), |it| matches!(it, "asc" | "desc").then_some(it == "desc"))?;
+    let order =
+        value("order", field("order"), |text| matches!(text, "asc" | "desc").then_some(text == "desc"))?;
     let is_all = field("box") == Some("all");
-    let folder = value("box", field("box").filter(|_| !is_all), ChatFolder::parse)?;
+    let folder = if is_all { None } else { value("box", field("box"), ChatFolder::parse)? };
     let folder = folder.or(value("archive", field("archive"), parse_archive_flag)?);
-    let mut parse_query = ChatQuery::from_rsm(view, inbox, order != Some(false), move |chat| {
+    let mut chat_query = ChatQuery::from_rsm(view, inbox, order != Some(false), move |chat| {
         (start..=end).contains(&chat.at)
             && (!is_only_unread || chat.unread() > 0)
             && (is_all || folder.map_or(chat.folder != ChatFolder::Bin, |folder| chat.folder == folder))
     })?;
     // No entry has an id from before its time, so a query for recent changes reads no older chat.
-    parse_query.range.0 = parse_query.range.0.max((start << LogId::SERIAL_BITS).saturating_sub(1));
-    Ok(parse_query)
+    chat_query.range.0 = chat_query.range.0.max((start << LogId::SERIAL_BITS).saturating_sub(1));
+    Ok(chat_query)
 }
 
-/// Goes on with the chat that a request names.
+/// Loads the chat that a request names, and continues with `then`.
 fn with_chat(
     view: &ConversationView<'_>,
     request: &IqRequest<'_>,
@@ -149,7 +147,7 @@ fn with_chat(
 }
 
 fn read(chat: ChatRecord, is_read: bool) -> ChatRecord {
-    // The place of a room's chat is no entry.
+    // For a room's chat, `last` is a sort position and not a log entry.
     let last = if chat.address() == &*chat.with { chat.last } else { chat.shown };
     match is_read {
         true => ChatRecord { read: chat.read.max(last), behind: 0, is_flagged: false, ..chat },
@@ -157,7 +155,7 @@ fn read(chat: ChatRecord, is_read: bool) -> ChatRecord {
     }
 }
 
-/// Shows or changes the properties of a chat. All clients hear of a change.
+/// Shows or changes the properties of a chat. All clients are notified of a change.
 pub(super) fn handle_conversation(view: &mut ConversationView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     with_chat(view, request, |view, request, old| {
         let now = request.now.unix;
@@ -176,7 +174,9 @@ pub(super) fn handle_conversation(view: &mut ConversationView<'_>, request: &IqR
             let folder = value("box", text("box").as_deref(), ChatFolder::parse)?;
             let archived = value("archive", text("archive").as_deref(), parse_archive_flag)?;
             chat.folder = folder.or(archived).unwrap_or(chat.folder);
-            if let Some(seconds) = value("mute", text("mute").as_deref(), |it| it.parse::<u64>().ok())? {
+            if let Some(seconds) =
+                value("mute", text("mute").as_deref(), |digits| digits.parse::<u64>().ok())?
+            {
                 chat.muted_until = now.saturating_add(seconds.saturating_mul(1_000));
             }
             if let Some(is_read) = value("read", text("read").as_deref(), parse_bool)? {

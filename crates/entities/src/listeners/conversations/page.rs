@@ -13,7 +13,7 @@ use stentor_engine::LogId;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
-/// The most chats of a page, and the bytes of their messages at which it ends.
+/// The maximum number of chats in a page, and the size in bytes of their messages at which it ends.
 const CHATS_MAX: usize = 250;
 const BYTES_MAX: usize = 256 * 1024;
 
@@ -23,7 +23,7 @@ pub(super) struct ChatQuery {
     pub range: (u64, u64),
     /// True if the page is taken from the end of the range.
     is_backward: bool,
-    /// True if the answer has the opposite order.
+    /// True if the response has the opposite order.
     is_reversed: bool,
     max: usize,
     filter: Box<dyn Fn(&ChatRecord) -> bool + Send>,
@@ -61,7 +61,7 @@ pub(super) struct LoadedChatPage {
 }
 
 impl LoadedChatPage {
-    /// The `<set/>` of the answer.
+    /// The `<set/>` of the response.
     pub(super) fn result_set(&self, view: &ConversationView<'_>) -> Element {
         let edge = |found: Option<&(ChatRecord, LogEntry)>| {
             found.map(|(chat, _)| view.ids().encode(LogId(chat.last)))
@@ -70,7 +70,7 @@ impl LoadedChatPage {
     }
 }
 
-/// Answers with a page.
+/// Builds the response from a page.
 type PageCallback =
     Box<dyn FnOnce(&mut ConversationView<'_>, &IqRequest<'_>, LoadedChatPage) -> HandlerResult + Send>;
 
@@ -90,10 +90,11 @@ fn select_chats(
     query_then(
         vec![ChatRecord::query_between(remaining, chat_query.is_backward, limit as u32)],
         move |view: &mut ConversationView<'_>, _, rows| {
-            let read_page = ChatRecord::from_rows(rows.first());
-            let edge = read_page.last().map(|chat| chat.last).filter(|_| read_page.len() == limit);
-            selected.extend(read_page.into_iter().filter(&chat_query.filter));
-            match edge.filter(|_| selected.len() <= chat_query.max) {
+            let batch = ChatRecord::from_rows(rows.first());
+            let batch_end = if batch.len() == limit { batch.last().map(|chat| chat.last) } else { None };
+            selected.extend(batch.into_iter().filter(&chat_query.filter));
+            let edge = if selected.len() <= chat_query.max { batch_end } else { None };
+            match edge {
                 Some(edge) if chat_query.is_backward => {
                     select_chats((remaining.0, edge), selected, chat_query, page_callback)
                 }
@@ -119,7 +120,9 @@ fn load_messages(
         let mut bytes = 0;
         for (chat, rows) in selected.into_iter().zip(rows) {
             match log_rows(Some(rows)).pop().and_then(|row| view.parse_entry(&chat, &row)) {
-                None => _ = gone.insert(chat.with),
+                None => {
+                    gone.insert(chat.with);
+                }
                 Some(mut entry) if bytes < BYTES_MAX => {
                     bytes += entry.stanza.size();
                     strip_own(&mut entry.stanza, view.jid());
@@ -150,7 +153,7 @@ impl ConversationView<'_> {
             .map_or_else(|| self.archive_ids(&chat.with).encode(LogId(chat.shown)), str::to_owned)
     }
 
-    /// Sends the client that has asked a message with these elements.
+    /// Sends a message with these elements to the requesting client.
     pub(super) fn send_to_requester(
         &mut self,
         request: &IqRequest<'_>,
@@ -161,7 +164,7 @@ impl ConversationView<'_> {
         }
     }
 
-    /// The same for any client.
+    /// Sends a message with these elements to the client with this index.
     pub(super) fn notify(&mut self, client: usize, elements: impl IntoIterator<Item = Element>) {
         let mut message = Stanza::message(MessageType::Normal);
         message.set_from(Some(self.jid().to_jid()));
@@ -175,11 +178,13 @@ impl ConversationView<'_> {
 
 /// Adds an entry's message to an element.
 pub(super) fn add_forwarded(parent: ElementBuilder, entry: &LogEntry) -> ElementBuilder {
-    let add_forwarded = ForwardedMessage::new(&entry.stanza, Some(entry.at)).element();
-    add_forwarded.iter().fold(parent, |parent, add_forwarded| parent.child(add_forwarded.root()))
+    match ForwardedMessage::new(&entry.stanza, Some(entry.at)).element() {
+        Some(forwarded) => parent.child(forwarded.root()),
+        None => parent,
+    }
 }
 
-/// Answers the API.
+/// Handles the API's request for a page of chats.
 pub(super) fn handle_api_request(view: &mut ConversationView<'_>, list: &ListChats) -> HandlerResult {
     let unknown = || {
         StanzaError::new(StanzaCondition::BadRequest).with_text("`after` must be `next` of an earlier page")
@@ -208,7 +213,8 @@ pub(super) fn handle_api_request(view: &mut ConversationView<'_>, list: &ListCha
                 time: timestamp(chat.at),
                 stanza: String::from_utf8_lossy(&entry.stanza.to_bytes()).into_owned(),
             };
-            let next = found.chats.last().filter(|_| found.has_more).map(|(chat, _)| name(chat.last));
+            let next =
+                if found.has_more { found.chats.last().map(|(chat, _)| name(chat.last)) } else { None };
             respond_with(&ListChatsResponse { chats: found.chats.iter().map(chat_summary).collect(), next })
         }),
     )

@@ -1,4 +1,4 @@
-//! What the list stores. A chat and the totals are written together, so a crash counts nothing twice.
+//! The records of the chat list. A chat and the totals are written together, so a crash counts nothing twice.
 
 use super::ConversationView;
 use crate::protocol::conversations::ChatFolder;
@@ -29,7 +29,7 @@ pub(super) struct ChatListSummary {
     pub rooms: BTreeSet<Box<str>>,
 }
 
-/// A read mark that is not counted yet. It names a message by the sender's id, or by that of the archive.
+/// A read marker that is not counted yet. It names a message by the sender's id, or by that of the archive.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReadMarker {
     pub with: Box<str>,
@@ -47,7 +47,7 @@ pub(super) struct ChatRecord {
     pub shown: u64,
     /// All is read up to this entry.
     pub read: u64,
-    /// The number of messages behind `read`.
+    /// The number of messages after `read`.
     pub behind: u64,
     /// True if the person has made it unread by hand.
     pub is_flagged: bool,
@@ -62,12 +62,12 @@ impl ChatRecord {
         super::rooms::room_for_chat(&self.with).unwrap_or(&self.with)
     }
 
-    /// Its name in the order of last messages. Entries of two logs can have one number.
+    /// Its key in the order of last messages. Entries of two logs can have the same number.
     fn sort_key(&self) -> String {
         format!(
             "{:016x}{}",
             self.last,
-            super::rooms::room_for_chat(&self.with).map_or(String::new(), |it| format!(" {it}"))
+            super::rooms::room_for_chat(&self.with).map_or(String::new(), |room| format!(" {room}"))
         )
     }
 
@@ -79,19 +79,19 @@ impl ChatRecord {
         Some(self.muted_until).filter(|until| *until > now)
     }
 
-    /// Asks for the chat with this address.
+    /// The query for the chat with this address.
     pub(super) fn query(with: &str) -> StoreQuery {
         StoreQuery::RecordsByKey { collection: BY_ADDRESS, keys: vec![with.into()] }
     }
 
-    /// Asks for chats whose last message lies between two entries.
+    /// The query for chats whose last message lies between two entries.
     pub(super) fn query_between((after, before): (u64, u64), is_backward: bool, limit: u32) -> StoreQuery {
         let after = Some(format!("{after:016x}~").into());
         let before = Some(format!("{before:016x}").into());
         StoreQuery::RecordsBetween { collection: BY_LAST, after, before, is_backward, limit }
     }
 
-    /// The chats in the answer to either question.
+    /// The chats in the result of `query` or `query_between`.
     pub(super) fn from_rows(query_result: Option<&QueryResult>) -> Vec<Self> {
         let Some(QueryResult::Records(records)) = query_result else { return Vec::new() };
         records.iter().filter_map(|record| stored::decode(&record.value)).collect()

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery};
 use stentor_xmpp::{StanzaCondition, ns};
 
-/// Rows of one question. The first for a chat has fewer, since a count usually ends at once.
+/// Rows of one query. The first for a chat has fewer, since a count usually ends at once.
 const BATCH_SIZE: u32 = 250;
 const FIRST_BATCH_SIZE: u32 = 16;
 /// With this many changed chats, the cursor moves before more of the log is read.
@@ -21,11 +21,11 @@ const CHANGED_MAX: usize = 10_000;
 /// The addresses of chats that have to be counted.
 pub(super) type ChangedChats = BTreeSet<Box<str>>;
 
-/// What follows when the changed chats are counted.
+/// The continuation that runs when the changed chats are counted.
 type RefreshCallback = Box<dyn FnOnce(&mut ConversationView<'_>) -> HandlerResult + Send>;
 
 pub(super) fn log_rows(query_result: Option<QueryResult>) -> Vec<LogRow> {
-    if let Some(QueryResult::Log(query_result)) = query_result { query_result } else { Vec::new() }
+    if let Some(QueryResult::Log(rows)) = query_result { rows } else { Vec::new() }
 }
 
 /// Refreshes the list, or builds it.
@@ -51,9 +51,11 @@ fn drop_expired(after: u64, oldest: LogId) -> HandlerResult {
         vec![ChatRecord::query_between((after, oldest.0), false, BATCH_SIZE)],
         move |view: &mut ConversationView<'_>, _, rows| {
             let old = ChatRecord::from_rows(rows.first());
-            let mut expired = old.iter().filter(|chat| room_for_chat(&chat.with).is_none());
-            expired.try_for_each(|chat| view.put_chat(Some(chat), None))?;
-            match old.last().filter(|_| old.len() == BATCH_SIZE as usize) {
+            for chat in old.iter().filter(|chat| room_for_chat(&chat.with).is_none()) {
+                view.put_chat(Some(chat), None)?;
+            }
+            let last = if old.len() == BATCH_SIZE as usize { old.last() } else { None };
+            match last {
                 Some(last) => drop_expired(last.last, oldest),
                 None => scan_log(LogId(view.summary()?.cursor), ChangedChats::new()),
             }
@@ -78,13 +80,13 @@ fn scan_log(after: LogId, mut changed: ChangedChats) -> HandlerResult {
             if has_more && changed.len() < CHANGED_MAX {
                 return scan_log(cursor, changed);
             }
-            changed.extend(view.summary()?.marks.iter().map(|mark| mark.with.clone()));
+            changed.extend(view.summary()?.marks.iter().map(|marker| marker.with.clone()));
             changed.extend(view.summary()?.rooms.iter().cloned());
             count_all(
                 view,
                 changed,
                 Box::new(move |view| {
-                    // An empty list is stored too, so that read marks count from now on.
+                    // An empty list is stored too, so that read markers count from now on.
                     if std::mem::replace(&mut view.summary()?.cursor, cursor.0) != cursor.0 || cursor.0 == 0 {
                         view.put_summary();
                     }
@@ -102,8 +104,9 @@ pub(super) fn count_all(
     callback: RefreshCallback,
 ) -> HandlerResult {
     let Some(with) = changed.pop_first() else { return callback(view) };
-    // A later mark may name a message that this question does not find yet.
-    let marks: Vec<ReadMarker> = view.summary()?.marks.iter().filter(|it| it.with == with).cloned().collect();
+    // A later read marker may name a message that this query does not find yet.
+    let markers: Vec<ReadMarker> =
+        view.summary()?.marks.iter().filter(|marker| marker.with == with).cloned().collect();
     let displayed = item::query(ns::DISPLAYED, room_for_chat(&with).unwrap_or(&with));
     let queries = vec![
         ChatRecord::query(&with),
@@ -116,8 +119,8 @@ pub(super) fn count_all(
         let published = item::parse_item(rows.get(1)).and_then(|item| synced_marker_id(&item.payload()?));
         let mut chat =
             old.clone().unwrap_or_else(|| ChatRecord { with: with.clone(), ..ChatRecord::default() });
-        chat.is_flagged &= marks.is_empty();
-        let ids = marks.iter().map(|read_marker| read_marker.id.to_string()).chain(published).collect();
+        chat.is_flagged &= markers.is_empty();
+        let ids = markers.iter().map(|read_marker| read_marker.id.to_string()).chain(published).collect();
         let unread_counter = UnreadCounter::new(chat, ids, &view.archive_ids(&with), view.jid());
         let name = with.clone();
         continue_count(
@@ -131,7 +134,7 @@ pub(super) fn count_all(
                 if view.room_log(&name).map(|(room, log)| (room, log.last)) == room {
                     view.summary()?.rooms.remove(&name);
                 }
-                view.summary()?.marks.retain(|read_marker| !marks.contains(read_marker));
+                view.summary()?.marks.retain(|read_marker| !markers.contains(read_marker));
                 view.put_chat(old.as_ref(), new.as_ref())?;
                 count_all(view, changed, callback)
             }),
@@ -149,7 +152,10 @@ fn continue_count(
     then: CountCallback,
 ) -> HandlerResult {
     let is_done = rows.iter().any(|row| unread_counter.process_row(row)) || rows.len() < limit as usize;
-    let Some(last) = rows.last().filter(|_| !is_done) else { return then(view, unread_counter) };
+    if is_done {
+        return then(view, unread_counter);
+    }
+    let Some(last) = rows.last() else { return then(view, unread_counter) };
     query_then(
         vec![view.older_entries_query(&with, last.id, BATCH_SIZE)],
         |view: &mut ConversationView<'_>, _, mut rows| {

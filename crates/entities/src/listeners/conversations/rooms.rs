@@ -1,5 +1,5 @@
-//! The chats of rooms to which the account subscribes. They are counted in the room's own log, as far as the account may
-//! read that.
+//! The chats of rooms to which the account subscribes. They are counted in the room's own log, as far as the account
+//! may read that.
 
 use super::ConversationView;
 use super::records::ChatRecord;
@@ -20,8 +20,8 @@ pub(super) fn room_for_chat(chat: &str) -> Option<&str> {
     chat.strip_suffix('/')
 }
 
-/// The place of a room's entry among the last messages of all chats. Rooms that get a message in the same millisecond
-/// have the same numbers, and a page must not end between equal places.
+/// The sort position of a room's entry among the last messages of all chats. Rooms that get a message in the same
+/// millisecond have the same numbers, and a page must not end between equal positions.
 pub(super) fn sort_position(room: &BareJid, id: u64) -> u64 {
     let serials = 1 << LogId::SERIAL_BITS;
     id - id % serials + u64::from(EntityKey::Room(room.clone()).slot().number()) % serials
@@ -30,8 +30,11 @@ pub(super) fn sort_position(room: &BareJid, id: u64) -> u64 {
 impl ConversationView<'_> {
     /// The room and the readable part of its log, if this is the chat of a subscription.
     pub(super) fn room_log(&self, chat: &str) -> Option<(BareJid, RoomLogRange)> {
-        let subscription =
-            self.all_listeners().subscriptions().get(room_for_chat(chat)?).filter(|it| !it.is_over)?;
+        let subscription = self
+            .all_listeners()
+            .subscriptions()
+            .get(room_for_chat(chat)?)
+            .filter(|subscription| !subscription.is_over)?;
         Some((BareJid::parse(&subscription.room).ok()?, subscription.log))
     }
 
@@ -42,12 +45,12 @@ impl ConversationView<'_> {
         if is_room { room_chat_name(address.as_str()) } else { contact(address) }
     }
 
-    /// The names of a chat's entries.
+    /// The cipher for the public ids of a chat's entries.
     pub(super) fn archive_ids(&self, chat: &str) -> ArchiveIdCipher {
         self.room_log(chat).map_or(*self.ids(), |(_, log)| log.ids)
     }
 
-    /// Asks for a chat's entries before this one, the newest first.
+    /// The query for a chat's entries before this one, the newest first.
     pub(super) fn older_entries_query(&self, chat: &str, before: LogId, limit: u32) -> StoreQuery {
         let Some((room, log)) = self.room_log(chat) else {
             return StoreQuery::LogBetween {
@@ -66,30 +69,37 @@ impl ConversationView<'_> {
         )
     }
 
-    /// Asks for the entry that a chat shows.
+    /// The query for the entry that a chat shows.
     pub(super) fn displayed_entry_query(&self, chat: &ChatRecord) -> StoreQuery {
         let entry = StoreQuery::LogAfter { after: LogId(chat.shown.saturating_sub(1)), limit: 1 };
-        self.room_log(&chat.with)
-            .into_iter()
-            .fold(entry, |entry, (room, _)| StoreQuery::ForOwner(EntityKey::Room(room), Box::new(entry)))
+        match self.room_log(&chat.with) {
+            Some((room, _)) => StoreQuery::ForOwner(EntityKey::Room(room), Box::new(entry)),
+            None => entry,
+        }
     }
 
-    /// The entry in that answer. `None` if it has left the archive.
+    /// Parses the result of `displayed_entry_query`. `None` if the entry has left the archive.
     pub(super) fn parse_entry(&self, chat: &ChatRecord, row: &LogRow) -> Option<LogEntry> {
-        let entry = LogEntry::parse(&row.value).ok().filter(|_| row.id.0 == chat.shown)?;
+        if row.id.0 != chat.shown {
+            return None;
+        }
+        let entry = LogEntry::parse(&row.value).ok()?;
         if room_for_chat(&chat.with).is_none() {
             return Some(entry).filter(|entry| entry.is_archived);
         }
-        let (room, log) =
-            self.room_log(&chat.with).filter(|_| matches!(entry.direction, EntryDirection::Groupchat(_)))?;
+        if !matches!(entry.direction, EntryDirection::Groupchat(_)) {
+            return None;
+        }
+        let (room, log) = self.room_log(&chat.with)?;
         let (room_message, _) = RoomMessage::from_row(row, &room, &log.ids)
             .filter(|(room_message, _)| !room_message.is_retracted())?;
         Some(LogEntry { stanza: room_message.stanza.with_to(self.jid()), ..entry })
     }
 
-    /// A subscribed room has changed. The mark is stored before the room learns that its notice has arrived.
+    /// Records that a subscribed room has changed. This is stored before the room learns that its notice has arrived.
     pub(super) fn record_room_change(&mut self, room: &str) {
-        if self.summary.as_mut().is_some_and(|summary| summary.rooms.insert(room_chat_name(room))) {
+        let Some(summary) = self.summary.as_mut() else { return };
+        if summary.rooms.insert(room_chat_name(room)) {
             self.put_summary();
             self.schedule_refresh();
         }

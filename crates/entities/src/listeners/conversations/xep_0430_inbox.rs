@@ -22,8 +22,10 @@ pub(super) fn handle_inbox(view: &mut ConversationView<'_>, request: &IqRequest<
     require_get(request)?;
     let flag = |name, default| request.payload.attribute(name).map_or(Some(default), parse_bool);
     let flags = flag("unread-only", false).zip(flag("messages", true));
-    let (is_only_unread, has_messages) =
-        flags.filter(|_| request.payload.name() == "inbox").ok_or(StanzaCondition::BadRequest)?;
+    if request.payload.name() != "inbox" {
+        return Err(StanzaCondition::BadRequest.into());
+    }
+    let (is_only_unread, has_messages) = flags.ok_or(StanzaCondition::BadRequest)?;
     let chat_query =
         ChatQuery::from_rsm(view, &request.payload, true, move |chat| !is_only_unread || chat.unread() > 0)?;
     page::read_page(

@@ -45,9 +45,9 @@ impl AccountListener for AccountGroups {
             let reports = account
                 .groups
                 .iter()
-                .map(|(id, it)| GroupMemberRemoval { id: id.clone(), created: it.created });
+                .map(|(id, membership)| GroupMemberRemoval { id: id.clone(), created: membership.created });
             let reports: Vec<_> =
-                reports.map(|it| (key.clone(), it.to_message(account.jid(), key.jid()))).collect();
+                reports.map(|removal| (key.clone(), removal.to_message(account.jid(), key.jid()))).collect();
             account.post(reports);
         }
     }
@@ -77,7 +77,7 @@ impl AccountListener for AccountGroups {
         self.groups.keys().map(String::as_str).collect()
     }
 
-    /// An update takes its turn, since it changes bookmarks.
+    /// An update runs exclusively, since it changes bookmarks.
     fn handle_iq(
         account: &mut AccountGroupsView<'_>,
         iq_target: IqTarget,
@@ -89,7 +89,10 @@ impl AccountListener for AccountGroups {
                 addresses: account.groups.keys().map(address).collect(),
             }));
         }
-        let update = (iq_target == IqTarget::Operator).then(|| request.decode().ok())??;
+        if iq_target != IqTarget::Operator {
+            return None;
+        }
+        let update = request.decode().ok()?;
         Some(exclusive(|_: &mut AccountGroupsView<'_>, _| {
             query_then(account_query(), |account, request, rows| {
                 check_update(account, request, update, &rows)
@@ -119,8 +122,9 @@ fn check_update(
         account.confirm(update, None);
         return Ok(HandlerResponse::Deferred);
     }
-    // The bookmarks come first. If the user is lost before the rest is stored, the update is repeated.
-    let room = |membership: Option<&GroupMembership>| membership.and_then(|it| it.room.clone());
+    // The bookmarks come first. If the user is lost before the rest is stored, the update is retried.
+    let room =
+        |membership: Option<&GroupMembership>| membership.and_then(|membership| membership.room.clone());
     let left = room(before.as_ref()).filter(|left| Some(left) != room(next).as_ref());
     let removal =
         account.bookmark(request, left.map(|room| SetBookmark { room, name: None, old_name: None }));
@@ -146,18 +150,18 @@ fn bookmark_change(before: Option<&GroupMembership>, update: &GroupUpdate) -> Op
 }
 
 impl AccountGroupsView<'_> {
-    /// Passes a change to whoever has the bookmarks, as a part of this request.
+    /// Passes a change to the listener that manages the bookmarks, as a part of this request.
     fn bookmark(&mut self, request: &IqRequest<'_>, change: Option<SetBookmark>) -> HandlerResult {
-        change.map_or(Ok(HandlerResponse::Empty), |it| {
-            self.call_next(IqTarget::Operator, &IqRequest { payload: it.to_element(), ..*request })
+        change.map_or(Ok(HandlerResponse::Empty), |change| {
+            self.call_next(IqTarget::Operator, &IqRequest { payload: change.to_element(), ..*request })
         })
     }
 
     fn confirm(&mut self, GroupUpdate { id, version, .. }: GroupUpdate, missing: Option<usize>) {
         let local = self.jid().local().unwrap_or_default().to_owned();
         let key = groups::key(self.jid());
-        let answer = GroupUpdateAck { id, version, local, missing }.to_command(key.jid());
-        self.out.relay(key, answer);
+        let ack = GroupUpdateAck { id, version, local, missing }.to_command(key.jid());
+        self.out.relay(key, ack);
     }
 
     fn apply(&mut self, update: GroupUpdate) {
@@ -176,9 +180,9 @@ impl AccountGroupsView<'_> {
         self.out.put(STATE, GROUPS_RECORD, record);
         if missing > 0 {
             let jid = self.jid();
-            let most = self.hosts().limits.roster_items_max;
+            let limit = self.hosts().limits.roster_items_max;
             let text = format!(
-                "The roster of {jid} can have {most} contacts, so it lacks {missing} of the group {label}."
+                "The roster of {jid} can have {limit} contacts, so it lacks {missing} of the group {label}."
             );
             self.notify_limit(&text);
         }

@@ -1,4 +1,4 @@
-//! What accounts and rooms do for the [groups](crate::groups) of their host.
+//! The listeners of accounts and rooms for the [groups](crate::groups) of their host.
 
 mod account;
 mod room;

@@ -18,7 +18,7 @@ pub(crate) struct GroupRoomListener(Option<RoomClaim>);
 impl RoomListener for GroupRoomListener {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
         &[(ROOM_RECORD, |claim, record| claim.0 = stored::decode(record))];
-    /// The claim ends only after the group was told.
+    /// The claim ends only after the group was notified.
     const OUTLIVES_ROOM: bool = true;
 
     fn on_fact(room: &mut RoomView<'_, Self>, fact: RoomFact<'_>) {
@@ -33,7 +33,9 @@ impl RoomListener for GroupRoomListener {
     }
 
     fn intercept(room: &mut RoomView<'_, Self>, stanza: &Stanza) -> bool {
-        GroupRoomUpdate::from_stanza(stanza).map(|update| room.apply_group_update(update)).is_some()
+        let Some(update) = GroupRoomUpdate::from_stanza(stanza) else { return false };
+        room.apply_group_update(update);
+        true
     }
 
     fn manages_membership(&self) -> bool {
@@ -42,12 +44,12 @@ impl RoomListener for GroupRoomListener {
 }
 
 impl RoomView<'_, GroupRoomListener> {
-    /// Asks the group to say again whether this person is a member, or to make the whole room again.
+    /// Asks the group to resend whether this person is a member, or to recreate the whole room.
     fn report_loss(&mut self, user: Option<&BareJid>) {
         let Some(host) = self.0.as_ref().and_then(|claim| BareJid::parse(&claim.host).ok()) else { return };
         let local = user.and_then(BareJid::local).map(str::to_owned);
-        let is_stranger = user.is_some_and(|user| local.is_none() || user.domain() != host.domain());
-        if is_stranger || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {
+        let is_outside_host = user.is_some_and(|user| local.is_none() || user.domain() != host.domain());
+        if is_outside_host || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {
             return;
         }
         let id = self.jid().local().unwrap_or_default().to_owned();
@@ -71,7 +73,10 @@ impl RoomView<'_, GroupRoomListener> {
             let is_own = claim.belongs_to(update.created);
             claim.version = update.version;
             since = is_own.then_some(claim.since);
-            let is_renamed = is_own && std::mem::replace(&mut claim.name, update.name.clone()) != update.name;
+            let is_renamed = is_own && claim.name != update.name;
+            if is_renamed {
+                claim.name.clone_from(&update.name);
+            }
             let record = json(claim);
             self.out.put(ROOM, ROOM_RECORD, record);
             if is_renamed {
@@ -85,9 +90,9 @@ impl RoomView<'_, GroupRoomListener> {
         let id = self.jid().local().unwrap_or_default().to_owned();
         let key = groups::key(&host);
         let users = update.people.into_iter().map(|(local, _)| local).collect();
-        let answer =
+        let ack =
             GroupRoomUpdateAck { id, version: update.version, people: users, since }.to_command(key.jid());
-        self.out.relay(key, answer);
+        self.out.relay(key, ack);
     }
 
     /// Creates the room. One that exists is taken only if it was imported, as the group was.
@@ -111,9 +116,10 @@ impl RoomView<'_, GroupRoomListener> {
         self.0 = Some(RoomClaim { v: 1, host, name, since: version, version });
     }
 
-    /// A person who leaves the group also loses a higher affiliation. A ban stays. Members get a bookmark, and no invitation.
+    /// Adds or removes a member. A person who leaves the group also loses a higher affiliation. A ban stays. Members
+    /// get a bookmark, and no invitation.
     fn sync_member(&mut self, user: &BareJid, is_member: bool) {
-        match (is_member, self.affiliations().get(user).map(|it| it.affiliation)) {
+        match (is_member, self.affiliations().get(user).map(|record| record.affiliation)) {
             (true, None) => {
                 if let Err(error) = self.add_member(user) {
                     self.out.limit_reached(error.text.unwrap_or_default());

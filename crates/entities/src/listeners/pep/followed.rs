@@ -1,7 +1,7 @@
-//! What an account remembers about nodes of publish-subscribe services. Some send a subscriber the last item when he
-//! comes online (XEP-0060 8.2, `on_sub_and_presence`). They inform the accounts of their subscribers. When a client of an
-//! informed account becomes available, the account sends the client's presence to the node. So nodes need not know who is
-//! online.
+//! The nodes of publish-subscribe services that an account follows. Some nodes send the last item to a subscriber that
+//! comes online (XEP-0060 8.2, `on_sub_and_presence`). They notify the accounts of their subscribers. When a client of
+//! such an account becomes available, the account sends the client's presence to the node. So nodes need not know who
+//! is online.
 
 use super::PepView;
 use super::relation::RosterDependentNodes;
@@ -15,9 +15,9 @@ use std::collections::BTreeSet;
 use stentor_engine::EntityKey;
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
-/// The name of their record, in the collection `state`.
+/// The name of the record with the followed nodes, in the collection `state`.
 pub(super) const FOLLOWED_RECORD: &str = "followed";
-/// The number of nodes that an account remembers. Further nodes are not told when a client comes online.
+/// The number of nodes that an account remembers. Further nodes are not notified when a client comes online.
 const NODES_MAX: usize = 10_000;
 
 /// The addresses of the nodes.
@@ -35,7 +35,7 @@ impl ConstEmpty for FollowedNodes {
 }
 
 impl PepView<'_> {
-    /// Takes a message of a node to the account itself. The node asks about the account's roster, or says whether it
+    /// Handles a message of a node to the account itself. The node queries the account's roster, or says whether it
     /// wants to know when clients come online.
     pub(crate) fn handle_node_message(&mut self, stanza: &Stanza) -> FilterStep {
         // Clients get the messages of a node from the address of its service. A node uses its own address only inside
@@ -63,7 +63,7 @@ impl PepView<'_> {
         FilterStep::CONSUMED
     }
 
-    /// Stores all of this.
+    /// Stores the record of the followed nodes.
     pub(super) fn put_followed(&mut self) {
         self.followed.v = 1;
         let record = json(&*self.followed);

@@ -1,7 +1,7 @@
 //! The last items of nodes, for a client that has come online (XEP-0163 4.3.4), or has new interests.
 //!
 //! The client's own [`User`] knows which nodes the client is interested in. It sends one request to each contact, and
-//! to the account itself, which clients do not see. Each of them answers with the notifications for the client.
+//! to the account itself, which clients do not see. Each of them responds with the notifications for the client.
 
 use super::{PepView, parse_node, parse_nodes, query, query_all};
 use crate::RouteTarget;
@@ -18,8 +18,8 @@ use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza};
 const READ_ALL_MAX: u32 = 32;
 
 impl PepView<'_> {
-    /// Asks all contacts, and the account itself, for the last items of these nodes. `had` names the accounts and nodes
-    /// whose last items the client has already.
+    /// Requests the last items of these nodes from all contacts, and from the account itself. `had` names the accounts
+    /// and nodes whose last items the client has already.
     pub(super) fn request_all_last_items(
         &mut self,
         index: usize,
@@ -50,11 +50,14 @@ impl PepView<'_> {
         }
     }
 
-    /// Asks these accounts for the last items of these nodes.
-    fn request_last_items(&mut self, index: usize, of: Vec<BareJid>, nodes: &[&str]) {
-        let Some(resource) = self.clients().get(index).filter(|_| !nodes.is_empty()) else { return };
+    /// Requests the last items of these nodes from these accounts.
+    fn request_last_items(&mut self, index: usize, accounts: Vec<BareJid>, nodes: &[&str]) {
+        if nodes.is_empty() {
+            return;
+        }
+        let Some(resource) = self.clients().get(index) else { return };
         let request = last_items_request(resource.jid.clone().into(), nodes);
-        for contact in of.iter().map(BareJid::to_jid) {
+        for contact in accounts.iter().map(BareJid::to_jid) {
             if matches!(self.hosts().resolve(&contact), RouteTarget::Entity(_)) {
                 self.send_copy(&request, contact);
             }
@@ -68,7 +71,7 @@ fn last_items_request(client: Jid, nodes: &[&str]) -> Stanza {
     Stanza::iq(IqType::Get, "last-items").with_from(client).with(&wanted.to_element())
 }
 
-/// Answers with the last items of these nodes, for a client that has come online.
+/// Responds with the last items of these nodes, for a client that has come online.
 pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     if account.usage.nodes == 0 || !account.sees_presence(request.from) {
         return Ok(HandlerResponse::Deferred);
@@ -80,16 +83,16 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
     let each = wanted.iter().map(|name| query(name));
     let queries = if reads_all { vec![query_all(account.usage)] } else { each.collect() };
     let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-        let mut pep_view = match reads_all {
+        let mut nodes = match reads_all {
             true => parse_nodes(query_result.into_iter().next()),
             false => {
-                let answers = wanted.iter().zip(&query_result);
-                answers
+                let results = wanted.iter().zip(&query_result);
+                results
                     .filter_map(|(name, query_result)| Some((name.clone(), parse_node(Some(query_result))?)))
                     .collect()
             }
         };
-        pep_view.retain(|(name, node)| {
+        nodes.retain(|(name, node)| {
             wanted.contains(name)
                 && node.count > 0
                 && node.config.sends_last_on_presence()
@@ -99,10 +102,10 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
             Some(last) => item::query(name, last),
             None => item::query_all(name, node.count),
         };
-        let queries = pep_view.iter().map(last).collect();
+        let queries = nodes.iter().map(last).collect();
         let next =
             move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-                for ((name, node), query_result) in pep_view.into_iter().zip(query_result) {
+                for ((name, node), query_result) in nodes.into_iter().zip(query_result) {
                     let found = match node.last.clone() {
                         Some(last) => item::parse_item(Some(&query_result)).map(|item| (last, item)),
                         None => item::parse_items(&name, Some(query_result)).pop(),

@@ -1,4 +1,4 @@
-//! Where the nodes of an account take part: the facts, stanzas, requests and timers, each with its file.
+//! The PEP listener of an account. It dispatches facts, stanzas, requests and timers to the sibling modules.
 
 use super::followed::FOLLOWED_RECORD;
 use super::publish_tracker::{PublishTracker, ROUNDS_RECORD};
@@ -47,9 +47,9 @@ impl AccountListener for PepListener {
         match fact {
             AccountFact::Removing { knows_services } => account.leave_nodes(knows_services),
             AccountFact::ClientDetached { client, is_closed } => {
-                account.with_publish_tracker(|answers, clients, out| {
-                    if let Some(it) = clients.get(client) {
-                        answers.on_disconnect(it, is_closed, out);
+                account.with_publish_tracker(|tracker, clients, out| {
+                    if let Some(resource) = clients.get(client) {
+                        tracker.on_disconnect(resource, is_closed, out);
                     }
                 })
             }
@@ -67,13 +67,13 @@ impl AccountListener for PepListener {
             // XEP-0163 4.3.4: new subscribers get the last items too.
             AccountFact::Subscribed(contact) => account.on_subscribed_to_contact(contact),
             AccountFact::Approved(contact) => account.send_last_to_contact(contact),
-            AccountFact::IqResponse(Some(client), answer) => _ = account.on_caps_response(client, answer),
-            AccountFact::IqResponse(None, answer) => account.on_contact_caps_response(answer),
+            AccountFact::IqResponse(Some(client), response) => _ = account.on_caps_response(client, response),
+            AccountFact::IqResponse(None, response) => account.on_contact_caps_response(response),
             AccountFact::NodesReplaced(records) => account.clear_nodes(records),
             AccountFact::ImportBatchEnd => account.store_imported_node(),
             AccountFact::EventEnd { .. } => account.notify_nodes(),
             AccountFact::Retiring if !account.is_idle() => {
-                account.with_publish_tracker(|answers, _, out| answers.store(out))
+                account.with_publish_tracker(|tracker, _, out| tracker.store(out))
             }
             _ => {}
         }
@@ -114,7 +114,7 @@ impl AccountListener for PepListener {
     ) -> Option<HandlerResult> {
         use IqTarget::{Account, Operator, OwnAccount};
         let is_of_commands = |node: &str| {
-            [ns::COMMANDS, STANDARD_NODES, OPERATION_NODES].iter().any(|it| node.starts_with(it))
+            [ns::COMMANDS, STANDARD_NODES, OPERATION_NODES].iter().any(|prefix| node.starts_with(prefix))
         };
         Some(match (iq_target, request.payload.namespace()) {
             (OwnAccount, ns::DISCO_INFO | ns::DISCO_ITEMS)
@@ -144,7 +144,7 @@ impl AccountListener for PepListener {
     fn on_timer(account: &mut PepView<'_>, timer: u64) {
         let now = account.now;
         match timer {
-            ROUND_TIMER => account.with_publish_tracker(|answers, _, out| answers.tick(now, out)),
+            ROUND_TIMER => account.with_publish_tracker(|tracker, _, out| tracker.tick(now, out)),
             SUSPECT_CLIENTS_TIMER => account.expire_suspect_clients(),
             _ => account.start_maintenance(),
         }
@@ -168,7 +168,7 @@ impl AccountListener for PepListener {
 }
 
 impl PepView<'_> {
-    /// The last item of a node has changed. Two nodes also have another form.
+    /// Handles a change of a node's last item. The vCard4 and avatar nodes also have a legacy form.
     pub(super) fn on_item_changed(&mut self, node: &str, item: Option<&ItemRecord>) {
         match node {
             vcard4::NODE => vcard::set_replaced(item.and_then(ItemRecord::payload).is_some(), &mut self.out),

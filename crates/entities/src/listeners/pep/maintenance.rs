@@ -1,8 +1,8 @@
-//! Work on all nodes of an account that no client asks for. It ends the rights of removed accounts ([`super::rights`]),
+//! Background maintenance of all nodes of an account. It revokes the rights of removed accounts ([`super::rights`]),
 //! and deletes expired items (XEP-0060 8.2, `pubsub#item_expire`).
 //!
-//! Records say what is due. So if the user is lost, the work is done with the next request to a node. It takes its turn
-//! among the requests that change nodes.
+//! Pending work is stored in records. So if the user entity is lost, the work is done with the next request to a node.
+//! It is serialized with the requests that change nodes.
 
 use super::rights::grant_holders;
 use super::{PepUsage, PepView, parse_nodes, query_all};
@@ -14,13 +14,13 @@ use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOr
 use std::collections::BTreeSet;
 use stentor_engine::{Now, QueryResult};
 
-/// The longest timer for expired items, in milliseconds: 30 days. Items that live longer go with the next request.
+/// The longest expiry timer, in milliseconds: 30 days. Items that live longer are deleted with the next request.
 const TIMER_MAX: u64 = 30 * 24 * 3_600 * 1_000;
-/// Milliseconds by which the timer is late, so that it is not early.
+/// Milliseconds added to the timer, so that it does not fire early.
 const TIMER_SLACK: u64 = 1_000;
 
 impl PepView<'_> {
-    /// Starts the work, if some is due.
+    /// Starts maintenance if it is due.
     pub(super) fn start_maintenance(&mut self) {
         if self.is_maintenance_due(self.now) {
             self.handle_iq(
@@ -37,7 +37,7 @@ impl PepView<'_> {
             || nodes > 0 && (!is_announced || expires.is_some_and(|expires| expires <= now.unix))
     }
 
-    /// An item expires at this time, in milliseconds since 1970 UTC.
+    /// Schedules maintenance for an item that expires at this time, in milliseconds since 1970 UTC.
     pub(super) fn schedule_expiry(&mut self, at: u64) {
         if self.usage.expires.is_none_or(|first| at < first) {
             self.set_usage(PepUsage { expires: Some(at), ..self.usage });
@@ -52,7 +52,11 @@ impl PepView<'_> {
     fn update_rights(&mut self, nodes: &mut [(Box<str>, NodeRecord)]) {
         let revoked = self.take_revoked();
         for (name, node) in &mut *nodes {
-            if revoked.iter().filter(|who| node.remove_user(who)).count() > 0 {
+            let mut is_changed = false;
+            for user in &revoked {
+                is_changed |= node.remove_user(user);
+            }
+            if is_changed {
                 self.put_node(name, Some(node.bytes), node);
             }
         }
@@ -92,21 +96,21 @@ impl PepView<'_> {
     }
 }
 
-/// Does the work. The request must have its turn.
+/// Runs maintenance. The request must have exclusive access.
 pub(super) fn run_maintenance(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     if !account.is_maintenance_due(request.now) {
         return Ok(HandlerResponse::Deferred);
     }
     let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-        let mut pep_view = parse_nodes(query_result.into_iter().next());
-        account.update_rights(&mut pep_view);
+        let mut nodes = parse_nodes(query_result.into_iter().next());
+        account.update_rights(&mut nodes);
         if account.usage.expires.is_none_or(|expires| expires > request.now.unix) {
             return Ok(HandlerResponse::Deferred);
         }
-        pep_view.retain(|(_, node)| node.count > 0 && node.config.expiry().is_some());
-        let queries = pep_view.iter().map(|(name, node)| item::query_all(name, node.count)).collect();
+        nodes.retain(|(_, node)| node.count > 0 && node.config.expiry().is_some());
+        let queries = nodes.iter().map(|(name, node)| item::query_all(name, node.count)).collect();
         let next = |account: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-            account.delete_expired(pep_view, query_result);
+            account.delete_expired(nodes, query_result);
             Ok(HandlerResponse::Deferred)
         };
         query_then(queries, next)

@@ -46,7 +46,7 @@ const BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The name of the record of [`PepUsage`].
 const USAGE_RECORD: &str = "nodes";
 
-/// The timers: the next round of publications at services, expired items, and clients of a lost server.
+/// Timer ids: the next round of publications at services, item expiry, and clients of a lost server.
 const ROUND_TIMER: u64 = 0;
 const ITEM_EXPIRY_TIMER: u64 = 1;
 const SUSPECT_CLIENTS_TIMER: u64 = 2;
@@ -54,7 +54,7 @@ const SUSPECT_CLIENTS_TIMER: u64 = 2;
 /// An account with its nodes.
 type PepView<'a> = crate::user::AccountView<'a, PepListener>;
 
-/// The part of a user's own nodes that is in memory, and what the user knows of other nodes and their readers.
+/// The in-memory state of a user's own nodes, and the user's state about other nodes and their readers.
 #[derive(Debug, Default)]
 pub(crate) struct PepListener {
     usage: PepUsage,
@@ -82,7 +82,7 @@ impl PepListener {
 struct PepUsage {
     nodes: u32,
     bytes: u64,
-    /// True if the accounts with rights at these nodes know of them. Earlier versions did not tell them.
+    /// True if the accounts with rights at these nodes were notified of them. Earlier versions did not notify them.
     #[serde(default, rename = "announced")]
     is_announced: bool,
     /// No item expires before this time, in milliseconds since 1970 UTC.
@@ -142,12 +142,12 @@ fn default_config(name: &str) -> NodeConfig {
     row.map(|(_, options)| NodeConfig::with_options(options)).unwrap_or_default()
 }
 
-/// Asks for a node.
+/// Returns the store query for a node.
 pub(crate) fn query(name: &str) -> StoreQuery {
     StoreQuery::Record { collection: NODES, key: name.into() }
 }
 
-/// The answer to [`query`].
+/// Parses the result of [`query`].
 pub(crate) fn parse_node(query_result: Option<&QueryResult>) -> Option<NodeRecord> {
     match query_result? {
         QueryResult::Record(record) => NodeRecord::parse(&record.as_ref()?.value),
@@ -155,12 +155,12 @@ pub(crate) fn parse_node(query_result: Option<&QueryResult>) -> Option<NodeRecor
     }
 }
 
-/// Asks for all nodes.
+/// Returns the store query for all nodes.
 fn query_all(usage: PepUsage) -> StoreQuery {
     StoreQuery::Records { collection: NODES, after: None, limit: usage.nodes }
 }
 
-/// The answer to [`query_all`].
+/// Parses the result of [`query_all`].
 fn parse_nodes(query_result: Option<QueryResult>) -> Vec<(Box<str>, NodeRecord)> {
     let Some(QueryResult::Records(records)) = query_result else { return Vec::new() };
     records.into_iter().filter_map(|record| Some((record.key, NodeRecord::parse(&record.value)?))).collect()
@@ -186,7 +186,7 @@ fn with_node(
 }
 
 impl PepView<'_> {
-    /// How the account's roster lists the sender.
+    /// Returns the relation of `who` to the account, according to its roster.
     fn relation(&self, who: &Jid) -> OwnerRelation<'_> {
         let who = who.to_bare();
         match self.roster().get(&who) {
@@ -215,7 +215,7 @@ impl PepView<'_> {
         groups.into_iter().map(Into::into).collect()
     }
 
-    /// The error for the sender. For a stranger, it is the same as for an account that does not exist (XEP-0030 8).
+    /// The error for the sender. A non-contact gets the error for an account that does not exist (XEP-0030 8).
     fn rejection_error(&self, who: &Jid, rejection: PubSubError) -> StanzaError {
         match self.relation(who) {
             OwnerRelation::NonContact => StanzaCondition::ServiceUnavailable.into(),

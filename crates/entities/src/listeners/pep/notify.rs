@@ -4,9 +4,9 @@
 //! clients that are interested in the node. So nobody needs to know the clients of their contacts, or what these
 //! want. Other servers do not filter notifications, so their users get them by client ([`ContactClients`]).
 //!
-//! Somebody can also subscribe to a node. Then an address that asked for no notifications gets one (4.3.2). For a contact
-//! on this server, the notification names these addresses, and the contact's [`User`] decides, so that no client gets it
-//! twice.
+//! A node can also have explicit subscribers, which are notified even if they declared no interest (4.3.2). For a
+//! contact on this server, the notification lists the subscribed addresses, and the contact's [`User`] picks the
+//! recipients, so that no client gets it twice.
 //!
 //! [`ContactClients`]: super::xep_0115_contacts::ContactClients
 
@@ -73,7 +73,8 @@ impl PepView<'_> {
     fn send_to_contact(&mut self, stanza: &Stanza, contact: &BareJid, subscribed: &[Jid], is_last: bool) {
         let is_here = || matches!(self.hosts().entity_of(&contact.to_jid()), Some(EntityKey::User(_)));
         if subscribed.is_empty() || !is_here() {
-            return self.send_copy(stanza, contact.to_jid());
+            self.send_copy(stanza, contact.to_jid());
+            return;
         }
         let mut stanza = stanza.clone();
         stanza.push(&SubscribedAddresses { is_last, addresses: subscribed.to_vec() }.to_element());
@@ -86,10 +87,12 @@ impl PepView<'_> {
         let contact = who.to_bare();
         let subscribed = std::slice::from_ref(who);
         if contact == *self.jid() {
-            return self.dispatch_to_clients(name, stanza, EventRecipients { subscribed, is_last: true });
+            self.dispatch_to_clients(name, stanza, EventRecipients { subscribed, is_last: true });
+            return;
         }
         if !self.sees_presence(who) {
-            return self.send_copy(stanza, who.clone());
+            self.send_copy(stanza, who.clone());
+            return;
         }
         match self.contact_clients.interested(&contact, name) {
             Some(clients) => {
@@ -176,12 +179,13 @@ impl PepView<'_> {
             let Some(resource) = self.clients().get(index) else { continue };
             let is_named = || subscribed.iter().any(|jid| jid.as_str() == resource.jid.as_str());
             let to = if is_interested && resource.presence.is_some() {
-                Some(resource.jid.clone().into()).filter(|_| !is_last)
+                if is_last { None } else { Some(resource.jid.clone().into()) }
             } else if is_named() {
                 Some(resource.jid.clone().into())
-            } else {
+            } else if is_for_account && resource.accepts_messages() {
                 Some(resource.jid.to_bare().to_jid())
-                    .filter(|_| is_for_account && resource.accepts_messages())
+            } else {
+                None
             };
             if to.is_some() {
                 let mut stanza = stanza.clone();

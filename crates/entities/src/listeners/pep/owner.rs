@@ -40,9 +40,9 @@ pub(crate) fn create(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult {
 /// The default configuration of a node (8.3).
 pub(crate) fn handle_default(account: &PepView<'_>) -> HandlerResult {
     let form = NodeConfig::default().to_form(NodeHost::Account, "form", &account.groups());
-    let handler_result =
+    let payload =
         ElementBuilder::new("pubsub", PUBSUB_OWNER).open("default", PUBSUB_OWNER).child(form.root());
-    Ok(HandlerResponse::Payload(handler_result.build()))
+    Ok(HandlerResponse::Payload(payload.build()))
 }
 
 /// `<configure/>` (8.2): a request for the form, or the submitted form.
@@ -51,11 +51,11 @@ pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
     let form = SubmittedForm::find_in(verb);
     with_node(&name.clone(), move |account, request, mut node| {
         let Some(form) = form else {
-            let handler_result = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("configure", PUBSUB_OWNER);
-            let handler_result = handler_result
+            let payload = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("configure", PUBSUB_OWNER);
+            let payload = payload
                 .attr("node", &*name)
                 .child(node.config.to_form(NodeHost::Account, "form", &account.groups()).root());
-            return Ok(HandlerResponse::Payload(handler_result.build()));
+            return Ok(HandlerResponse::Payload(payload.build()));
         };
         if form.is_cancelled() {
             return Ok(HandlerResponse::Empty);
@@ -95,10 +95,10 @@ pub(crate) fn delete_or_purge(verb: Xml<'_>) -> HandlerResult {
                 node.purge();
                 if is_deleted {
                     account.out.delete(NODES, name.clone());
-                    let PepUsage { nodes: pep_view, bytes, .. } = account.usage;
-                    let pep_view = pep_view.saturating_sub(1);
+                    let PepUsage { nodes, bytes, .. } = account.usage;
+                    let nodes = nodes.saturating_sub(1);
                     let bytes = bytes.saturating_sub(before);
-                    let usage = PepUsage { nodes: pep_view, bytes, ..account.usage };
+                    let usage = PepUsage { nodes, bytes, ..account.usage };
                     account.set_usage(usage);
                 } else {
                     account.put_node(&name, Some(before), &node);
@@ -130,7 +130,9 @@ pub(crate) fn affiliations(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerRes
             let all = [(account.jid().as_str(), "owner")].into_iter().chain(named);
             return Ok(HandlerResponse::Payload(changes::list(&name, "affiliation", all)));
         }
-        let (mut new, mut refused, mut limit) = (BTreeSet::new(), Vec::new(), None);
+        let mut new = BTreeSet::new();
+        let mut refused = Vec::new();
+        let mut limit = None;
         for (who, affiliation) in asked {
             let is_new = affiliation.is_some() && node.affiliation(who.as_str()).is_none();
             match affiliation {

@@ -66,7 +66,7 @@ fn parse_publish_request(request: &IqRequest<'_>, verb: Xml<'_>) -> Result<Publi
     Ok(PublishRequest { node, id: id.map(Into::into), xml: serialize_payload(payload), options })
 }
 
-/// Publishes an item for any feature. The request must have its turn.
+/// Publishes an item for any feature. The request must have exclusive access.
 pub(crate) fn publish_item(publication: PublishRequest, callback: PublishCallback) -> HandlerResult {
     let item = publication.id.as_deref().map(|id| item::query(&publication.node, id));
     let queries = [query(&publication.node)].into_iter().chain(item).collect();
@@ -120,7 +120,7 @@ impl PepView<'_> {
             self.usage.check_nodes()?;
         }
         if &*name == stentor_xmpp::ns::DISPLAYED && node.count >= node.config.items_max() {
-            // XEP-0490: clients never remove a read marker. So that of the chat that was read longest ago makes room.
+            // XEP-0490: clients never remove a read marker, so the marker of the least recently read chat is evicted.
             node.config.discard_oldest_by_default();
         }
         self.usage.check_bytes(replaced.unwrap_or(0), xml.len() as u64)?;

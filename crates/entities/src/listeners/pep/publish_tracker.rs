@@ -1,16 +1,17 @@
-//! Which publications at publish-subscribe services can be without an answer.
+//! Tracks the publications at publish-subscribe services whose responses the client may have missed.
 //!
-//! A program that gets no answer sends its publication again, with the same id and content. But a device may also use the
-//! same id for each reading, and two readings can be equal. Only the account sees the difference. It counts *rounds*, and
-//! stamps each publication with the current round, and with the first one whose answers can be missing. The node compares
-//! nothing but these numbers. So a request may wait anywhere for any time, and the clocks of members may differ.
+//! A client that gets no response retransmits its publication, with the same id and content. But a device may also use
+//! the same id for each reading, and two readings can be equal. Only the account can distinguish these cases. It counts
+//! *rounds*, and stamps each publication with the current round and with the first round whose responses can be
+//! missing. The node compares only these numbers. So a request may be delayed anywhere for any time, and the clocks of
+//! members may differ.
 //!
 //! A publication is finished, and the next equal one is new, if its client
 //!
 //! - closes its stream, or has acknowledged everything when it loses the connection (XEP-0198);
-//! - uses the id for another publication after the answer;
-//! - does none of this, and the answer has left two minutes ago. Otherwise a device that never acknowledges anything
-//!   would lose all its equal readings. This timer runs only behind an answer, and only while the account is served.
+//! - uses the id for another publication after the response;
+//! - does none of this, and the response was sent two minutes ago. Otherwise a device that never acknowledges anything
+//!   would lose all its equal readings. This timer runs only after a response, and only while the account is served.
 
 use super::PepView;
 use crate::delivery::DedupKey;
@@ -26,14 +27,14 @@ use stentor_xmpp::{IqType, Jid, Stanza, StanzaKind, ns};
 
 /// The name of the record, in the collection `state`.
 pub(super) const ROUNDS_RECORD: &str = "rounds";
-/// The switch of a client that has published on its stream. Only such a client can finish publications.
+/// The property of a client that has published on its stream. Only such a client can finish publications.
 const PUBLISHES: &str = "publishes";
 /// Milliseconds after which a round ends, while publications are not finished.
 const TICK_INTERVAL: u64 = 30_000;
-/// The ticks after which an answer counts as read. The first may come at once, so these are at least two minutes.
+/// Ticks after which a response counts as read. The first tick may fire at once, so this is at least two minutes.
 const RESPONSE_TTL_TICKS: u8 = 5;
-/// Publications that are remembered one by one, and how many of them may have their answers. Others are recognised as
-/// long as no client of the account finishes a publication.
+/// Limits on individually tracked publications, and on those among them that have a response. Untracked ones are
+/// recognised as long as no client of the account finishes a publication.
 const PENDING_MAX: usize = 512;
 const RESPONDED_MAX: usize = 32;
 
@@ -41,32 +42,32 @@ const RESPONDED_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub(super) struct PublishTracker {
     round: u64,
-    /// The first round whose answers can be missing, except for those in `open`.
+    /// The first round whose responses can be missing, except for the publications in `pending`.
     since: u64,
     /// Publications that are not finished, the oldest first.
     pending: Vec<PendingPublication>,
     /// True if the record lacks the current round.
     is_changed: bool,
-    /// The ticks until all answers count as read.
+    /// Ticks until all responses count as read.
     ticks: u8,
-    /// When the next tick is due, on the monotonic clock. A timer of an earlier user runs out at another time.
+    /// When the next tick is due, on the monotonic clock. A timer of an earlier user entity fires at another time.
     tick_due: Option<u64>,
 }
 
 #[derive(Debug)]
 struct PendingPublication {
-    /// The marks of the whole request, and of its id.
+    /// The dedup keys of the whole request, and of its id.
     dedup_key: DedupKey,
     id: DedupKey,
     /// The client that sent it last. `None` if it comes from the record.
     client: Option<PublisherId>,
-    /// The first round whose answers could be missing when it was first sent.
+    /// The first round whose responses could be missing when it was first sent.
     since: u64,
-    /// The ticks until its answer counts as read. `None` while it has no answer.
+    /// Ticks until its response counts as read. `None` while it has no response.
     ticks: Option<u8>,
 }
 
-/// The mark of a resource's name, and when it was bound. A later client may have the same name.
+/// The dedup key of a resource's name, and when it was bound. A later client may have the same name.
 type PublisherId = (DedupKey, u64);
 
 #[derive(Serialize, Deserialize)]
@@ -99,28 +100,34 @@ impl PublishTracker {
         Some(Box::new(Self { round, since, pending, ..Self::default() }))
     }
 
-    /// True if no answer has to grow old.
+    /// True if no response is waiting to expire.
     pub(super) fn is_idle(&self) -> bool {
         self.ticks == 0
     }
 
     pub(super) fn store(&mut self, effects: &mut ListenerEffects<'_>) {
         self.is_changed = false;
-        let pending =
-            self.pending.iter().map(|it| (it.dedup_key.to_string(), it.id.to_string(), it.since, it.ticks));
+        let pending = self.pending.iter().map(|publication| {
+            (
+                publication.dedup_key.to_string(),
+                publication.id.to_string(),
+                publication.since,
+                publication.ticks,
+            )
+        });
         let record =
             PublishTrackerRecord { v: 1, round: self.round, since: self.since, open: pending.collect() };
         effects.put(STATE, ROUNDS_RECORD, stored::encode(&record));
     }
 
-    /// Finishes these publications, and all that are not remembered. This is stored at once: otherwise the next user
-    /// would take a new reading for a repeat.
+    /// Finishes the matching publications, and all untracked ones. This is stored at once: otherwise the next user
+    /// entity would mistake a new reading for a duplicate.
     fn finish(
         &mut self,
         is_finished: impl Fn(&PendingPublication) -> bool,
         effects: &mut ListenerEffects<'_>,
     ) {
-        self.pending.retain(|it| !is_finished(it));
+        self.pending.retain(|publication| !is_finished(publication));
         self.round += 1;
         self.since = self.round;
         if self.pending.is_empty() {
@@ -129,7 +136,7 @@ impl PublishTracker {
         self.store(effects);
     }
 
-    /// Notes a publication, and returns its stamp.
+    /// Records a publication, and returns its stamp.
     fn stamp(
         &mut self,
         dedup_key: DedupKey,
@@ -137,14 +144,15 @@ impl PublishTracker {
         publisher_id: PublisherId,
         effects: &mut ListenerEffects<'_>,
     ) -> PublishRound {
-        let is_replaced =
-            |it: &PendingPublication| it.id == id && it.dedup_key != dedup_key && it.ticks.is_some();
+        let is_replaced = |publication: &PendingPublication| {
+            publication.id == id && publication.dedup_key != dedup_key && publication.ticks.is_some()
+        };
         if self.pending.iter().any(is_replaced) {
             self.finish(is_replaced, effects);
         } else if self.is_changed {
             self.store(effects);
         }
-        if let Some(first) = self.pending.iter_mut().find(|it| it.dedup_key == dedup_key) {
+        if let Some(first) = self.pending.iter_mut().find(|publication| publication.dedup_key == dedup_key) {
             first.client = Some(publisher_id);
             return PublishRound { round: self.round, since: first.since };
         }
@@ -161,22 +169,30 @@ impl PublishTracker {
         PublishRound { round: self.round, since: self.since }
     }
 
-    /// Notes the answer to a request with this id, for the resource with this name. Returns whether it was awaited.
+    /// Records the response to a request with this id, for the resource with this name. Returns whether it was awaited.
     fn record_response(&mut self, id: DedupKey, name: DedupKey) -> bool {
-        let is_it = |it: &&mut PendingPublication| {
-            it.id == id && it.ticks.is_none() && it.client.is_none_or(|(client, _)| client == name)
+        let is_it = |publication: &&mut PendingPublication| {
+            publication.id == id
+                && publication.ticks.is_none()
+                && publication.client.is_none_or(|(client, _)| client == name)
         };
         let Some(publication) = self.pending.iter_mut().find(is_it) else { return false };
         publication.ticks = Some(RESPONSE_TTL_TICKS);
-        let mut answered =
-            self.pending.iter().enumerate().filter(|(_, it)| it.ticks.is_some()).map(|(at, _)| at);
-        if let Some(oldest) = answered.next().filter(|_| answered.count() >= RESPONDED_MAX) {
+        let mut responded = self
+            .pending
+            .iter()
+            .enumerate()
+            .filter(|(_, publication)| publication.ticks.is_some())
+            .map(|(index, _)| index);
+        if let Some(oldest) = responded.next()
+            && responded.count() >= RESPONDED_MAX
+        {
             self.pending.remove(oldest);
         }
         true
     }
 
-    /// Lets the timer run for so many more ticks.
+    /// Keeps the timer running for `ticks` more ticks.
     fn keep_ticking(&mut self, now: Now, ticks: u8, effects: &mut ListenerEffects<'_>) {
         self.ticks = ticks;
         if self.tick_due.is_none() {
@@ -186,43 +202,43 @@ impl PublishTracker {
     }
 
     /// The connection of a client has ended. With `is_closed`, the client has closed its stream, and needs no more
-    /// answers. If it only lost the connection, it may still have acknowledged all of them.
+    /// responses. If it only lost the connection, it may still have acknowledged all of them.
     pub(super) fn on_disconnect(
         &mut self,
         resource: &Resource,
         is_closed: bool,
         effects: &mut ListenerEffects<'_>,
     ) {
-        // This user does not know what the client has sent to the one before.
+        // This user entity does not know what the client sent to the previous one.
         let is_inherited = resource.original_attachment != resource.attachment;
-        let is_own = |it: &PendingPublication| {
-            it.client.map_or(is_inherited, |client| client == publisher_id(resource))
+        let is_own = |publication: &PendingPublication| {
+            publication.client.map_or(is_inherited, |client| client == publisher_id(resource))
         };
-        let own = || self.pending.iter().filter(|it| is_own(it));
+        let own = || self.pending.iter().filter(|publication| is_own(publication));
         let has_acknowledged = own().next().is_some()
-            && own().all(|it| it.ticks.is_some())
-            && resource.management.as_ref().is_some_and(|it| it.queue.is_empty());
+            && own().all(|publication| publication.ticks.is_some())
+            && resource.management.as_ref().is_some_and(|management| management.queue.is_empty());
         if resource.properties.get(PUBLISHES).is_some() && (has_acknowledged || is_closed) {
             self.finish(is_own, effects);
         }
     }
 
-    /// The timer has run out, and the next round begins.
+    /// Starts the next round when the timer fires.
     pub(super) fn tick(&mut self, now: Now, effects: &mut ListenerEffects<'_>) {
-        if self.tick_due.take_if(|due| *due <= now.monotonic + TICK_INTERVAL / 10).is_none()
-            || self.ticks == 0
-        {
+        let expired = self.tick_due.take_if(|due| *due <= now.monotonic + TICK_INTERVAL / 10);
+        if expired.is_none() || self.ticks == 0 {
             return;
         }
         self.round += 1;
         self.since = self.since.max((self.round + 1).saturating_sub(RESPONSE_TTL_TICKS.into()));
-        for it in self.pending.iter_mut() {
-            it.ticks = it.ticks.map(|ticks| ticks.saturating_sub(1));
+        for publication in self.pending.iter_mut() {
+            publication.ticks = publication.ticks.map(|ticks| ticks.saturating_sub(1));
         }
-        self.pending.retain(|it| it.ticks != Some(0));
+        self.pending.retain(|publication| publication.ticks != Some(0));
         self.is_changed = true;
         if self.ticks > 1 {
-            return self.keep_ticking(now, self.ticks - 1, effects);
+            self.keep_ticking(now, self.ticks - 1, effects);
+            return;
         }
         self.ticks = 0;
         self.store(effects);
@@ -263,9 +279,9 @@ impl PepView<'_> {
                 let tracker = pep.publish_tracker.get_or_insert_with(new);
                 let stamp = tracker.stamp(dedup_key, DedupKey::from_parts([id]), sender, out);
                 tracker.keep_ticking(now, RESPONSE_TTL_TICKS, out);
-                self.update_client(client, |switches, _| {
-                    let is_new = switches.get(PUBLISHES).is_none();
-                    switches.set(PUBLISHES, Some(""));
+                self.update_client(client, |properties, _| {
+                    let is_new = properties.get(PUBLISHES).is_none();
+                    properties.set(PUBLISHES, Some(""));
                     is_new
                 });
                 stamp.to_element()
@@ -275,7 +291,7 @@ impl PepView<'_> {
         stanza.push(&added);
     }
 
-    /// Works on the publications, if a client has made any.
+    /// Calls `work` with the publish tracker, if a client has published anything.
     pub(super) fn with_publish_tracker(
         &mut self,
         work: impl FnOnce(&mut PublishTracker, &[Resource], &mut ListenerEffects<'_>),
@@ -288,7 +304,7 @@ impl PepView<'_> {
         }
     }
 
-    /// Notes the answer to a publication.
+    /// Records the response to a publication.
     pub(super) fn record_node_response(&mut self, stanza: &Stanza) {
         let is_answer =
             stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);

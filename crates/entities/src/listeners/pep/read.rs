@@ -54,8 +54,8 @@ pub(crate) fn items(verb: Xml<'_>) -> HandlerResult {
     })
 }
 
-/// The items that a request asks for, and the description of their page. `size` says how many bytes of an item are in the
-/// answer. Clients expect all their bookmarks at once, so only bytes limit a page.
+/// Returns the requested items, and the description of their page. `size` gives the bytes that an item takes in the
+/// response. Clients expect all their bookmarks at once, so only bytes limit a page.
 fn select_items(
     request: &IqRequest<'_>,
     node: &NodeRecord,
@@ -69,10 +69,10 @@ fn select_items(
         set: request.payload.child("set", RESULT_SETS),
         max: options::ITEMS_MAX as usize,
     };
-    let place = |id: &str| all.iter().position(|(other, _)| **other == *id);
-    let sizes = all.iter().enumerate().map(|(place, (id, item))| (place as u64, &**id, size(id, item)));
-    let (ids, set) = page::select(item_selection, sizes, |id| place(id).map(|place| place as u64))?;
-    let first = ids.first().and_then(|id| place(id)).unwrap_or(0);
+    let position = |id: &str| all.iter().position(|(other, _)| **other == *id);
+    let sizes = all.iter().enumerate().map(|(position, (id, item))| (position as u64, &**id, size(id, item)));
+    let (ids, set) = page::select(item_selection, sizes, |id| position(id).map(|position| position as u64))?;
+    let first = ids.first().and_then(|id| position(id)).unwrap_or(0);
     Ok((all.into_iter().skip(first).take(ids.len()).collect(), set))
 }
 
@@ -106,9 +106,8 @@ impl PepView<'_> {
             return Ok(HandlerResponse::Payload(ElementBuilder::new("query", DISCO_ITEMS).build()));
         }
         let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-            let pep_view = parse_nodes(query_result.into_iter().next());
-            let readable =
-                pep_view.iter().filter(|(_, node)| account.check_access(node, request.from).is_ok());
+            let nodes = parse_nodes(query_result.into_iter().next());
+            let readable = nodes.iter().filter(|(_, node)| account.check_access(node, request.from).is_ok());
             let list = readable.fold(ElementBuilder::new("query", DISCO_ITEMS), |list, (name, _)| {
                 let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
                 item.attr("node", &**name).close()

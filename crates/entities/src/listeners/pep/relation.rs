@@ -1,6 +1,6 @@
-//! Answers how the account's roster lists people. Nodes of a publish-subscribe service ask this, if the account owns
-//! them, and their access model is `presence` or `roster` (XEP-0060 4.5). The account remembers these nodes. When a
-//! contact no longer sees the account's presence, or is in other groups, it tells them.
+//! Reports roster relations to the nodes of a publish-subscribe service. A node requests them if the account owns it
+//! and its access model is `presence` or `roster` (XEP-0060 4.5). The account remembers these nodes, and notifies them
+//! when a contact no longer sees the account's presence, or changes groups.
 
 use super::PepView;
 use crate::protocol::InternalElement;
@@ -18,12 +18,12 @@ const NODES_MAX: usize = 10_000;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RosterDependentNodes {
     nodes: BTreeSet<Box<str>>,
-    /// Contacts whose items on the roster change at the moment.
+    /// Contacts whose roster items are currently changing.
     #[serde(skip)]
     changed: Vec<BareJid>,
 }
 
-/// Answers a node; nobody else has an address at a service.
+/// Responds to a node's request for a roster relation. Only nodes have addresses at a service.
 pub(crate) fn relation(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     require_get(request)?;
     if !account.hosts().is_pubsub_service(request.from.domain()) {
@@ -35,7 +35,7 @@ pub(crate) fn relation(account: &mut PepView<'_>, request: &IqRequest<'_>) -> Ha
 }
 
 impl PepView<'_> {
-    /// How the roster lists somebody.
+    /// Describes the roster relation of `who`.
     fn describe_relation(&self, who: &BareJid) -> RosterRelationInfo {
         let item = self.roster().get(who).filter(|item| item.subscription.state.is_from());
         let groups = item.map(|item| item.extras.groups.to_vec()).unwrap_or_default();
@@ -78,7 +78,7 @@ impl PepView<'_> {
         }
     }
 
-    /// Tells nodes about changed contacts.
+    /// Notifies nodes of changed contacts.
     pub(crate) fn notify_nodes(&mut self) {
         if self.followed.readers.as_ref().is_none_or(|readers| readers.changed.is_empty()) {
             return;

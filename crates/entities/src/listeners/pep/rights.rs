@@ -1,11 +1,11 @@
 //! Ends the rights of a removed account at nodes. Otherwise, the next person who takes the name would have them.
 //!
-//! A publish-subscribe service knows the rights at its nodes. For the nodes of other accounts there is no such list. So an
-//! account that gives somebody here an affiliation or a subscription says so by mail, and that person's account remembers
-//! it. The nodes of other hosts' services do the same, so that the account need not ask the service of every host.
+//! A publish-subscribe service knows the rights at its nodes. For the nodes of other accounts there is no such list. So
+//! an account that gives a local user an affiliation or a subscription sends a reliable message, and that user's
+//! account remembers it. The nodes of other hosts' services do the same, so that the account need not ask every one.
 //!
-//! A removed account sends mail to the service of its own host, and to these services and accounts. The write that erases
-//! the account also stores this mail.
+//! A removed account sends reliable messages to the service of its own host, and to these services and accounts. The
+//! write that erases the account also stores these messages.
 
 use super::PepView;
 use crate::protocol::InternalElement;
@@ -48,7 +48,7 @@ impl NodeGrants {
         !self.revoked.is_empty()
     }
 
-    /// True if this bare JID is such an account.
+    /// True if this bare JID is a removed account that the records of nodes may still name.
     pub(super) fn is_revoked(&self, who: &str) -> bool {
         self.revoked.contains(who)
     }
@@ -80,14 +80,14 @@ impl PepView<'_> {
         revoked
     }
 
-    /// The message that tells another account of this server that it has a right here. `None` for anybody else.
+    /// The message that notifies another account of this server that it has a right here. `None` for anybody else.
     fn grant_message(&self, who: &BareJid) -> Option<(EntityKey, Stanza)> {
         let is_other_account = |key: &EntityKey| matches!(key, EntityKey::User(_)) && key.jid() != self.jid();
         let account = self.hosts().entity_of(&who.to_jid()).filter(is_other_account)?;
         Some((account, GrantNotice {}.to_message(self.jid(), who)))
     }
 
-    /// Checks that there is room to tell people of new rights.
+    /// Checks that the outbox has room for notifications of new rights.
     pub(super) fn check_outbox(&self) -> Result<(), PubSubError> {
         let limits = &self.hosts().limits;
         let is_behind = self.delivery().is_full(limits, &EntityKey::User(self.jid().clone()));
@@ -98,21 +98,22 @@ impl PepView<'_> {
         }
     }
 
-    /// Tells these people's accounts that they have a right here.
+    /// Notifies these users' accounts that they have a right here.
     pub(super) fn announce_rights(&mut self, users: &BTreeSet<BareJid>) {
         let grants: Vec<_> = users.iter().filter_map(|who| self.grant_message(who)).collect();
         self.post(grants);
     }
 
-    /// Tells an account again of an affiliation that it uses. It may not have existed when the owner gave it.
+    /// Notifies an account again of an affiliation that it uses. It may not have existed when the owner granted it.
     pub(super) fn resend_grant(&mut self, node: &NodeRecord, who: &BareJid) {
-        if let Some((account, stanza)) = node.affiliation(who.as_str()).and_then(|_| self.grant_message(who))
+        if node.affiliation(who.as_str()).is_some()
+            && let Some((account, stanza)) = self.grant_message(who)
         {
             self.out.relay(account, stanza);
         }
     }
 
-    /// Takes a message in which another account or a node says that it has given this one a right, or that it was removed.
+    /// Handles a message in which another account or a node reports that it granted this one a right, or was removed.
     pub(crate) fn handle_rights_message(&mut self, stanza: &Stanza) -> FilterStep {
         let Some(from) = stanza.from().filter(|from| from.is_bare() && from.local().is_some()) else {
             return FilterStep::Continue;
@@ -146,13 +147,15 @@ impl PepView<'_> {
     /// The account was removed. Notifies all that may have given it a right.
     pub(super) fn leave_nodes(&mut self, knows_services: bool) {
         let mut rights = self.rights.take().unwrap_or_default();
-        // The nodes of stored hosts have always told the account.
-        let assumed = self.hosts().domains.configured().filter(|_| !knows_services);
-        let hosts = assumed.map(|it| &*it.host.domain).chain([self.jid().domain()]);
+        // The nodes of stored hosts have always notified the account.
+        let assumed = (!knows_services).then(|| self.hosts().domains.configured()).into_iter().flatten();
+        let hosts = assumed.map(|entry| &*entry.host.domain).chain([self.jid().domain()]);
         rights.services.extend(hosts.filter_map(|host| self.hosts().pubsub_domain(host)).map(Into::into));
-        // Guests have no relations with the nodes of services. A domain that is not served any more gets no mail.
-        let services =
-            rights.services.iter().filter(|it| !is_guest(self.jid()) && self.hosts().is_pubsub_service(it));
+        // Guests have no relations with the nodes of services. A domain that is no longer served gets no message.
+        let services = rights
+            .services
+            .iter()
+            .filter(|service| !is_guest(self.jid()) && self.hosts().is_pubsub_service(service));
         let notice = |to: &str| {
             let to = BareJid::parse(to).ok()?;
             Some((

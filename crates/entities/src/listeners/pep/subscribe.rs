@@ -40,13 +40,13 @@ pub(crate) fn subscribe(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult
         if is_changed && node.config.notifies_owners() && who.to_bare() != *account.jid() {
             account.notify_owner(&event::subscription(&name, who.as_str(), state));
         }
-        let handler_result =
-            ElementBuilder::new("pubsub", PUBSUB).open("subscription", PUBSUB).attr("node", &*name);
-        let handler_result = handler_result.attr("jid", who.as_str()).attr("subscription", state).build();
+        let payload = ElementBuilder::new("pubsub", PUBSUB).open("subscription", PUBSUB).attr("node", &*name);
+        let payload = payload.attr("jid", who.as_str()).attr("subscription", state).build();
         // XEP-0163 4.3.4: a new subscriber gets the last item.
-        let is_told = is_new && node.config.sends_last_on_subscription();
-        let Some(last) = node.last.clone().filter(|_| is_told) else {
-            return Ok(HandlerResponse::Payload(handler_result));
+        let sends_last = is_new && node.config.sends_last_on_subscription();
+        let last = if sends_last { node.last.clone() } else { None };
+        let Some(last) = last else {
+            return Ok(HandlerResponse::Payload(payload));
         };
         let queries = vec![item::query(&name, &last)];
         let next =
@@ -57,7 +57,7 @@ pub(crate) fn subscribe(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult
                     let stanza = account.last_item_notification(&name, &node, &last, &item);
                     account.send_last_to_subscriber(&who, &name, &stanza);
                 }
-                Ok(HandlerResponse::Payload(handler_result))
+                Ok(HandlerResponse::Payload(payload))
             };
         query_then(queries, next)
     })

@@ -34,7 +34,7 @@ impl PepView<'_> {
         avatars::record_avatar(self, None);
     }
 
-    /// Stores an imported piece of a node, of private storage, or of the vCard. Returns false for other pieces.
+    /// Stores an imported record of a node, of private storage, or of the vCard. Returns false for other records.
     pub(crate) fn import_personal(
         &mut self,
         record: &TransferRecord,
@@ -86,7 +86,7 @@ impl PepView<'_> {
         Ok(true)
     }
 
-    /// The node with this name. The pieces of a node follow each other, so another name ends the node before.
+    /// The node with this name. The records of a node are consecutive, so a new name completes the previous node.
     fn imported_node(&mut self, name: &str) -> Result<&mut NodeRecord, String> {
         if self.imported().node.as_deref().is_none_or(|(last, ..)| last != name) {
             self.store_imported_node();
@@ -104,14 +104,14 @@ impl PepView<'_> {
         last.map(|(_, node, _)| node).ok_or_else(String::new)
     }
 
-    /// Stores the node to which the last imported piece belonged.
+    /// Stores the node to which the last imported record belonged.
     pub(crate) fn store_imported_node(&mut self) {
-        let Some((name, node, before)) = self.imported().node.take().map(|it| *it) else {
+        let Some((name, node, before)) = self.imported().node.take().map(|boxed| *boxed) else {
             return;
         };
         self.put_node(&name, before, &node);
         if rights::grant_holders(&node).next().is_some() {
-            // The upkeep tells these people's accounts of their rights, once all accounts exist.
+            // Maintenance notifies these users' accounts of their rights, once all accounts exist.
             self.set_usage(PepUsage { is_announced: false, ..self.usage });
         }
         let bytes = node.bytes;

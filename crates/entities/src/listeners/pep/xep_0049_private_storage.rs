@@ -1,5 +1,5 @@
 //! XEP-0049 Private XML Storage, version 1.2: elements that an account's clients store on the server, one for each
-//! name and namespace. Others get the same answer as for an account that does not exist.
+//! name and namespace. Others get the same response as for an account that does not exist.
 
 use super::{PepView, xep_0402_bookmarks};
 use crate::pubsub::model::PubSubError;
@@ -39,7 +39,7 @@ struct PrivateXmlRecord {
     xml: String,
 }
 
-/// Answers a request of one of the account's clients.
+/// Handles a request of one of the account's clients.
 pub(super) fn handle_request(request: &IqRequest<'_>) -> HandlerResult {
     if request.payload.children().any(|element| key(element).len() > KEY_BYTES_MAX) {
         let text =
@@ -52,12 +52,12 @@ pub(super) fn handle_request(request: &IqRequest<'_>) -> HandlerResult {
     }
 }
 
-/// Asks for the element of this name.
+/// Returns the store query for the element of this name.
 pub(crate) fn element_query(name: &str, namespace: &str) -> StoreQuery {
     StoreQuery::Record { collection: PRIVATE, key: format!("{name} {namespace}").into() }
 }
 
-/// The answer to [`element_query`].
+/// Parses the result of [`element_query`].
 pub(crate) fn parse_element(query_result: Option<&QueryResult>) -> Option<Element> {
     let QueryResult::Record(Some(record)) = query_result? else { return None };
     let stored = stored::decode::<PrivateXmlRecord>(&record.value)?;
@@ -104,8 +104,8 @@ fn handle_get(request: &IqRequest<'_>) -> HandlerResult {
         let stored = parse_element(query_result.first());
         let query = ElementBuilder::new("query", ns::PRIVATE);
         let asked = request.payload.children().next().map(ElementRef::to_element);
-        let handler_result = stored.or(asked).map(|element| query.child(element.root()).build());
-        handler_result.map(HandlerResponse::Payload).ok_or_else(|| StanzaCondition::BadRequest.into())
+        let payload = stored.or(asked).map(|element| query.child(element.root()).build());
+        payload.map(HandlerResponse::Payload).ok_or_else(|| StanzaCondition::BadRequest.into())
     };
     query_then(vec![query], next)
 }

@@ -43,24 +43,24 @@ struct VCardRecord {
     xml: String,
 }
 
-/// Asks for the card, and whether a vCard4 has replaced it.
+/// Returns the store queries for the card, and for whether a vCard4 has replaced it.
 pub(crate) fn queries() -> [StoreQuery; 2] {
     [VCARD_RECORD, REPLACED_RECORD].map(|key| StoreQuery::Record { collection: VCARDS, key: key.into() })
 }
 
-/// The answer to the second question.
+/// Parses the result of the second of the `queries`: whether a vCard4 has replaced the card.
 pub(super) fn is_replaced(query_result: Option<&QueryResult>) -> bool {
     matches!(query_result, Some(QueryResult::Record(Some(_))))
 }
 
-/// The answer to the first question.
+/// Parses the result of the first of the `queries`: the card.
 pub(crate) fn parse_vcard(query_result: Option<&QueryResult>) -> Option<Element> {
     let Some(QueryResult::Record(Some(record))) = query_result else { return None };
     let card_record = stored::decode::<VCardRecord>(&record.value)?;
     Element::parse(&card_record.xml, VCARD).ok()
 }
 
-/// The vCard4 has changed, or there is none any more.
+/// Records that the vCard4 has changed, or that there is none any more.
 pub(crate) fn set_replaced(is_there: bool, effects: &mut ListenerEffects<'_>) {
     if is_there {
         effects.put(VCARDS, REPLACED_RECORD, "{}");
@@ -79,7 +79,7 @@ pub(crate) const EXPORTED: ExportStage = ExportStage::Records(VCARDS, |record| {
     Some(vec![(0, TransferRecord::Card(item::serialize_payload(card.root()).into()))])
 });
 
-/// Stores an imported card. Its picture comes as items of the avatar's nodes.
+/// Stores an imported card. Its picture is imported as items of the avatar's nodes.
 pub(super) fn import(xml: &str, effects: &mut ListenerEffects<'_>) -> ImportResult {
     let card = Element::parse(xml, VCARD).map_err(|_| "its XML is invalid")?;
     let mut xml = String::new();
@@ -89,7 +89,7 @@ pub(super) fn import(xml: &str, effects: &mut ListenerEffects<'_>) -> ImportResu
     Ok(())
 }
 
-/// 3.1 and 3.3.
+/// Handles a request for a card (3.1 and 3.3).
 pub(super) fn handle_get(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     if !account.status().exists {
         return Err(StanzaCondition::ServiceUnavailable.into());
@@ -111,7 +111,8 @@ pub(super) fn handle_get(account: &mut PepView<'_>, request: &IqRequest<'_>) -> 
         let is_newer = card.is_none() || is_replaced(query_result.get(1));
         let node = pep::parse_node(query_result.get(2)).filter(|node| is_newer && node.count > 0);
         let Some(node) = node.filter(|node| account.check_access(node, request.from).is_ok()) else {
-            return vcard_response(account, request, card.as_ref().filter(|_| !is_newer), photo.as_ref());
+            let card = if is_newer { None } else { card.as_ref() };
+            return vcard_response(account, request, card, photo.as_ref());
         };
         let next =
             move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
@@ -131,16 +132,16 @@ fn vcard_response(
     photo: Option<&Element>,
 ) -> HandlerResult {
     if card.is_none() && photo.is_none() && !account.sees_presence(request.from) {
-        // The same answer as for an account that does not exist.
+        // The same response as for an account that does not exist.
         return Err(StanzaCondition::ServiceUnavailable.into());
     }
-    let vcard_response = ElementBuilder::new("vCard", VCARD);
+    let builder = ElementBuilder::new("vCard", VCARD);
     let fields = card.into_iter().flat_map(Element::children);
-    let vcard_response = fields
+    let builder = fields
         .filter(|field| photo.is_none() || field.name() != "PHOTO")
-        .fold(vcard_response, ElementBuilder::child);
-    let vcard_response = photo.into_iter().map(Element::root).fold(vcard_response, ElementBuilder::child);
-    Ok(HandlerResponse::Payload(vcard_response.build()))
+        .fold(builder, ElementBuilder::child);
+    let builder = photo.into_iter().map(Element::root).fold(builder, ElementBuilder::child);
+    Ok(HandlerResponse::Payload(builder.build()))
 }
 
 /// The account's picture, if the sender may read both of its nodes (XEP-0398 7).
@@ -199,8 +200,8 @@ fn store(account: &mut PepView<'_>, request: &IqRequest<'_>, before: Option<&Ele
     if card_photo.as_ref().map(|card_photo| card_photo.hash.as_str()) == account.avatar.as_deref() {
         return store(account, request, "");
     }
-    let publication = |element_ref: &str, id: &str, payload: Element| publish::PublishRequest {
-        node: element_ref.into(),
+    let publication = |node: &str, id: &str, payload: Element| publish::PublishRequest {
+        node: node.into(),
         id: Some(id.into()),
         xml: item::serialize_payload(payload.root()),
         options: None,

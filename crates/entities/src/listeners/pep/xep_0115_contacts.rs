@@ -19,12 +19,12 @@ const CONTACTS_MAX: usize = 2_000;
 const CLIENTS_MAX: usize = 20;
 /// Bytes of a hash and the name of its program. A client with more is not asked, and gets all notifications.
 const HASH_BYTES_MAX: usize = 512;
-/// Questions without an answer. Other clients wait for their turn, and often need no question then, because another
-/// client with the same hash has answered.
+/// Requests in flight. Other clients wait for their turn, and often need no request then, because another client with
+/// the same hash has responded.
 const PENDING_REQUESTS_MAX: usize = 16;
-/// Milliseconds after which a question makes room for another. A later answer has no effect.
+/// Milliseconds after which a request times out and makes room for another. A later response has no effect.
 const RESPONSE_TIMEOUT: u64 = 60_000;
-/// Milliseconds in which a contact's server shows all its clients, after it has shown the first.
+/// Milliseconds within which a contact's server sends the presence of all its clients, after that of the first.
 const SUSPECT_TIMEOUT: u64 = 30_000;
 
 /// The clients of contacts on other servers.
@@ -34,9 +34,9 @@ pub(super) struct ContactClients {
     /// would get nothing.
     contacts: Option<BTreeMap<BareJid, Vec<ContactClient>>>,
     requests: Vec<ContactCapsRequest>,
-    /// The number of the last question.
+    /// The number of the last request.
     last: u64,
-    /// Contacts that have answered after their server was lost, and when their doubted clients count as gone, on the
+    /// Contacts that have responded after their server was lost, and when their suspect clients count as gone, on the
     /// monotonic clock.
     suspect_deadlines: VecDeque<(u64, BareJid)>,
 }
@@ -44,9 +44,9 @@ pub(super) struct ContactClients {
 #[derive(Debug)]
 struct ContactClient {
     jid: Jid,
-    /// The program and the hash in its presence, as the question names them: `NODE#HASH`.
+    /// The software and the hash in its presence, as the request names them: `NODE#HASH`.
     name: Box<str>,
-    /// True if the hash is SHA-1, so that an answer can be checked against it.
+    /// True if the hash is SHA-1, so that a response can be checked against it.
     is_verifiable: bool,
     is_requested: bool,
     /// `None` if they are not known, or not yet.
@@ -55,11 +55,11 @@ struct ContactClient {
     is_new: bool,
     /// The nodes whose last items it has got under an earlier hash.
     served: NotifyInterests,
-    /// True if its server was lost, and has not shown it since.
+    /// True if its server was lost, and has not sent its presence since.
     is_suspect: bool,
 }
 
-/// An open question to a client.
+/// A pending request to a client.
 #[derive(Debug)]
 struct ContactCapsRequest {
     id: Box<str>,
@@ -94,7 +94,7 @@ impl ContactClients {
     /// one notification goes to the contact's bare JID (XEP-0163 4.3.2, 2).
     ///
     /// A client whose interests are not known gets the notification too. 4.3.2 demands nothing for this case. Most
-    /// clients answer within a moment, and would otherwise miss what happens in it.
+    /// clients respond within a moment, and would otherwise miss the events in between.
     pub(super) fn interested(&self, contact: &BareJid, node: &str) -> Option<Vec<Jid>> {
         let clients = self.contacts.as_ref()?.get(contact).filter(|clients| clients.len() < CLIENTS_MAX)?;
         let is_wanted =
@@ -125,7 +125,7 @@ impl ContactClients {
         name.truncate(name.floor_char_boundary(HASH_BYTES_MAX));
         let is_verifiable = attribute("hash") == Some("sha-1");
         let is_suspect = false;
-        // The answer to a probe goes to the client that sent the probe. This is no initial presence (4.3.3, 2).
+        // The response to a probe is sent to the client that sent the probe. This is no initial presence (4.3.3, 2).
         let mut is_new = presence.to().is_none_or(Jid::is_bare);
         let mut served = NotifyInterests::default();
         if let Some(known) = self.find(from) {
@@ -135,8 +135,10 @@ impl ContactClients {
             }
             // It gets the last items of the nodes that it adds.
             is_new = known.is_new || known.interests.is_some();
-            served =
-                known.interests.clone().filter(|_| !known.is_new).unwrap_or_else(|| known.served.clone());
+            served = match &known.interests {
+                Some(interests) if !known.is_new => interests.clone(),
+                _ => known.served.clone(),
+            };
         }
         self.forget(from);
         let Some(contacts) = &mut self.contacts else { return false };
@@ -165,7 +167,8 @@ impl ContactClients {
     /// Forgets a client that is unavailable or has changed. A bare JID stands for all clients of the contact.
     fn forget(&mut self, from: &Jid) {
         self.requests.retain(|request| request.client != *from);
-        let (Some(contacts), contact) = (&mut self.contacts, from.to_bare()) else { return };
+        let Some(contacts) = &mut self.contacts else { return };
+        let contact = from.to_bare();
         if let Some(clients) = contacts.get_mut(&contact) {
             clients.retain(|client| client.jid != *from && !from.is_bare());
             if clients.is_empty() {
@@ -174,11 +177,11 @@ impl ContactClients {
         }
     }
 
-    /// A contact has shown a client. Returns true if others of its clients are doubted, and no end is set for that.
+    /// Sets a deadline for a contact's suspect clients, if it has any and no deadline yet. Returns whether it set one.
     fn set_suspect_deadline(&mut self, now: Now, contact: &BareJid) -> bool {
         let clients = self.contacts.as_ref().and_then(|contacts| contacts.get(contact));
         let is_due = clients.is_some_and(|clients| clients.iter().any(|client| client.is_suspect))
-            && !self.suspect_deadlines.iter().any(|(_, suspect_deadlines)| suspect_deadlines == contact);
+            && !self.suspect_deadlines.iter().any(|(_, other)| other == contact);
         if is_due {
             self.suspect_deadlines.push_back((now.monotonic + SUSPECT_TIMEOUT, contact.clone()));
         }
@@ -196,7 +199,10 @@ impl PepView<'_> {
     /// Handles presence of a contact. If it is on another server, the account finds out what the client wants.
     pub(crate) fn on_contact_presence(&mut self, presence: &Stanza) {
         let now = self.now;
-        let Some(from) = presence.from().filter(|_| self.contact_clients.contacts.is_some()) else { return };
+        if self.contact_clients.contacts.is_none() {
+            return;
+        }
+        let Some(from) = presence.from() else { return };
         if presence.presence_type() == PresenceType::Unavailable {
             if from.is_bare() {
                 // Many clients do not know that this stands for all clients of the contact.
@@ -205,7 +211,8 @@ impl PepView<'_> {
                     self.on_contact_client_lost(client);
                 }
             }
-            return self.contact_clients.forget(from);
+            self.contact_clients.forget(from);
+            return;
         }
         if self.contact_clients.set_suspect_deadline(now, &from.to_bare()) {
             self.out.set_timer(SUSPECT_TIMEOUT, super::SUSPECT_CLIENTS_TIMER);
@@ -218,7 +225,7 @@ impl PepView<'_> {
         }
     }
 
-    /// Clients of contacts whose server was lost, and has not shown them again, are gone.
+    /// Removes the clients of contacts whose server was lost and has not sent their presence again.
     pub(super) fn expire_suspect_clients(&mut self) {
         let now = self.now;
         let is_due = |(at, _): &mut (u64, BareJid)| *at <= now.monotonic;
@@ -235,17 +242,20 @@ impl PepView<'_> {
         self.receive_presence(&bare_presence(PresenceType::Unavailable, client).with_to(self.jid()));
     }
 
-    /// Finds out what a contact's client wants: from other clients with the same hash, or by a question.
+    /// Discovers the interests of a contact's client: from other clients with the same hash, or by a request.
     fn discover_contact_interests(&mut self, jid: &Jid) {
         let now = self.now;
         if !self.sees_presence(jid) {
-            // It gets no notifications. A question would show it that this account is online.
+            // It gets no notifications. A request would reveal that this account is online.
             return;
         }
         let requests = &mut self.contact_clients.requests;
         requests.retain(|request| request.at + RESPONSE_TIMEOUT > now.monotonic);
         let has_room = requests.len() < PENDING_REQUESTS_MAX;
-        let unknown = self.contact_clients.find(jid).filter(|it| it.interests.is_none() && it.is_verifiable);
+        let unknown = self
+            .contact_clients
+            .find(jid)
+            .filter(|client| client.interests.is_none() && client.is_verifiable);
         let hash = unknown.map(|client| client.name.rsplit_once('#').map_or("", |(_, hash)| hash).to_owned());
         let known = hash.and_then(|hash| self.hosts().caps_cache.get(&hash));
         let Some(client) = self.contact_clients.find(jid) else { return };
@@ -269,16 +279,17 @@ impl PepView<'_> {
         }
     }
 
-    /// Handles a contact's answer to such a question. Other answers are ignored. After an error, for example because
-    /// the other server cannot be reached, the client's interests stay unknown.
-    pub(crate) fn on_contact_caps_response(&mut self, answer: &Stanza) {
+    /// Handles a contact's response to a capabilities request. Other responses are ignored. After an error, for example
+    /// because the other server cannot be reached, the client's interests stay unknown.
+    pub(crate) fn on_contact_caps_response(&mut self, response: &Stanza) {
         let requests = &mut self.contact_clients.requests;
         let is_it = |request: &ContactCapsRequest| {
-            answer.id() == Some(&*request.id) && answer.from() == Some(&request.client)
+            response.id() == Some(&*request.id) && response.from() == Some(&request.client)
         };
         let Some(at) = requests.iter().position(is_it) else { return };
         let jid = requests.swap_remove(at).client;
-        let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
+        let is_result = response.iq_type() == IqType::Result;
+        let info = if is_result { response.child("query", ns::DISCO_INFO) } else { None };
         // A client with too many interests gets all notifications.
         if let (Some(info), Some(client)) = (info, self.contact_clients.find(&jid))
             && let (interests, true) = parse_interests(&info)

@@ -1,12 +1,12 @@
 //! XEP-0115 Entity Capabilities, version 1.6.0, of a user's own clients: the nodes in which each is interested. A
 //! client names them by features that end in `+notify` (XEP-0060 9.2).
 //!
-//! A client is asked once for the meaning of its hash. If the answer matches the hash (5.4), it counts for all
+//! A client is asked once for the meaning of its hash. If the response matches the hash (5.4), it counts for all
 //! clients with that hash, else only for this one. Not here: hashes other than SHA-1, which are never shared.
 //!
-//! Until a client has answered, its earlier interests hold, and other notifications wait. Then it gets those that it wants,
-//! and the last items of the nodes that it has added. XEP-0163 4.3.4 asks for these only with the first presence. Other
-//! servers also send them later, and clients that load their modules one by one rely on it.
+//! Until a client has responded, its earlier interests apply, and other notifications are held. Then it gets those that
+//! it wants, and the last items of the nodes that it has added. XEP-0163 4.3.4 asks for these only with the first
+//! presence. Other servers also send them later, and clients that load their modules one by one rely on it.
 
 use super::PepView;
 use crate::hosts::NotifyInterests;
@@ -15,13 +15,13 @@ use crate::user::Resource;
 use crate::xep_0115_caps::{DiscoForm, DiscoIdentity, DiscoInfo, verification_string};
 use std::collections::BTreeSet;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
-use stentor_xmpp::{IqType, Jid, Stanza, ns};
+use stentor_xmpp::{IqType, Stanza, ns};
 
-/// Bytes of the interests of one client, and what each takes besides its name. This is room for about 250 nodes.
+/// Bytes of the interests of one client, and the overhead of each besides its name. This is room for about 250 nodes.
 const INTERESTS_BYTES_MAX: usize = 16 * 1024;
 const INTEREST_BYTES: usize = 32;
-/// Notifications that wait for a client's answer, and their bytes. If there are more, the largest goes, and the client gets
-/// the last items of all its nodes after its answer.
+/// Notifications that are held until a client responds, and their bytes. If there are more, the largest is dropped, and
+/// the client gets the last items of all its nodes after its response.
 const HELD_MAX: usize = 256;
 const HELD_BYTES_MAX: usize = 256 * 1024;
 
@@ -30,14 +30,14 @@ const HELD_BYTES_MAX: usize = 256 * 1024;
 pub(super) struct ClientCapabilities {
     /// The hash in the client's presence.
     hash: Box<str>,
-    /// True if the hash is SHA-1, so that an answer can be checked against it.
+    /// True if the hash is SHA-1, so that a response can be checked against it.
     is_verifiable: bool,
-    /// Its interests. While it is asked, these are its earlier ones, if they were known.
+    /// Its interests. While a request is pending, these are its earlier ones, if they were known.
     interests: Option<NotifyInterests>,
     request: Option<Box<PendingCapsRequest>>,
 }
 
-/// An open question to a client.
+/// A pending request to a client.
 #[derive(Debug, Default)]
 struct PendingCapsRequest {
     id: Box<str>,
@@ -47,12 +47,12 @@ struct PendingCapsRequest {
 }
 
 impl ClientCapabilities {
-    /// True if the client has not answered yet.
+    /// True if the client has not responded yet.
     pub(super) fn is_request_pending(&self) -> bool {
         self.request.is_some()
     }
 
-    /// Keeps a notification that the client did not get, if it has not answered yet.
+    /// Holds a notification that the client did not get, if it has not responded yet.
     pub(super) fn hold(&mut self, node: &str, stanza: &Stanza) {
         let Some(request) = &mut self.request else { return };
         request.held.push((node.into(), stanza.clone()));
@@ -66,7 +66,7 @@ impl ClientCapabilities {
     }
 }
 
-/// What is known of a client, if anything is.
+/// The known capabilities of a client, if any.
 pub(super) fn capabilities(client: &Resource) -> Option<&ClientCapabilities> {
     client.listener_data.states.get()
 }
@@ -91,10 +91,10 @@ impl PepView<'_> {
         };
         if let Some(same) = capabilities(resource).filter(|known| *known.hash == *hash) {
             // The client may have been unavailable meanwhile.
-            let interests = same
-                .interests
-                .clone()
-                .filter(|_| !same.is_request_pending() && !resource.listener_data.is_greeted)?;
+            if same.is_request_pending() || resource.listener_data.is_greeted {
+                return None;
+            }
+            let interests = same.interests.clone()?;
             return self.set_interests(index, interests);
         }
         let client = resource.jid.to_jid();
@@ -102,7 +102,8 @@ impl PepView<'_> {
         let capabilities: &mut ClientCapabilities = self.client_data(index)?.states.entry();
         capabilities.hash = hash.into();
         capabilities.is_verifiable = is_verifiable;
-        if let Some(known) = self.hosts().caps_cache.get(hash).filter(|_| is_verifiable) {
+        let cached = self.hosts().caps_cache.get(hash);
+        if is_verifiable && let Some(known) = cached {
             return self.set_interests(index, known);
         }
         let id = self.next_iq_id(index)?;
@@ -114,13 +115,13 @@ impl PepView<'_> {
         Some(())
     }
 
-    /// The interests of a client are known now. It gets what it has missed.
+    /// Sets the interests of a client, and sends it the notifications that it has missed.
     fn set_interests(&mut self, index: usize, interests: NotifyInterests) -> Option<()> {
         let capabilities = self.capabilities(index)?;
         let before = capabilities.interests.replace(interests.clone());
         let PendingCapsRequest { held, has_overflowed, .. } =
             *capabilities.request.take().unwrap_or_default();
-        let client = self.clients().get(index).filter(|it| it.presence.is_some())?.jid.to_jid();
+        let client = self.clients().get(index).filter(|resource| resource.presence.is_some())?.jid.to_jid();
         let needs_all = !std::mem::replace(&mut self.client_data(index)?.is_greeted, true) || has_overflowed;
         let mut had = Vec::new();
         for (node, mut stanza) in held.into_iter().filter(|(node, _)| wants(&interests, node)) {
@@ -128,8 +129,9 @@ impl PepView<'_> {
             self.deliver(index, &stanza);
             let has_item =
                 stanza.child("event", ns::PUBSUB_EVENT).is_some_and(|event| event::has_item(&event));
-            let sender = stanza.from().map(Jid::to_bare).filter(|_| has_item && !has_overflowed);
-            had.extend(sender.zip(Some(node)));
+            if has_item && !has_overflowed {
+                had.extend(stanza.from().map(|from| (from.to_bare(), node)));
+            }
         }
         // Without earlier interests, the client has got its last items from the previous user.
         let is_new = |node: &&str| needs_all || before.as_ref().is_some_and(|before| !wants(before, node));
@@ -138,12 +140,14 @@ impl PepView<'_> {
         Some(())
     }
 
-    /// Handles a client's answer to a request of the server.
-    pub(super) fn on_caps_response(&mut self, index: usize, answer: &Stanza) -> Option<()> {
+    /// Handles a client's response to a request of the server.
+    pub(super) fn on_caps_response(&mut self, index: usize, response: &Stanza) -> Option<()> {
         let resource = self.clients().get(index)?;
-        let known = capabilities(resource)
-            .filter(|it| it.request.as_ref().is_some_and(|it| answer.id() == Some(&it.id)))?;
-        let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
+        let known = capabilities(resource).filter(|known| {
+            known.request.as_ref().is_some_and(|request| response.id() == Some(&request.id))
+        })?;
+        let is_result = response.iq_type() == IqType::Result;
+        let info = if is_result { response.child("query", ns::DISCO_INFO) } else { None };
         let (interests, is_whole) = info.as_ref().map_or((NotifyInterests::default(), true), parse_interests);
         if !is_whole {
             let text = format!(
@@ -157,8 +161,8 @@ impl PepView<'_> {
         self.set_interests(index, interests)
     }
 
-    /// The nodes in which the client is interested, if they are known. If this user has not asked since it was
-    /// loaded, it asks.
+    /// The nodes in which the client is interested, if they are known. Requests them if this user entity has not done
+    /// so since it was loaded.
     pub(super) fn interests(&mut self, index: usize) -> Option<NotifyInterests> {
         if self.capabilities(index).is_none() {
             self.discover_interests(index);
@@ -185,7 +189,7 @@ pub(super) fn parse_interests(info: &Element) -> (NotifyInterests, bool) {
     (nodes.into_iter().map(Into::into).collect(), bytes <= INTERESTS_BYTES_MAX)
 }
 
-/// The hash of an answer; `None` if the answer is ill-formed (5.4, 3).
+/// The hash of a response; `None` if the response is ill-formed (5.4, 3).
 pub(super) fn caps_hash(info: &Element) -> Option<String> {
     let mut read = DiscoInfo::default();
     let texts: Vec<_> =

@@ -80,15 +80,15 @@ const MAPPINGS: &[VCardMapping] = &[
     row("NOTE", "note", &[("", "text", "")]),
 ];
 
-/// The kinds of addresses and numbers in vcard-temp. vCard4 has the same names in small letters.
+/// The kinds of addresses and numbers in vcard-temp. vCard4 has the same names in lower case.
 const TYPES: &[&str] = &["HOME", "WORK", "TEXT", "VOICE", "FAX", "CELL", "VIDEO", "PAGER"];
 
-/// Asks for the last item of the node, if `node` has one.
+/// Returns the store queries for the last item of the node, if `node` has one.
 pub(super) fn query_last(node: Option<&crate::pubsub::model::NodeRecord>) -> Vec<StoreQuery> {
     node.filter(|node| node.count > 0).map(|node| item::query_all(NODE, node.count)).into_iter().collect()
 }
 
-/// The answer to [`query_last`].
+/// Parses the result of [`query_last`].
 pub(super) fn read_last(query_result: Vec<QueryResult>) -> Option<Element> {
     item::parse_items(NODE, query_result.into_iter().next()).pop()?.1.payload()
 }
@@ -99,15 +99,15 @@ pub(crate) fn publication(card: &Element, before: Option<&Element>) -> PublishRe
     PublishRequest { node: NODE.into(), id: Some(ITEM_ID.into()), xml, options: None }
 }
 
-/// Answers a request for the items of the node. A card that was written in the old form can be read by everybody. So if
+/// Handles a request for the items of the node. A card that was written in the old form can be read by everybody. So if
 /// there is no node, or the sender may not read it, the item is made from that.
 pub(crate) fn items(verb: ElementRef<'_>) -> HandlerResult {
     let verb = verb.to_element();
     let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
         let is_readable = pep::parse_node(query_result.first())
-            .is_some_and(|element_ref| account.check_access(&element_ref, request.from).is_ok());
-        let card = old::parse_vcard(query_result.get(1))
-            .filter(|_| !is_readable && !old::is_replaced(query_result.get(2)));
+            .is_some_and(|node| account.check_access(&node, request.from).is_ok());
+        let card = old::parse_vcard(query_result.get(1));
+        let card = if is_readable || old::is_replaced(query_result.get(2)) { None } else { card };
         let mut ids = verb.children().filter_map(|item| item.attribute("id")).peekable();
         match card {
             Some(card) if ids.peek().is_none() || ids.any(|id| id == ITEM_ID) => {
@@ -122,7 +122,7 @@ pub(crate) fn items(verb: ElementRef<'_>) -> HandlerResult {
     query_then(vec![pep::query(NODE), card, is_replaced], next)
 }
 
-/// The card as vCard4. What only `before` can express stays: the card as it was stored in the new form.
+/// Converts the card to vCard4. Keeps the content that only `before`, the stored vCard4, can express.
 fn to_vcard4(card: &Element, before: Option<&Element>) -> Element {
     let mut all = merge_elements(card, before, element_to_vcard4, element_to_vcard_temp);
     if all.iter().all(|element| element.root().name() != "fn") {
@@ -132,7 +132,7 @@ fn to_vcard4(card: &Element, before: Option<&Element>) -> Element {
     build_card("vcard", VCARD4, &all)
 }
 
-/// The card as vcard-temp. What only `before` can express stays: the card as it was stored in the old form.
+/// Converts the card to vcard-temp. Keeps the content that only `before`, the stored vcard-temp, can express.
 pub(super) fn to_vcard_temp(card: &Element, before: Option<&Element>) -> Element {
     build_card("vCard", VCARD, &merge_elements(card, before, element_to_vcard_temp, element_to_vcard4))
 }
@@ -225,7 +225,9 @@ fn element_to_vcard_temp(new: ElementRef<'_>) -> Option<Element> {
     let mut values = values.filter(|(_, text)| !text.trim().is_empty()).peekable();
     values.peek()?;
     let mut old = ElementBuilder::new(row.names.0, VCARD);
-    if let Some(parameters) = new.child("parameters", VCARD4).filter(|_| row.has_types) {
+    if row.has_types
+        && let Some(parameters) = new.child("parameters", VCARD4)
+    {
         let types = parameters.child("type", VCARD4);
         let types: Vec<String> =
             types.iter().flat_map(|types| types.children()).map(ElementRef::text).collect();

@@ -58,7 +58,7 @@ pub(super) fn record_avatar(account: &mut PepView<'_>, metadata: Option<&Element
     account.change_presence(|presence| add_avatar_hash(hash.as_deref().unwrap_or_default(), presence));
 }
 
-/// Reads what [`record_avatar`] stored.
+/// Parses the record that [`record_avatar`] stored.
 pub(super) fn read_avatar(record: &[u8]) -> Option<Box<str>> {
     let record: serde_json::Value = stored::decode(record)?;
     Some(record.get("hash")?.as_str()?.into())

@@ -36,7 +36,7 @@ pub(crate) fn is_list(element: ElementRef<'_>) -> bool {
     element.is("storage", OLD)
 }
 
-/// Answers a request to private storage with the complete list.
+/// Responds to a request to private storage with the complete list.
 pub(crate) fn for_private_storage() -> HandlerResult {
     with_list(|_, _, list| {
         Ok(HandlerResponse::Payload(
@@ -45,7 +45,7 @@ pub(crate) fn for_private_storage() -> HandlerResult {
     })
 }
 
-/// Answers a request for the items of the node with the complete list.
+/// Responds to a request for the items of the node with the complete list.
 pub(crate) fn as_items() -> HandlerResult {
     with_list(|_, _, list| {
         let items = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", OLD);
@@ -54,8 +54,8 @@ pub(crate) fn as_items() -> HandlerResult {
     })
 }
 
-/// Notifies the user's old clients if the list has changed, because the node did. Then it answers with `response`. An old
-/// client that is not told of a removed room brings it back with the next list that it saves.
+/// Notifies the user's legacy clients if the list has changed, because the node did. Then it returns `response`. A
+/// legacy client that is not notified of a removed room restores it with the next list that it saves.
 pub(crate) fn notify_legacy_clients(
     account: &mut PepView<'_>,
     request: &IqRequest<'_>,
@@ -72,7 +72,7 @@ pub(crate) fn notify_legacy_clients(
     and_then(account, request, next, |_, _, _| Ok(response))
 }
 
-/// Changes a bookmark for the server. One that exists is not replaced. The request must have its turn.
+/// Changes a bookmark for the server. One that exists is not replaced. The request must have exclusive access.
 pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmark) -> HandlerResult {
     let id: Box<str> = room.into();
     let Some(name) = name else { return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true) };
@@ -82,7 +82,10 @@ pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmar
         let new = match (item::parse_item(query_result.first()).and_then(|item| item.payload()), old_name) {
             (None, None) => new.attr("autojoin", "true"),
             (Some(old), Some(name)) if old.attribute("name") == Some(&name) => {
-                let new = old.attribute("autojoin").into_iter().fold(new, |new, it| new.attr("autojoin", it));
+                let new = match old.attribute("autojoin") {
+                    Some(autojoin) => new.attr("autojoin", autojoin),
+                    None => new,
+                };
                 old.children().fold(new, ElementBuilder::child)
             }
             _ => return Ok(HandlerResponse::Empty),
@@ -143,8 +146,8 @@ fn copy_common_fields(mut room: ElementBuilder, from: ElementRef<'_>, namespace:
     room
 }
 
-/// Stores a complete list. Changed rooms are published or retracted one by one (5.3.2). The request must have its
-/// turn.
+/// Stores a complete list. Changed rooms are published or retracted one by one (5.3.2). The request must have
+/// exclusive access.
 pub(crate) fn store_list(list: Element, with: BookmarkListCallback) -> HandlerResult {
     let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
         let node = pep::parse_node(query_result.first());

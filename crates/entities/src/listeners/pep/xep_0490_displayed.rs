@@ -16,8 +16,8 @@ pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
 };
 
 impl PepView<'_> {
-    /// Removes the mark from a message of one of the user's clients, and publishes it. The recipient of the message
-    /// does not matter.
+    /// Removes the read marker from a message of one of the user's clients, and publishes it. The recipient of the
+    /// message does not matter.
     pub(crate) fn extract_displayed_marker(&mut self, message: &mut Stanza) {
         let Some(displayed) = message.child("displayed", DISPLAYED) else { return };
         message.remove(|child| child.is("displayed", DISPLAYED));
@@ -25,7 +25,7 @@ impl PepView<'_> {
         let publish = ElementBuilder::new("pubsub", PUBSUB).open("publish", PUBSUB).attr("node", DISPLAYED);
         let item = publish.open("item", PUBSUB).attr("id", chat.as_str()).child(displayed.root());
         let request = Stanza::iq(IqType::Set, "displayed").with(&item.build());
-        // The account sends the request to itself, so no client gets the answer.
+        // The account sends the request to itself, so no client gets the response.
         let request = request.with_from(self.jid()).with_to(self.jid());
         self.handle_iq(RequestOrigin::Server, IqTarget::OwnAccount, &request);
     }

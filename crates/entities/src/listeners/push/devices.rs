@@ -1,5 +1,5 @@
 //! A device belongs to the account that has registered it last. Otherwise the next owner of a phone would see the
-//! messages of the one before. One host keeps the account of each device for all hosts, and tells the earlier one.
+//! previous owner's messages. One host stores the account of each device for all hosts, and notifies the previous one.
 
 use super::PushView;
 use super::xep_0357_push::PushRegistration;
@@ -14,7 +14,7 @@ use stentor_xmpp::{BareJid, Jid};
 
 /// The account of each device, under the device's hash.
 const DEVICES: Collection = Collection("devices");
-/// Devices that the host looks up at once. Mail about others is repeated by its senders.
+/// Devices that the host looks up at once. Senders retransmit their messages about further devices.
 const LOOKUPS_MAX: usize = 100;
 
 /// The hashes of the devices that an account has claimed.
@@ -23,7 +23,7 @@ pub(super) type DeviceClaims = BTreeSet<String>;
 /// A device whose record the host needs.
 #[derive(Debug, Default)]
 pub(super) struct DeviceLookup {
-    /// The accounts whose mail waits for it.
+    /// The accounts whose messages wait for the record.
     senders: Vec<BareJid>,
     is_read: bool,
     owner: Option<String>,
@@ -31,7 +31,7 @@ pub(super) struct DeviceLookup {
 
 impl DeviceLookup {
     pub(super) fn blocks(&self, sender: &Jid) -> bool {
-        !self.is_read && self.senders.iter().any(|it| it.as_str() == sender.bare())
+        !self.is_read && self.senders.iter().any(|waiting| waiting.as_str() == sender.bare())
     }
 }
 
@@ -42,20 +42,24 @@ impl PushRegistration {
 }
 
 impl PushView<'_> {
-    /// Tells the host of the devices that have come or gone since the last call.
+    /// Notifies the host of the devices that were added or removed since the last call.
     pub(super) fn claim_devices(&mut self) {
-        let hashed = self.clients.iter().filter_map(|it| Some((it.device_hash()?, it)));
-        let direct = hashed
-            .filter(|(hash, it)| self.claims.contains(hash) || it.app(self.hosts(), self.jid()).is_some());
-        let devices: BTreeMap<String, u64> = direct.map(|(hash, it)| (hash, it.since)).collect();
+        let hashed = self.clients.iter().filter_map(|client| Some((client.device_hash()?, client)));
+        let direct = hashed.filter(|(hash, client)| {
+            self.claims.contains(hash) || client.app(self.hosts(), self.jid()).is_some()
+        });
+        let devices: BTreeMap<String, u64> = direct.map(|(hash, client)| (hash, client.since)).collect();
         let host = self
             .hosts()
             .domains
             .configured()
-            .map(|it| &it.host.domain)
+            .map(|entry| &entry.host.domain)
             .min()
-            .and_then(|it| BareJid::parse(it).ok());
-        let Some(host) = host.filter(|_| !devices.keys().eq(&self.claims)) else { return };
+            .and_then(|domain| BareJid::parse(domain).ok());
+        let Some(host) = host else { return };
+        if devices.keys().eq(&self.claims) {
+            return;
+        }
         let own = self.jid().clone();
         let before = std::mem::replace(&mut self.claims, devices.keys().cloned().collect());
         let ended = before.iter().filter(|device| !devices.contains_key(*device));
@@ -64,10 +68,10 @@ impl PushView<'_> {
         let new = new.map(|(device, since)| {
             ClaimPushDevice { device: device.clone(), since: *since }.to_message(&own, &host)
         });
-        self.post(ended.chain(new).map(|character| (EntityKey::User(host.clone()), character)));
+        self.post(ended.chain(new).map(|message| (EntityKey::User(host.clone()), message)));
     }
 
-    /// Decides mail about a device.
+    /// Handles a reliable message about a device.
     pub(super) fn handle_device_message(&mut self, about: PushDeviceMessage, sender: BareJid) -> FilterStep {
         match about {
             PushDeviceMessage::ClaimPushDevice(ClaimPushDevice { device, since }) => {
@@ -79,7 +83,9 @@ impl PushView<'_> {
             // A registration that is newer stays, and claims the device again.
             PushDeviceMessage::PushDeviceTakeover(PushDeviceTakeover { device, since }) => {
                 if self.claims.remove(&device) {
-                    self.clients.retain(|it| it.since > since || it.device_hash().as_ref() != Some(&device));
+                    self.clients.retain(|client| {
+                        client.since > since || client.device_hash().as_ref() != Some(&device)
+                    });
                     self.store_registrations();
                 }
                 FilterStep::CONSUMED
@@ -87,13 +93,13 @@ impl PushView<'_> {
         }
     }
 
-    /// Gives a device to the sender, or takes it back if there is no time of a registration. The mail waits for the record.
+    /// Assigns a device to the sender, or releases it if `since` is `None`. The message waits until the record is read.
     fn change_owner(&mut self, device: String, sender: BareJid, since: Option<u64>) -> FilterStep {
         if !self.lookups.contains_key(&device) && !self.look_up(device.clone()) {
             return FilterStep::Done(ForwardOutcome::Gap);
         }
         let lookup = self.lookups.entry(device.clone()).or_default();
-        lookup.senders.retain(|it| *it != sender);
+        lookup.senders.retain(|waiting| *waiting != sender);
         if !lookup.is_read {
             lookup.senders.push(sender);
             return FilterStep::Done(ForwardOutcome::Deferred);
@@ -101,19 +107,19 @@ impl PushView<'_> {
         let other = lookup.owner.take().filter(|owner| owner != sender.as_str());
         let owner = since.map(|_| sender.to_string()).or_else(|| other.clone());
         lookup.owner.clone_from(&owner);
-        self.lookups.retain(|_, it| !it.senders.is_empty());
+        self.lookups.retain(|_, lookup| !lookup.senders.is_empty());
         match owner {
             Some(owner) => self.out.put(DEVICES, &*device, stored::encode(&owner)),
             None => self.out.delete(DEVICES, &*device),
         }
-        if let Some((since, Ok(earlier))) = since.zip(other.map(|it| BareJid::parse(&it))) {
-            let character = PushDeviceTakeover { device, since }.to_message(self.jid(), &earlier);
-            self.post([(EntityKey::User(earlier), character)]);
+        if let Some((since, Ok(earlier))) = since.zip(other.map(|owner| BareJid::parse(&owner))) {
+            let message = PushDeviceTakeover { device, since }.to_message(self.jid(), &earlier);
+            self.post([(EntityKey::User(earlier), message)]);
         }
         FilterStep::CONSUMED
     }
 
-    /// Asks for a device's record. Returns false if too many questions wait.
+    /// Queries a device's record. Returns false if too many queries are pending.
     fn look_up(&mut self, device: String) -> bool {
         let query = StoreQuery::Record { collection: DEVICES, key: device.as_str().into() };
         self.lookups.len() < LOOKUPS_MAX
@@ -121,7 +127,7 @@ impl PushView<'_> {
                 match (&query_result[..], host.lookups.get_mut(&device)) {
                     ([QueryResult::Record(record)], Some(lookup)) => {
                         lookup.is_read = true;
-                        lookup.owner = record.as_ref().and_then(|it| stored::decode(&it.value));
+                        lookup.owner = record.as_ref().and_then(|record| stored::decode(&record.value));
                     }
                     _ => drop(host.lookups.remove(&device)),
                 }

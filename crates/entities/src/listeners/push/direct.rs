@@ -1,5 +1,5 @@
-//! Notifications to the apps of the settings, which this server sends itself. An app registers as for any service
-//! (XEP-0357), but names its own host. Keys and calls are outside the entity. One call for a client is under way at a time.
+//! Notifications to the configured apps, which this server sends itself. An app registers as for any service
+//! (XEP-0357), but names its own host. Keys and calls are outside the entity. A client has at most one call in flight.
 
 use super::PushView;
 use super::publish::PendingPush;
@@ -18,16 +18,16 @@ use stentor_engine::FormatLevel;
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
-/// Notifications that wait for one client. Then the oldest is dropped: the later ones count its message.
+/// Notifications queued for one client. Beyond that, the oldest is dropped: the later ones count its message.
 const QUEUED_MAX: usize = 10;
-/// Milliseconds after which a call without an answer does not hold up the next.
+/// Milliseconds after which a call without a response no longer blocks the next.
 const CALL_TIMEOUT: u64 = 30_000;
 /// Bytes of a text that are passed on. No service takes more.
 const TEXT_BYTES_MAX: usize = 4_096;
 /// Bytes of the URL of Web Push.
 const URL_BYTES_MAX: usize = 1_000;
 
-/// A notification that waits.
+/// A notification in a client's queue.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct QueuedNotification {
     reason: NotificationKind,
@@ -49,14 +49,15 @@ impl PushRegistration {
     /// The device, if the registration is with the account's own host. Apps of MongooseIM name `pubsub.` and the host.
     pub(super) fn own_device(&self, hosts: &Hosts, account: &BareJid) -> Option<&PushDevice> {
         let is_own = || self.service.strip_prefix("pubsub.").unwrap_or(&self.service) == account.domain();
-        self.device.as_ref().filter(|_| hosts.level >= FormatLevel::V3 && is_own())
+        if hosts.level >= FormatLevel::V3 && is_own() { self.device.as_ref() } else { None }
     }
 
-    /// The app of the settings that the registration is for.
+    /// The configured app that the registration is for.
     pub(super) fn app<'a>(&self, hosts: &'a Hosts, account: &BareJid) -> Option<&'a PushApp> {
         let device = self.own_device(hosts, account)?;
-        let is_allowed =
-            |app: &&PushApp| app.domains.is_empty() || app.domains.iter().any(|it| it == account.domain());
+        let is_allowed = |app: &&PushApp| {
+            app.domains.is_empty() || app.domains.iter().any(|domain| domain == account.domain())
+        };
         let predicate = |app: &&PushApp| match device.get("app") {
             Some(name) => app.name == name,
             None => device.get("service") == Some(app.service),
@@ -64,7 +65,7 @@ impl PushRegistration {
         hosts.push_apps.iter().filter(is_allowed).find(predicate)
     }
 
-    /// Checks a new registration, if it is meant for an app of the settings.
+    /// Checks a new registration, if it is meant for a configured app.
     pub(super) fn check_app(&self, hosts: &Hosts, account: &BareJid) -> Result<(), StanzaError> {
         let Some(device) = self.own_device(hosts, account) else { return Ok(()) };
         let is_url = |url: &str| {
@@ -99,7 +100,10 @@ impl PushRegistration {
 /// The id that the account's archive, or the room's, has given a message.
 fn archive_id(own: &BareJid, message: &Stanza) -> Option<String> {
     let is_of_room = message.message_type() == MessageType::Groupchat;
-    let archive = message.from().filter(|_| is_of_room).map_or(own.as_str(), |room| room.bare());
+    let archive = match message.from() {
+        Some(room) if is_of_room => room.bare(),
+        _ => own.as_str(),
+    };
     let ids = message.children().filter(|child| child.is("stanza-id", ns::STANZA_IDS));
     let id = ids.map(|child| message.element(child)).find(|id| id.attribute("by") == Some(archive))?;
     Some(id.attribute("id")?.chars().take(64).collect())
@@ -107,30 +111,32 @@ fn archive_id(own: &BareJid, message: &Stanza) -> Option<String> {
 
 impl PushView<'_> {
     pub(super) fn app_for(&self, number: u8) -> Option<&PushApp> {
-        self.clients.iter().find(|it| it.number == number)?.app(self.hosts(), self.jid())
+        self.clients.iter().find(|client| client.number == number)?.app(self.hosts(), self.jid())
     }
 
     pub(super) fn all_registered(&self) -> AppRegistrationList {
         AppRegistrationList(
             self.clients
                 .iter()
-                .filter_map(|it| Some(it.registered(it.app(self.hosts(), self.jid())?)))
+                .filter_map(|client| Some(client.registered(client.app(self.hosts(), self.jid())?)))
                 .collect(),
         )
     }
 
-    /// Adds the notification for a stanza, and sends it unless a call is under way.
+    /// Queues the notification for a stanza, and sends it unless a call is in flight.
     pub(super) fn notify_app(&mut self, at: u64, number: u8, reason: NotificationKind, stanza: &Stanza) {
         let id = archive_id(self.jid(), stanza);
-        let has_content = self.app_for(number).is_some_and(|it| it.has_content);
+        let has_content = self.app_for(number).is_some_and(|app| app.has_content);
         let is_of_room =
             stanza.message_type() == MessageType::Groupchat || stanza.has_child("x", ns::MUC_USER);
-        let sender =
-            stanza.from().filter(|_| has_content).map(|it| if is_of_room { it.as_str() } else { it.bare() });
-        let mut text = readable_text(stanza).filter(|_| has_content);
-        text.iter_mut().for_each(|text| text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX)));
+        let from = if has_content { stanza.from() } else { None };
+        let sender = from.map(|from| if is_of_room { from.as_str() } else { from.bare() });
+        let mut text = if has_content { readable_text(stanza) } else { None };
+        if let Some(text) = &mut text {
+            text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+        }
         let Some(client) = self.client(number) else { return };
-        // A subscriber who is in the room hears of a message twice.
+        // A subscriber who is in the room receives a message twice.
         if id.is_some() && std::mem::replace(&mut client.last_id, id.clone()) == id {
             return;
         }
@@ -144,7 +150,7 @@ impl PushView<'_> {
         }
     }
 
-    /// Begins the call for the first notification that waits.
+    /// Begins the call for the first queued notification.
     pub(super) fn call_app(&mut self, at: u64, number: u8) {
         if let Some(client) = self.client(number) {
             client.busy_until = at + CALL_TIMEOUT;
@@ -155,12 +161,12 @@ impl PushView<'_> {
         }
     }
 
-    /// Makes that call, with the number of unread messages.
+    /// Makes the call for the first queued notification, with the number of unread messages.
     pub(super) fn call_with_count(&mut self, number: u8, message_count: Option<u64>) {
-        let client = self.clients.iter().find(|it| it.number == number && it.pending.is_some());
+        let client = self.clients.iter().find(|client| client.number == number && client.pending.is_some());
         let Some((client, app)) = client.zip(self.app_for(number)) else { return };
         let first = client.waiting.first().cloned();
-        let kind = match first.as_ref().map(|it| it.reason) {
+        let kind = match first.as_ref().map(|first| first.reason) {
             Some(NotificationKind::Call)
                 if client.pending.is_some_and(|pending| pending.reason == Some(NotificationKind::Call)) =>
             {
@@ -171,7 +177,7 @@ impl PushView<'_> {
             None => "connect",
         };
         let (id, last_message_sender, last_message_body) =
-            first.map_or((None, None, None), |it| (it.id, it.sender, it.text));
+            first.map_or((None, None, None), |first| (first.id, first.sender, first.text));
         let kind = kind.to_owned();
         let account = self.jid().to_string();
         let notification =
@@ -180,27 +186,29 @@ impl PushView<'_> {
         self.out.call(call);
     }
 
-    /// Handles a service's answer. It does not count for a registration that is newer than the call.
+    /// Handles a service's response. It does not count for a registration that is newer than the call.
     pub(super) fn on_app_response(
         &mut self,
         at: u64,
         PushResponse { request, verdict, answer }: PushResponse,
     ) {
-        let is_called =
-            |it: &PushRegistration| it.since == request.to.since && *it.resource == *request.to.resource;
-        let Some(client) = self.clients.iter_mut().find(|it| is_called(it)) else { return };
+        let is_called = |client: &PushRegistration| {
+            client.since == request.to.since && *client.resource == *request.to.resource
+        };
+        let Some(client) = self.clients.iter_mut().find(|client| is_called(client)) else { return };
         let number = client.number;
         let pending = client.pending;
         client.busy_until = 0;
         match verdict {
-            PushVerdict::Gone => self.clients.retain(|it| it.number != number),
+            PushVerdict::Gone => self.clients.retain(|client| client.number != number),
             PushVerdict::Accepted => {
                 client.record_success(at);
                 if client.waiting.first().is_some_and(|first| first.id == request.notification.id) {
                     client.waiting.remove(0);
                 }
-                if let Some(next) = client.waiting.first().map(|it| it.reason) {
-                    return self.publish_push(at, number, PendingPush::new(Some(next)));
+                if let Some(next) = client.waiting.first().map(|next| next.reason) {
+                    self.publish_push(at, number, PendingPush::new(Some(next)));
+                    return;
                 }
             }
             PushVerdict::Later(_) | PushVerdict::Misconfigured => {

@@ -21,7 +21,7 @@ use stentor_transfer::TransferRecord;
 use stentor_xmpp::{Jid, Stanza, ns};
 use xep_0357_push::{PUSH_RECORD, PushRegistration};
 
-/// Timers from here on repeat a notification. Smaller ones are the numbers of clients that have to acknowledge.
+/// Timer ids from here on retry a notification. Smaller ones are the numbers of clients that have to acknowledge.
 const RETRY_TIMER_BASE: u64 = 256;
 
 /// The clients of an account that can be woken.
@@ -30,15 +30,15 @@ pub(crate) struct PushListener {
     clients: Vec<PushRegistration>,
     /// The number of the last timer for a notification.
     timers: u32,
-    /// True if the stored registrations owe a notification.
+    /// True if the stored registrations have a pending notification.
     has_stored_pending: bool,
-    /// The devices of which the host was told.
+    /// The devices that were reported to the host.
     claims: devices::DeviceClaims,
-    /// At that host: the devices whose mail waits.
+    /// Only at that host: the devices whose messages wait for a lookup.
     lookups: BTreeMap<String, devices::DeviceLookup>,
 }
 
-/// An account with these clients.
+/// An account with its push registrations.
 type PushView<'a> = AccountView<'a, PushListener>;
 
 impl AccountListener for PushListener {
@@ -60,7 +60,9 @@ impl AccountListener for PushListener {
                 account.wake_for(entry.at, &message);
             }
             AccountFact::Unread { ticket, count } => {
-                ticket.parse().into_iter().for_each(|it| account.call_with_count(it, count))
+                if let Ok(number) = ticket.parse() {
+                    account.call_with_count(number, count);
+                }
             }
             AccountFact::Removing { .. } => {
                 account.clients.clear();
@@ -70,9 +72,9 @@ impl AccountListener for PushListener {
             AccountFact::ClientAwake(name) => account.record_awake(name),
             AccountFact::ClientExpiring(name) => account.remind(at, name),
             AccountFact::ClientEnded(name) => account.cancel_reminder(name),
-            AccountFact::IqResponse(None, answer) => match PushResponse::from_stanza(answer) {
+            AccountFact::IqResponse(None, response) => match PushResponse::from_stanza(response) {
                 Some(push_response) => account.on_app_response(at, push_response),
-                None => account.on_push_response(at, answer),
+                None => account.on_push_response(at, response),
             },
             AccountFact::EventEnd { is_reattaching: false } => account.update_reminders(at),
             _ => {}
@@ -105,7 +107,7 @@ impl AccountListener for PushListener {
     }
 
     fn waits_for(&self, sender: &Jid) -> bool {
-        self.lookups.values().any(|it| it.blocks(sender))
+        self.lookups.values().any(|lookup| lookup.blocks(sender))
     }
 
     fn on_timer(account: &mut PushView<'_>, timer: u64) {
@@ -128,17 +130,17 @@ impl AccountListener for PushListener {
     }
 
     fn wakeable(&self) -> Vec<WakeableClient<'_>> {
-        let described = self.clients.iter().map(|it| WakeableClient {
-            client: &it.resource,
-            service: &it.service,
-            is_disabled: it.is_off,
-            woken_at: it.woken,
-            last_error: it.answer.as_ref().and_then(|(_, error)| error.as_deref()),
+        let described = self.clients.iter().map(|client| WakeableClient {
+            client: &client.resource,
+            service: &client.service,
+            is_disabled: client.is_off,
+            woken_at: client.woken,
+            last_error: client.answer.as_ref().and_then(|(_, error)| error.as_deref()),
         });
         described.collect()
     }
 
     fn is_idle(&self) -> bool {
-        self.clients.iter().all(|it| it.pending.is_none())
+        self.clients.iter().all(|client| client.pending.is_none())
     }
 }

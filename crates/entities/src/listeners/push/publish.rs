@@ -1,7 +1,7 @@
-//! Publishes notifications to push services, and repeats them until a service accepts (XEP-0357 7).
+//! Publishes notifications to push services, and retries them until a service accepts (XEP-0357 7).
 //!
-//! Services answer with permanent errors also while Apple or Google is unreachable. So each error is followed by
-//! further tries, and only refusals over hours turn a registration off. Even then it is tried once a day (7.1).
+//! Services also return permanent errors while Apple or Google is unreachable. So each error is followed by retries,
+//! and only rejections over hours disable a registration. Even then it is tried once a day (7.1).
 
 use super::PushView;
 use super::xep_0357_push::PushRegistration;
@@ -13,14 +13,14 @@ use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaErro
 
 /// The prefix of the ids of publications.
 const ID_PREFIX: &str = "push-";
-/// Milliseconds after an error until the second try. The time doubles with each try. Without an answer, it is twice
+/// Milliseconds after an error until the second try. The time doubles with each try. Without a response, it is twice
 /// as long.
 const RETRY_DELAY: u64 = 30_000;
 /// Tries for one notification. They take one or two hours. The next message starts again.
 const ATTEMPTS_MAX: u8 = 8;
-/// Permanent refusals in a row that turn a registration off, and the milliseconds that they must span.
+/// Consecutive permanent rejections that disable a registration, and the milliseconds that they must span.
 const REJECTIONS_MAX: (u8, u64) = (3, 6 * 3_600_000);
-/// Milliseconds after its last refusal until a registration that is off is tried again.
+/// Milliseconds after its last rejection until a disabled registration is tried again.
 const DISABLED_RETRY_INTERVAL: u64 = 24 * 3_600_000;
 
 /// A notification that the service has not accepted yet.
@@ -67,12 +67,12 @@ impl PushView<'_> {
             self.call_app(at, number);
         } else if let Some(to) = publication.to().filter(|to| self.hosts().entity_of(to).is_some()) {
             self.send_copy(&publication, to.clone());
-        } else if let Some(answer) = publication.error_reply(StanzaCondition::RemoteServerNotFound.into()) {
-            self.on_push_response(at, &answer);
+        } else if let Some(reply) = publication.error_reply(StanzaCondition::RemoteServerNotFound.into()) {
+            self.on_push_response(at, &reply);
         }
     }
 
-    /// Sets the timer for the next try of the notification that is owed to this client.
+    /// Sets the timer for the next try of this client's pending notification.
     pub(super) fn schedule_retry(&mut self, number: u8, after: u64) {
         let timer = self.timers.wrapping_add(1);
         self.timers = timer;
@@ -82,7 +82,7 @@ impl PushView<'_> {
         }
     }
 
-    /// The timer with this number has run out. Publishes its notification, if that is still owed.
+    /// Handles the retry timer with this number. Publishes its notification, if that is still pending.
     pub(super) fn retry_push(&mut self, at: u64, timer: u32) {
         let is_due =
             |client: &&PushRegistration| client.pending.is_some_and(|pending| pending.timer == Some(timer));
@@ -90,9 +90,12 @@ impl PushView<'_> {
         let (push, resources, out) = self.split();
         let Some(client) = push.client(number) else { return };
         let Some(mut pending) = client.pending.take() else { return };
-        let is_connected = resources.iter().any(|it| it.name() == &*client.resource && it.session.is_some());
+        let is_connected = resources
+            .iter()
+            .any(|resource| resource.name() == &*client.resource && resource.session.is_some());
         if pending.reason.is_none() && is_connected {
-            return self.store_registrations();
+            self.store_registrations();
+            return;
         }
         if pending.tries >= ATTEMPTS_MAX {
             client.waiting.clear();
@@ -100,7 +103,8 @@ impl PushView<'_> {
             out.limit_reached(format!(
                 "The push service {service} has not accepted a notification in {ATTEMPTS_MAX} tries."
             ));
-            return self.store_registrations();
+            self.store_registrations();
+            return;
         }
         if pending.reason == Some(NotificationKind::Call) {
             // The caller has given up by now.
@@ -109,7 +113,7 @@ impl PushView<'_> {
         self.publish_push(at, number, pending);
     }
 
-    /// Handles a service's answer to a publication (7.1).
+    /// Handles a service's response to a publication (7.1).
     pub(crate) fn on_push_response(&mut self, at: u64, stanza: &Stanza) {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse().ok());
         let Some(client) = number.and_then(|number| self.client(number)) else { return };
@@ -124,14 +128,15 @@ impl PushView<'_> {
                 &stanza.error().unwrap_or_else(|| StanzaCondition::UndefinedCondition.into()),
             );
         }
-        if let (number, Some(pending)) = (client.number, client.pending) {
+        let number = client.number;
+        if let Some(pending) = client.pending {
             self.schedule_retry(number, pending.retry_delay());
         }
         self.store_registrations();
     }
 }
 
-/// True if the refusal of a service is permanent. An unreachable service is not a permanent refusal.
+/// True if a service's rejection is permanent. An unreachable service is not a permanent rejection.
 fn is_permanent(error: &StanzaError) -> bool {
     use StanzaCondition::{
         InternalServerError, RecipientUnavailable, RemoteServerNotFound, RemoteServerTimeout,

@@ -19,7 +19,8 @@ const RECONNECT_GRACE: u64 = 10_000;
 /// True if the resource is in a room, and stays there while its client sleeps.
 fn is_in_rooms(resource: &Resource) -> bool {
     let mut directed = resource.directed.iter().flat_map(|directed| directed.iter());
-    resource.management.as_ref().is_some_and(|it| it.is_id_sent) && directed.any(|to| !to.is_bare())
+    resource.management.as_ref().is_some_and(|management| management.is_id_sent)
+        && directed.any(|to| !to.is_bare())
 }
 
 impl PushRegistration {
@@ -35,7 +36,7 @@ impl PushRegistration {
 }
 
 impl PushView<'_> {
-    /// The stream of this resource will end soon, unless its client resumes it.
+    /// Reminds the client of this resource, whose stream will end soon unless it is resumed.
     pub(crate) fn remind(&mut self, at: u64, name: &str) {
         let is_due = |client: &&PushRegistration| &*client.resource == name && client.needs_reminder(at);
         let due: Vec<u8> = self.clients.iter().filter(is_due).map(|client| client.number).collect();
@@ -51,15 +52,15 @@ impl PushView<'_> {
     pub(crate) fn cancel_reminder(&mut self, name: &str) {
         let predicate = |client: &PushRegistration| &*client.resource == name && client.is_in_rooms;
         if self.clients.iter().any(predicate) {
-            for it in self.clients.iter_mut().filter(|it| predicate(it)) {
-                it.is_in_rooms = false;
+            for client in self.clients.iter_mut().filter(|client| predicate(client)) {
+                client.is_in_rooms = false;
             }
             self.store_registrations();
         }
     }
 
-    /// Notes which clients are in rooms, and owes a reminder to those whose streams are lost.
-    /// Continues with notifications that the previous user owed.
+    /// Records which clients are in rooms, and schedules a reminder for those whose streams are lost.
+    /// Resumes the notifications that the previous user entity left pending.
     pub(crate) fn update_reminders(&mut self, at: u64) {
         if self.clients.is_empty() || !self.status().exists {
             return;

@@ -76,7 +76,7 @@ impl PushView<'_> {
             StanzaKind::Iq => true,
             StanzaKind::Presence => false,
         };
-        let named = stanza.to().and_then(Jid::resource).filter(|_| is_for_one);
+        let named = if is_for_one { stanza.to().and_then(Jid::resource) } else { None };
         let mut sleeping = Vec::new();
         let hosts = Arc::clone(self.hosts());
         let own = self.jid().clone();
@@ -100,7 +100,7 @@ impl PushView<'_> {
         self.wake_unless_muted(at, sleeping, vec![stanza.clone()]);
     }
 
-    /// The time in which a client had to acknowledge its messages is over.
+    /// Handles the end of the time in which a client had to acknowledge its messages.
     pub(super) fn on_ack_timeout(&mut self, number: u8) {
         let Some(client) = self.client(number) else { return };
         let Some(mut awaited) = client.awaited.take() else { return };
@@ -120,7 +120,8 @@ impl PushView<'_> {
             return;
         }
         if awaited.stanzas.len() >= UNACKED_CHATS_MAX {
-            return self.wake(self.now.unix, &[number], &awaited.stanzas);
+            self.wake(self.now.unix, &[number], &awaited.stanzas);
+            return;
         }
         self.wake_unless_muted(self.now.unix, vec![number], awaited.stanzas);
     }
@@ -138,11 +139,11 @@ impl PushView<'_> {
             let mut bookmarks =
                 query_result.iter().map(|row| item::parse_item(Some(row)).and_then(|item| item.payload()));
             unmuted.retain(|stanza| {
-                bookmarks.next().flatten().is_none_or(|it| !is_muted(account.jid(), &it, stanza))
+                bookmarks.next().flatten().is_none_or(|bookmark| !is_muted(account.jid(), &bookmark, stanza))
             });
             account.wake(account.now.unix, &asked, &unmuted);
         };
-        // Without bookmarks nothing is muted. If too many questions wait, clients are woken unasked.
+        // Without bookmarks nothing is muted. If too many queries are pending, clients are woken without the check.
         if !self.all_listeners().has_records_in(item::NODES) || !self.query(queries.collect(), then) {
             self.wake(at, &clients, &stanzas);
         }
@@ -150,15 +151,17 @@ impl PushView<'_> {
 
     /// Wakes these clients for these stanzas.
     fn wake(&mut self, at: u64, clients: &[u8], stanzas: &[Stanza]) {
-        let mut reasons: Vec<_> =
-            stanzas.iter().filter_map(|it| Some((notification_kind(self.jid(), it)?, it))).collect();
+        let mut reasons: Vec<_> = stanzas
+            .iter()
+            .filter_map(|stanza| Some((notification_kind(self.jid(), stanza)?, stanza)))
+            .collect();
         reasons.sort_by_key(|(reason, _)| *reason != NotificationKind::Call);
         for number in clients.iter().copied() {
             let app = self.app_for(number).cloned();
             let each = if app.as_ref().is_some_and(|app| app.has_content) { reasons.len() } else { 1 };
             for (reason, stanza) in reasons.iter().copied().take(each) {
-                // The client may have been woken while the store was asked.
-                match self.client(number).is_some_and(|it| it.should_wake(reason, at, app.as_ref())) {
+                // The client may have been woken while the query was in flight.
+                match self.client(number).is_some_and(|client| client.should_wake(reason, at, app.as_ref())) {
                     true if app.is_some() => self.notify_app(at, number, reason, stanza),
                     true => self.publish_push(at, number, PendingPush::new(Some(reason))),
                     false => {}
@@ -167,7 +170,7 @@ impl PushView<'_> {
         }
     }
 
-    /// The client with this resource is awake.
+    /// Records that the client with this resource is awake.
     pub(crate) fn record_awake(&mut self, name: &str) {
         if self.clients.is_empty() {
             return;
@@ -186,7 +189,7 @@ impl PushView<'_> {
 }
 
 impl PushRegistration {
-    /// The client was sent a message. This count of the stream acknowledges it.
+    /// Records that the client was sent a message, which this count of the stream acknowledges.
     fn track_unacked(&mut self, count: StanzaCounter, stanza: &Stanza, effects: &mut ListenerEffects<'_>) {
         let messages = self.awaited.get_or_insert_with(|| {
             effects.set_timer(ACK_TIMEOUT, self.number.into());

@@ -1,9 +1,9 @@
 //! XEP-0357 Push Notifications, version 0.4.1: a client names a service that can wake it. The server publishes there
 //! when something arrives that a person wants to see. The account stores one registration for each client.
-//! [`super::schedule`] decides when to wake a client, and [`crate::stanza::notable`] for which stanzas. [`super::publish`]
-//! speaks with the service, and [`super::direct`] stands in for it with the apps of the settings.
+//! [`super::schedule`] decides when to wake a client, and `notification_kind` for which stanzas. [`super::publish`]
+//! talks to the service, and [`super::direct`] replaces it for the configured apps.
 //!
-//! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
+//! Not here: the notice by which a service withdraws the right to publish (8). Its next rejection has the same effect.
 
 use super::devices::DeviceClaims;
 use super::direct::{QueuedNotification, parse_device};
@@ -31,7 +31,7 @@ pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// The name of the record of all registrations, in the collection `state`.
 pub(super) const PUSH_RECORD: &str = "push";
-/// Registrations of one account. When there are more, the oldest is removed, first of those that are off.
+/// Registrations of one account. When there are more, the oldest is removed, preferably a disabled one.
 const CLIENTS_MAX: usize = 20;
 /// Bytes of the options that a service wants with each publication.
 const OPTIONS_BYTES_MAX: usize = 4 * 1024;
@@ -53,14 +53,14 @@ pub(super) struct PushRegistration {
     pub since: u64,
     /// When the client was woken. `None` if it has come back since.
     pub woken: Option<u64>,
-    /// Permanent refusals of the service in a row.
+    /// Consecutive permanent rejections by the service.
     pub refusals: u8,
-    /// When the first of them came.
+    /// When the first of these rejections was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused_since: Option<u64>,
     /// True if the service has refused for hours. Then it is only tried once a day, and for calls.
     pub is_off: bool,
-    /// When the service last answered, and the error condition, if it was an error.
+    /// When the service last responded, and the error condition, if it was an error.
     pub answer: Option<(u64, Option<Box<str>>)>,
     /// The notification that the service has not accepted yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -78,10 +78,10 @@ pub(super) struct PushRegistration {
     /// The device that the options name.
     #[serde(skip)]
     pub device: Option<PushDevice>,
-    /// For an app of the settings: the notifications that its service has not accepted, the oldest first.
+    /// For a configured app: the notifications that its service has not accepted, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<QueuedNotification>,
-    /// The id of the last such message.
+    /// The id of the last message for which a notification was queued.
     #[serde(skip)]
     pub last_id: Option<String>,
     /// No further call is made before this time.
@@ -131,7 +131,7 @@ pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>
     let node = payload.attribute("node");
     match (payload.name(), request.kind) {
         ("enable", IqType::Set) => {
-            let client = request.origin.client().and_then(|it| account.clients().get(it));
+            let client = request.origin.client().and_then(|index| account.clients().get(index));
             let resource = client.ok_or(StanzaCondition::NotAllowed)?.name().into();
             let options = payload.child("x", ns::DATA_FORMS).map(serialize_payload);
             let node = node.unwrap_or_default();
@@ -180,8 +180,8 @@ impl PushListener {
         let Some(PushRecord { mut clients, claims, .. }) = stored::decode(value) else {
             return Self::default();
         };
-        for it in clients.iter_mut() {
-            it.device = it.options.as_deref().and_then(parse_device);
+        for client in clients.iter_mut() {
+            client.device = client.options.as_deref().and_then(parse_device);
         }
         Self { clients, claims, ..Self::default() }
     }
@@ -227,7 +227,9 @@ impl PushListener {
             }
             if let Some((at, error)) = &client.answer {
                 item = item.attr("answered", at.to_string());
-                item = error.iter().fold(item, |item, error| item.attr("error", &**error));
+                if let Some(error) = error {
+                    item = item.attr("error", &**error);
+                }
             }
             if client.is_off {
                 item = item.attr("off", "true");
@@ -250,7 +252,7 @@ impl PushView<'_> {
         if self.clients.len() >= CLIENTS_MAX {
             return Err(format!("an account can have {CLIENTS_MAX} push registrations"));
         } else if node.len() > NODE_BYTES_MAX
-            || options.as_ref().is_some_and(|it| it.len() > OPTIONS_BYTES_MAX)
+            || options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
         {
             return Err(format!(
                 "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
@@ -270,7 +272,7 @@ impl PushView<'_> {
         Ok(())
     }
 
-    /// Removes the registrations of the resources with such names.
+    /// Removes the registrations whose resource names match `predicate`.
     pub(crate) fn remove_registrations(&mut self, predicate: impl Fn(&str) -> bool) {
         self.clients.retain(|client| !predicate(&client.resource));
         self.store_registrations();
@@ -281,7 +283,7 @@ impl PushView<'_> {
         if !self.claims.is_empty() || !self.hosts().push_apps.is_empty() {
             self.claim_devices();
         }
-        // The next process or member loads an account with this record, and so repeats the notification.
+        // The next process or member loads an account with this record, and so retries the notification.
         let has_stored_pending = self.clients.iter().any(|client| client.pending.is_some());
         if std::mem::replace(&mut self.has_stored_pending, has_stored_pending) != has_stored_pending
             && self.hosts().level >= FormatLevel::V3
@@ -292,7 +294,8 @@ impl PushView<'_> {
             }
         }
         if self.clients.is_empty() {
-            return self.out.delete(STATE, PUSH_RECORD);
+            self.out.delete(STATE, PUSH_RECORD);
+            return;
         }
         let push_record = PushRecord { v: 1, clients: self.clients.clone(), claims: self.claims.clone() };
         self.out.put(STATE, PUSH_RECORD, stored::encode(&push_record));

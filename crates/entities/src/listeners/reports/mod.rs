@@ -1,4 +1,4 @@
-//! The way of a user's report to the list that operators read: the account mails it to its host, which stores it.
+//! Delivers a user's report to the list that operators read: the account sends it to its host, which stores it.
 
 mod nicknames;
 mod xep_0377_reports;
@@ -69,7 +69,10 @@ impl AccountListener for AbuseReportListener {
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
         let predicate = iq_target == IqTarget::Operator && host.jid().local().is_none();
-        let AdminCommand::Dismiss(ids) = predicate.then(|| request.decode().ok())?? else { return None };
+        if !predicate {
+            return None;
+        }
+        let AdminCommand::Dismiss(ids) = request.decode().ok()? else { return None };
         let remove_reports = |host: &mut AbuseReportView<'_>,
                               _: &IqRequest<'_>,
                               query_result: Vec<QueryResult>| {
@@ -106,7 +109,8 @@ impl AbuseReportView<'_> {
         let target = EntityKey::User(host.clone());
         let filed = if self.hour == hour { self.filed } else { 0 };
         if filed >= REPORTS_PER_HOUR_MAX || self.delivery().is_full(&self.hosts().limits, &target) {
-            return self.out.limit_reached("The account reports too fast, so a report is only in the log.");
+            self.out.limit_reached("The account reports too fast, so a report is only in the log.");
+            return;
         }
         self.hour = hour;
         self.filed = filed + 1;

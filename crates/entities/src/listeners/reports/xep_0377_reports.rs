@@ -25,12 +25,12 @@ pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
 const REPORTS_MAX: usize = 10;
 /// Messages that the operator finds in one report. More are only counted.
 const MESSAGES_MAX: usize = 20;
-/// Bytes of the user's comment, and of a short text such as the id of a message. A note takes the place of the rest.
+/// Bytes of the user's comment, and of a short text such as the id of a message. A note replaces the rest.
 const COMMENT_BYTES_MAX: usize = 2_000;
 const WORD_BYTES_MAX: usize = 128;
 
 impl AbuseReportView<'_> {
-    /// Reports the addresses of a blocking request that have a `<report/>`. A mistake in a report never prevents the
+    /// Reports the addresses of a blocking request that have a `<report/>`. An error in a report never prevents the
     /// blocking.
     pub(super) fn report_blocked(&mut self, request: &IqRequest<'_>) {
         let items = request.payload.children().filter(|item| item.is("item", ns::BLOCKING));
@@ -39,12 +39,12 @@ impl AbuseReportView<'_> {
             Some((reported, item.child("report", ns::REPORTING)?))
         });
         for (reported, report) in reports.by_ref().take(REPORTS_MAX) {
-            let read = self.parse_report(&reported, report);
+            let parsed = self.parse_report(&reported, report);
             for contact in self.abuse_contacts() {
-                self.send_to_operator(contact, &format_report(&read));
+                self.send_to_operator(contact, &format_report(&parsed));
             }
-            self.file_report(&read);
-            self.emit(AccountFact::Reported(&read));
+            self.file_report(&parsed);
+            self.emit(AccountFact::Reported(&parsed));
             let reason = match report.attribute("reason") {
                 Some(ns::REPORTING_SPAM) => AbuseReason::Spam,
                 Some(ns::REPORTING_ABUSE) => AbuseReason::Abuse,
@@ -93,7 +93,7 @@ impl AbuseReportView<'_> {
         }
     }
 
-    /// Sends a text to the operator in the server's name. If too many of the user's messages are under way, the report
+    /// Sends a text to the operator in the server's name. If too many of the user's messages are in flight, the report
     /// is only in the log.
     fn send_to_operator(&mut self, to: Jid, text: &str) {
         let Some(target) = self.hosts().entity_of(&to) else { return };
@@ -118,16 +118,16 @@ fn reported_ids(report: ElementRef<'_>) -> impl Iterator<Item = &str> {
 /// A report as text.
 fn format_report(report: &UserReport) -> String {
     let UserReport { reporter, reported, reason, comment, messages, more, .. } = report;
-    let mut format_report = format!("{reporter} blocked and reported {reported}.\nReason: {reason}");
+    let mut text = format!("{reporter} blocked and reported {reported}.\nReason: {reason}");
     if !comment.is_empty() {
-        format_report.push_str("\nComment: ");
-        format_report.push_str(comment);
+        text.push_str("\nComment: ");
+        text.push_str(comment);
     }
     if !messages.is_empty() {
-        format_report.push_str("\nMessages: ");
-        format_report.push_str(&messages.join(", "));
+        text.push_str("\nMessages: ");
+        text.push_str(&messages.join(", "));
     }
-    if *more == 0 { format_report } else { format!("{format_report}, and {more} more") }
+    if *more == 0 { text } else { format!("{text}, and {more} more") }
 }
 
 /// The account in an address such as `xmpp:abuse@example.org`. `None` for other addresses, and for those that ask for

@@ -24,10 +24,10 @@ use stentor_xmpp::{
 
 /// The record with the claims of the token with which the account has last logged in.
 const CLAIMS_RECORD: &str = "claims";
-/// Their size. They travel in the request to enter a room.
+/// The maximum size of the claims. They are sent in the request to enter a room.
 const CLAIMS_BYTES_MAX: usize = 8 * 1024;
 
-/// What scripts have in an account.
+/// The state of scripts in an account.
 #[derive(Default)]
 pub(crate) struct AccountScripts {
     runner: ScriptRunner,
@@ -38,9 +38,9 @@ type AccountScriptsView<'a> = AccountView<'a, AccountScripts>;
 
 impl AccountListener for AccountScripts {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
-        (RECORD_PREFIX, |it, record| it.runner.recover(record)),
-        (CLAIMS_RECORD, |it, record| {
-            it.claims = stored::decode::<[Value; 1]>(record).map(|[it]| it).unwrap_or_default()
+        (RECORD_PREFIX, |scripts, record| scripts.runner.recover(record)),
+        (CLAIMS_RECORD, |scripts, record| {
+            scripts.claims = stored::decode::<[Value; 1]>(record).map(|[claims]| claims).unwrap_or_default()
         }),
     ];
 
@@ -48,13 +48,13 @@ impl AccountListener for AccountScripts {
     fn on_fact(account: &mut AccountScriptsView<'_>, fact: AccountFact<'_>) {
         match fact {
             _ if account.hosts().scripts.is_empty() => {}
-            // Otherwise a script that answers each message would answer its own.
+            // Otherwise a script that responds to each message would respond to its own.
             AccountFact::EventEmitted(change)
                 if change
                     .data
                     .get("from")
                     .and_then(Value::as_str)
-                    .is_some_and(|it| account.hosts().serves(it)) => {}
+                    .is_some_and(|from| account.hosts().serves(from)) => {}
             AccountFact::EventEmitted(change) => {
                 let predicate = |script: &Script| script.manifest.events.contains(&change.kind);
                 if account.hosts().scripts.iter().any(|script| predicate(script)) {
@@ -65,8 +65,8 @@ impl AccountListener for AccountScripts {
                 }
             }
             AccountFact::EventEnd { .. } if account.runner.needs_alarm() => {
-                let (runner, to) = account.runner_and_writer();
-                runner.set_alarm(to);
+                let (runner, writer) = account.runner_and_writer();
+                runner.set_alarm(writer);
             }
             _ => {}
         }
@@ -81,7 +81,7 @@ impl AccountListener for AccountScripts {
         if !account.has_hook(ScriptHook::Sent) || message.is_error() {
             return FilterVerdict::Pass;
         }
-        // A message that comes again must not have been counted, or have caused an action.
+        // A message that will be retransmitted must not have been counted, or have caused an action.
         if may_repeat {
             let error = StanzaError::new(StanzaCondition::ResourceConstraint);
             return FilterVerdict::Reject(error.with_text("Too many errors wait for your acknowledgement."));
@@ -109,7 +109,7 @@ impl AccountListener for AccountScripts {
         match filter_stage {
             FilterStage::First if stanza.kind() == StanzaKind::Iq && ScriptServiceResponse::is_in(stanza) => {
                 let waited = ScriptServiceResponse::from_stanza(stanza)
-                    .and_then(|answer| account.runner.on_response(answer));
+                    .and_then(|response| account.runner.on_response(response));
                 account.resume_request(waited);
                 FilterStep::CONSUMED
             }
@@ -151,25 +151,26 @@ impl AccountListener for AccountScripts {
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
         let namespace = request.payload.namespace();
-        let is_declared =
-            || account.hosts().script_namespaces(account.jid().domain()).any(|it| it == namespace);
-        let predicate = match iq_target {
+        let is_declared = || {
+            account.hosts().script_namespaces(account.jid().domain()).any(|declared| declared == namespace)
+        };
+        let is_handled = match iq_target {
             IqTarget::Operator => namespace == LoginClaims::NAMESPACE,
             IqTarget::OwnAccount | IqTarget::Server => request.origin.client().is_some() && is_declared(),
             IqTarget::Account | IqTarget::Uploads | IqTarget::Proxy => false,
         };
-        predicate.then(|| account.run_request_hook(request.stanza))
+        is_handled.then(|| account.run_request_hook(request.stanza))
     }
 
     fn on_timer(account: &mut AccountScriptsView<'_>, number: u64) {
         let hosts = Arc::clone(account.hosts());
-        let (runner, to) = account.runner_and_writer();
-        let (timers, waited) = runner.on_timer(&hosts, number, to);
+        let (runner, writer) = account.runner_and_writer();
+        let (timers, waited) = runner.on_timer(&hosts, number, writer);
         account.resume_request(waited);
         for timer in timers {
             let event = json!({ "type": "timer", "name": timer.name, "data": timer.value, "account": account.jid().as_str() });
             account.run(HookInvocation {
-                predicate: &|it| it.name == timer.script,
+                predicate: &|script| script.name == timer.script,
                 ..HookInvocation::new(&[ScriptHook::Event], None, event)
             });
         }
@@ -201,11 +202,11 @@ impl<'a> AccountScriptsView<'a> {
         let jid = self.jid().clone();
         // The next person with this name must inherit nothing.
         let exists = self.status().exists || jid.local().is_none();
-        let (runner, to) = self.runner_and_writer();
-        let mut decision = runner.run(&hosts, &jid, invocation, to);
+        let (runner, writer) = self.runner_and_writer();
+        let mut decision = runner.run(&hosts, &jid, invocation, writer);
         if exists {
-            let (runner, to) = self.runner_and_writer();
-            runner.store(std::mem::take(&mut decision.changes), to);
+            let (runner, writer) = self.runner_and_writer();
+            runner.store(std::mem::take(&mut decision.changes), writer);
         }
         for action in std::mem::take(&mut decision.actions) {
             self.emit_event(action);
@@ -213,7 +214,7 @@ impl<'a> AccountScriptsView<'a> {
         decision
     }
 
-    /// Those of an earlier provider do not count.
+    /// The claims of the last login. Those of an earlier provider do not count.
     fn claims(&self) -> Option<&Value> {
         let has_provider = self.hosts().get(self.jid().domain()).is_some_and(|host| host.has_provider);
         Some(&self.claims).filter(|claims| has_provider && !claims.is_null())
@@ -227,11 +228,11 @@ impl<'a> AccountScriptsView<'a> {
             "age": self.now.unix.saturating_sub(self.created()) / 1_000,
             "groups": self.all_listeners().groups(),
             "claims": self.claims(),
-            "is_contact": contact.is_some_and(|it| it.subscription.state.is_to() || it.subscription.state.is_from()),
+            "is_contact": contact.is_some_and(|item| item.subscription.state.is_to() || item.subscription.state.is_from()),
         })
     }
 
-    /// True for what other people send to the account. Rooms have their own hooks.
+    /// True for content that other people send to the account. Rooms have their own hooks.
     fn is_for_scripts(&self, stanza: &Stanza) -> bool {
         let is_content = match stanza.kind() {
             StanzaKind::Message => {
@@ -262,7 +263,7 @@ impl<'a> AccountScriptsView<'a> {
                 )
             }
             Some(ScriptHookRequest::LoginCheck(LoginCheck { account, address, mechanism })) => {
-                let is_guest = BareJid::parse(&account).is_ok_and(|it| is_guest(&it));
+                let is_guest = BareJid::parse(&account).is_ok_and(|jid| is_guest(&jid));
                 let age = if is_guest { 0 } else { self.now.unix.saturating_sub(self.created()) / 1_000 };
                 let hook_context = json!({
                     "account": account, "address": address, "mechanism": mechanism, "is_guest": is_guest,
@@ -272,8 +273,9 @@ impl<'a> AccountScriptsView<'a> {
             }
             None => (ScriptHook::Request, self.hook_context(None)),
         };
-        let predicate = |it: &Script| {
-            hook != ScriptHook::Request || it.manifest.namespaces.iter().any(|it| it == namespace)
+        let predicate = |script: &Script| {
+            hook != ScriptHook::Request
+                || script.manifest.namespaces.iter().any(|declared| declared == namespace)
         };
         let decision = self.run(HookInvocation {
             predicate: &predicate,
@@ -293,8 +295,8 @@ impl<'a> AccountScriptsView<'a> {
                 self.handle_iq(RequestOrigin::Operator, IqTarget::Operator, &request);
             }
             Some(request) => {
-                let answer = self.run_request_hook(&request);
-                self.respond_later(&request, answer);
+                let result = self.run_request_hook(&request);
+                self.respond_later(&request, result);
             }
             None => {}
         }

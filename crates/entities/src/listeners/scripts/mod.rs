@@ -15,8 +15,8 @@ fn event_argument(event_draft: &EventDraft<'_>) -> Value {
     if let Some(text) = &event_draft.text {
         text.add_to(&mut event);
     }
-    if let Some(it) = event.as_object_mut() {
-        drop(it.insert("type".into(), event_draft.kind.name().into()));
+    if let Some(fields) = event.as_object_mut() {
+        fields.insert("type".into(), event_draft.kind.name().into());
     }
     event
 }

@@ -15,14 +15,15 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use stentor_xmpp::{Jid, Stanza};
 
-/// What scripts have in a room.
+/// The state of scripts in a room.
 #[derive(Default)]
 pub(crate) struct RoomScripts(ScriptRunner);
 
 type RoomScriptsView<'a> = RoomView<'a, RoomScripts>;
 
 impl RoomListener for RoomScripts {
-    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(RECORD_PREFIX, |it, record| it.0.recover(record))];
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
+        &[(RECORD_PREFIX, |scripts, record| scripts.0.recover(record))];
 
     fn on_fact(room: &mut RoomScriptsView<'_>, fact: RoomFact<'_>) {
         match fact {
@@ -37,8 +38,8 @@ impl RoomListener for RoomScripts {
                 }
             }
             RoomFact::EventHandled if room.0.needs_alarm() => {
-                let (runs, to) = room.runner_and_writer();
-                runs.set_alarm(to);
+                let (runs, writer) = room.runner_and_writer();
+                runs.set_alarm(writer);
             }
             _ => {}
         }
@@ -54,7 +55,10 @@ impl RoomListener for RoomScripts {
         } else {
             &[ScriptHook::RoomEnter, ScriptHook::RoomCreate]
         };
-        let Some(from) = request.from().filter(|_| hooks.iter().any(|hook| room.has_hook(*hook))) else {
+        if !hooks.iter().any(|hook| room.has_hook(*hook)) {
+            return FilterVerdict::Pass;
+        }
+        let Some(from) = request.from() else {
             return FilterVerdict::Pass;
         };
         let about = json!({
@@ -63,7 +67,7 @@ impl RoomListener for RoomScripts {
             "nickname": request.to().and_then(Jid::resource),
             "affiliation": room.affiliation_of(from).name(),
             "occupants": room.occupants().len(),
-            "claims": LoginClaims::from_stanza(request).and_then(|it| stored::decode::<Value>(it.json.as_bytes())),
+            "claims": LoginClaims::from_stanza(request).and_then(|claims| stored::decode::<Value>(claims.json.as_bytes())),
         });
         let decision = room.run(HookInvocation::new(hooks, Some(request), about));
         *join_terms = JoinTerms::from_hook_result(&decision.returned).unwrap_or_default();
@@ -71,9 +75,11 @@ impl RoomListener for RoomScripts {
     }
 
     fn filter_message(room: &mut RoomScriptsView<'_>, message: &mut Stanza) -> FilterVerdict {
-        let from = message.from().filter(|_| room.has_hook(ScriptHook::RoomMessage));
-        let speaker = from.and_then(|_| room.sending_occupant(message));
-        let Some((from, speaker)) = from.zip(speaker) else { return FilterVerdict::Pass };
+        if !room.has_hook(ScriptHook::RoomMessage) {
+            return FilterVerdict::Pass;
+        }
+        let Some(from) = message.from() else { return FilterVerdict::Pass };
+        let Some(speaker) = room.sending_occupant(message) else { return FilterVerdict::Pass };
         let about = json!({
             "room": room.jid().as_str(),
             "person": from.bare(),
@@ -89,16 +95,18 @@ impl RoomListener for RoomScripts {
     }
 
     fn intercept(room: &mut RoomScriptsView<'_>, iq: &Stanza) -> bool {
-        ScriptServiceResponse::from_stanza(iq).map(|answer| room.0.on_response(answer)).is_some()
+        let Some(response) = ScriptServiceResponse::from_stanza(iq) else { return false };
+        room.0.on_response(response);
+        true
     }
 
     fn on_timer(room: &mut RoomScriptsView<'_>, number: u64) {
         let hosts = Arc::clone(room.hosts());
-        let (runs, to) = room.runner_and_writer();
-        for timer in runs.on_timer(&hosts, number, to).0 {
+        let (runs, writer) = room.runner_and_writer();
+        for timer in runs.on_timer(&hosts, number, writer).0 {
             let event = json!({ "type": "timer", "name": timer.name, "data": timer.value, "room": room.jid().as_str() });
             room.run(HookInvocation {
-                predicate: &|it| it.name == timer.script,
+                predicate: &|script| script.name == timer.script,
                 ..HookInvocation::new(&[ScriptHook::Event], None, event)
             });
         }
@@ -128,12 +136,12 @@ impl<'a> RoomScriptsView<'a> {
         let hosts = Arc::clone(self.hosts());
         let jid = self.jid().clone();
         let is_request = invocation.stanza.is_some();
-        let (runs, to) = self.runner_and_writer();
-        let mut decision = runs.run(&hosts, &jid, invocation, to);
+        let (runs, writer) = self.runner_and_writer();
+        let mut decision = runs.run(&hosts, &jid, invocation, writer);
         // A room that is not about to be created keeps nothing.
         if self.lifecycle().exists() || is_request && matches!(decision.verdict, FilterVerdict::Pass) {
-            let (runs, to) = self.runner_and_writer();
-            runs.store(std::mem::take(&mut decision.changes), to);
+            let (runs, writer) = self.runner_and_writer();
+            runs.store(std::mem::take(&mut decision.changes), writer);
         }
         for action in std::mem::take(&mut decision.actions) {
             self.emit_event(action);

@@ -1,4 +1,4 @@
-//! The account's side: it keeps its subscriptions, and takes the notices of their rooms.
+//! The account's side: it stores its subscriptions, and handles the notices of their rooms.
 
 use super::delivery::SubscriptionPage;
 use super::mucsub::{self, MucSubNode};
@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use stentor_engine::{EntityKey, LogId, QueryResult, RoomCursors, StoreQuery};
 use stentor_xmpp::{BareJid, IqType, Jid, PresenceType, Stanza, StanzaKind, ns};
 
-/// The beginning of the name of each subscription's record.
+/// The prefix of the name of each subscription's record.
 const SUBSCRIPTION_PREFIX: &str = "subscription ";
 /// Subscriptions of one account.
 const SUBSCRIPTIONS_MAX: usize = 1_000;
@@ -43,9 +43,12 @@ pub(crate) struct AccountMucSub {
 pub(super) type AccountMucSubView<'a> = AccountView<'a, AccountMucSub>;
 
 impl AccountListener for AccountMucSub {
-    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(SUBSCRIPTION_PREFIX, |it, record| {
-        it.all.extend(stored::decode::<RoomSubscription>(record).map(|one| (one.room.as_str().into(), one)));
-        it.is_due = true;
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(SUBSCRIPTION_PREFIX, |state, record| {
+        state.all.extend(
+            stored::decode::<RoomSubscription>(record)
+                .map(|subscription| (subscription.room.as_str().into(), subscription)),
+        );
+        state.is_due = true;
     })];
 
     #[inline]
@@ -70,7 +73,7 @@ impl AccountListener for AccountMucSub {
         }
     }
 
-    /// Takes a room's notices before the guards do, since a room that the account has blocked would repeat them.
+    /// Handles a room's notices before the guards do, since a room that the account has blocked would retransmit them.
     #[inline]
     fn filter_incoming(
         account: &mut AccountMucSubView<'_>,
@@ -81,8 +84,10 @@ impl AccountListener for AccountMucSub {
         else {
             return FilterStep::Continue;
         };
-        let notice = SubscriberMessage::decode(Some(&stanza.element(child))).filter(|_| !stanza.is_error());
-        if let Some((notice, room)) = notice.zip(stanza.from().map(Jid::to_bare)) {
+        if !stanza.is_error()
+            && let Some(notice) = SubscriberMessage::decode(Some(&stanza.element(child)))
+            && let Some(room) = stanza.from().map(Jid::to_bare)
+        {
             account.handle_notice(notice, room, stanza);
         }
         FilterStep::CONSUMED
@@ -99,11 +104,14 @@ impl AccountListener for AccountMucSub {
         let Some(service) = stanza.to().filter(|to| account.hosts().is_room_service(to.as_str())) else {
             return;
         };
-        let is_there =
-            |it: &&RoomSubscription| it.room.split_once('@').is_some_and(|(_, at)| at == service.as_str());
-        let current = account.all.values().filter(|it| !it.is_over).filter(is_there);
+        let is_there = |subscription: &&RoomSubscription| {
+            subscription.room.split_once('@').is_some_and(|(_, at)| at == service.as_str())
+        };
+        let current = account.all.values().filter(|subscription| !subscription.is_over).filter(is_there);
         let list =
-            mucsub::subscriptions_element(current.map(|it| (Some(&*it.room), &*it.nick, it.log.nodes)));
+            mucsub::subscriptions_element(current.map(|subscription| {
+                (Some(&*subscription.room), &*subscription.nick, subscription.log.nodes)
+            }));
         stanza.remove(|child| child.namespace == ns::MUCSUB);
         stanza.push(&list);
     }
@@ -123,7 +131,7 @@ impl AccountListener for AccountMucSub {
     }
 }
 
-/// Asks for a room's entries behind `after`, up to the last that the account may read.
+/// Returns the store query for a room's entries after `after`, up to the last that the account may read.
 pub(super) fn entries_query(
     room: &BareJid,
     after: u64,
@@ -145,7 +153,7 @@ impl AccountMucSubView<'_> {
 
     fn handle_notice(&mut self, notice: SubscriberMessage, room: BareJid, stanza: &Stanza) {
         let name = room.as_str();
-        let known = self.all.get(room.as_str()).map(|it| it.log);
+        let known = self.all.get(room.as_str()).map(|subscription| subscription.log);
         match (notice, known) {
             (SubscriberMessage::RoomSubscription(new), _) => self.store_subscription(room, new),
             (SubscriberMessage::RoomLogTailNotice(_), None) => {
@@ -167,7 +175,7 @@ impl AccountMucSubView<'_> {
                     self.emit_passed(&log, &by, &stanza);
                 }
             }
-            // The phones are woken first. The room asks again.
+            // The phones are woken first. The room polls again.
             (SubscriberMessage::RoomLogTailNotice(RoomLogTailNotice { id }), Some(log))
                 if id.0 > log.last =>
             {
@@ -184,9 +192,9 @@ impl AccountMucSubView<'_> {
                 self.forward_transient_event(name, stanza)
             }
             (SubscriberMessage::RoomSubscriptionEnd(RoomSubscriptionEnd { last }), Some(_)) => {
-                if let Some(it) = self.all.get_mut(name) {
-                    it.is_over = true;
-                    it.log.last = last.map_or(it.log.position, |last| last.0);
+                if let Some(subscription) = self.all.get_mut(name) {
+                    subscription.is_over = true;
+                    subscription.log.last = last.map_or(subscription.log.position, |last| last.0);
                 }
                 self.record_change(name);
                 self.deliver_room(&room, None);
@@ -197,7 +205,7 @@ impl AccountMucSubView<'_> {
 
     /// Stores a new or changed subscription. One that still has messages to deliver keeps its position.
     fn store_subscription(&mut self, room: BareJid, mut new: RoomSubscription) {
-        let old = self.all.get(room.as_str()).map(|it| it.log);
+        let old = self.all.get(room.as_str()).map(|subscription| subscription.log);
         let is_full = old.is_none() && self.all.len() >= SUBSCRIPTIONS_MAX;
         if is_full {
             self.notify_limit(&format!(
@@ -206,7 +214,8 @@ impl AccountMucSubView<'_> {
         }
         if is_full || !self.status().exists {
             let (room, message) = self.decline(room);
-            return self.out.relay(room, message);
+            self.out.relay(room, message);
+            return;
         }
         if let Some(RoomLogRange { start, position, .. }) = old {
             new.log.start = start;
@@ -229,15 +238,16 @@ impl AccountMucSubView<'_> {
         }
     }
 
-    /// The room's log reaches this far. The room asks until that is stored.
+    /// Records that the room's log reaches `last`. The room polls until that is stored.
     fn advance_log_end(&mut self, room: &str, last: u64) {
-        if let Some(it) = self.all.get_mut(room).filter(|it| it.log.last < last) {
-            it.log.last = last;
+        if let Some(subscription) = self.all.get_mut(room).filter(|subscription| subscription.log.last < last)
+        {
+            subscription.log.last = last;
             self.record_change(room);
         }
     }
 
-    /// Stores the positions soon, and tries again what has failed.
+    /// Sets the timer that stores the positions and retries failed work.
     pub(super) fn set_timer(&mut self) {
         if !std::mem::replace(&mut self.is_timer_set, true) {
             self.out.set_timer(SAVE_DELAY, 0);
@@ -252,24 +262,29 @@ impl AccountMucSubView<'_> {
 
     /// Stores a subscription that has changed. Deletes one that is over and has nothing more to deliver.
     fn save(&mut self, room: &str) {
-        let is_unsaved = self.unsaved.remove(room);
-        let Some(it) = self.all.get(room).filter(|_| is_unsaved) else { return };
+        if !self.unsaved.remove(room) {
+            return;
+        }
+        let Some(subscription) = self.all.get(room) else { return };
         let name = format!("{SUBSCRIPTION_PREFIX}{room}");
-        let record = stored::encode(it);
+        let record = stored::encode(subscription);
         let cursor = RoomCursors::cursor_name(room);
-        if !it.is_over || it.log.position < it.log.last {
-            return self.out.put(STATE, name, record);
+        if !subscription.is_over || subscription.log.position < subscription.log.last {
+            self.out.put(STATE, name, record);
+            return;
         }
         self.all.remove(room);
         self.out.delete(STATE, name);
         for client in 0..self.clients().len() {
-            self.update_client(client, |_, received| {
-                received.as_mut().map(|received| received.end(&cursor)).is_some()
+            self.update_client(client, |_, cursors| {
+                let Some(cursors) = cursors.as_mut() else { return false };
+                cursors.end(&cursor);
+                true
             });
         }
     }
 
-    /// Tells the listeners of a message, so that it wakes phones.
+    /// Notifies the listeners of a message, so that it wakes phones.
     fn emit_passed(&mut self, log: &RoomLogRange, by: &BareJid, message: &Stanza) {
         let is_wanted =
             by != self.jid() && MucSubNode::Messages.is_in(log.nodes) && !self.is_from_blocked(message);
@@ -278,16 +293,14 @@ impl AccountMucSubView<'_> {
         }
     }
 
-    /// The same for the messages up to `last` whose notices were lost.
+    /// Wakes phones for the messages up to `last` whose notices were lost.
     fn wake_for_missed(&mut self, room: &BareJid, log: &RoomLogRange, last: u64) {
         if last <= log.last || self.all_listeners().wakeable().is_empty() {
             return;
         }
-        let (room, log, queries) = (
-            room.clone(),
-            *log,
-            entries_query(room, log.last, &RoomLogRange { last, ..*log }, true, MISSED_MAX),
-        );
+        let queries = entries_query(room, log.last, &RoomLogRange { last, ..*log }, true, MISSED_MAX);
+        let room = room.clone();
+        let log = *log;
         self.query(queries, move |account, query_result| {
             let [QueryResult::Log(query_result)] = &query_result[..] else { return };
             for (room_message, by) in
@@ -303,23 +316,29 @@ impl AccountMucSubView<'_> {
         let mut event = event.clone();
         TransientEventMarker::remove_from(&mut event);
         for index in 0..self.clients().len() {
-            let predicate = self.clients().get(index).is_some_and(|client| {
+            let can_receive = self.clients().get(index).is_some_and(|client| {
                 client.accepts_messages()
                     && client.has_capacity(&self.hosts().limits)
                     && client.occupant_jid(room).is_none()
             });
-            if predicate && !self.is_from_blocked(&event) {
+            if can_receive && !self.is_from_blocked(&event) {
                 self.deliver(index, &event);
             }
         }
     }
 
-    /// A client gets its own presence in a room. Its stay has begun or is about to end, so its cursor has to follow.
+    /// Moves a client's cursor when it gets its own presence in a room, because its occupant session has begun or is
+    /// about to end.
     fn sync_with_session(&mut self, presence: &Stanza) {
         let room = presence.from().filter(|from| self.all.contains_key(from.bare())).map(Jid::to_bare);
-        let Some(room) = room.filter(|_| codes(presence).contains(&110)) else { return };
-        let client =
-            self.clients().iter().position(|it| presence.to().and_then(Jid::resource) == Some(it.name()));
+        let Some(room) = room else { return };
+        if !codes(presence).contains(&110) {
+            return;
+        }
+        let client = self
+            .clients()
+            .iter()
+            .position(|resource| presence.to().and_then(Jid::resource) == Some(resource.name()));
         if let Some(client) = client {
             self.cursor(client, room.as_str(), presence.presence_type() == PresenceType::Available);
             self.is_due = true;

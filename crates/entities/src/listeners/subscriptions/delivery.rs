@@ -2,7 +2,7 @@
 //!
 //! Each client has a *cursor*: the last message that it was sent. Its session knows the cursor too, so it survives a
 //! takeover. A new client begins at the account's *position*, which moves when any client acknowledges. A client that
-//! enters the room gets wrapped messages up to the beginning of its stay, and from there on the cursor follows the stay.
+//! enters the room gets wrapped messages up to the start of its occupant session. From there the cursor follows that.
 
 use super::account::{AccountMucSubView, entries_query};
 use super::mucsub::{self, MucSubNode};
@@ -18,7 +18,7 @@ const PAGE_SIZE: u32 = 100;
 /// Rooms whose logs one account reads at once.
 const CONCURRENT_READS_MAX: usize = 4;
 
-/// All messages that the log has behind `after`, up to `end`.
+/// All messages that the log has after `after`, up to `end`.
 pub(super) struct SubscriptionPage {
     pub after: u64,
     pub messages: Vec<RoomMessage>,
@@ -27,11 +27,11 @@ pub(super) struct SubscriptionPage {
     pub is_live: bool,
 }
 
-/// A client's place in a room's log.
+/// A client's position in a room's log.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct SubscriberCursor {
     at: u64,
-    /// The last message before the client's stay, if it is in the room.
+    /// The last message before the client's occupant session, if it is in the room.
     until: Option<u64>,
 }
 
@@ -42,7 +42,7 @@ impl SubscriberCursor {
     }
 }
 
-/// The client has acknowledged the room's messages up to here. Without stream management, all count that it was sent.
+/// The id up to which the client has acknowledged the room's messages. Without stream management, all sent ones count.
 fn acknowledged(client: &Resource, room: &BareJid, log: &RoomLogRange, cursor: SubscriberCursor) -> u64 {
     let queue = client.management.iter().flat_map(|management| management.queue.iter());
     let positions = queue.filter_map(|pending| RoomCursors::position_in(&pending.bytes));
@@ -54,15 +54,18 @@ fn acknowledged(client: &Resource, room: &BareJid, log: &RoomLogRange, cursor: S
 impl AccountMucSubView<'_> {
     pub(super) fn deliver_all(&mut self) {
         self.is_due = false;
-        let rooms = self.all.keys().filter(|_| !self.clients().is_empty());
+        if self.clients().is_empty() {
+            return;
+        }
+        let rooms = self.all.keys();
         for room in rooms.filter_map(|room| BareJid::parse(room).ok()).collect::<Vec<_>>() {
             self.deliver_room(&room, None);
         }
     }
 
-    /// Hands the clients what they can take of a page, moves the position, and reads on for those that are behind.
+    /// Delivers as much of a page as the clients can take, moves the position, and reads on for those that are behind.
     pub(super) fn deliver_room(&mut self, room: &BareJid, page: Option<&SubscriptionPage>) {
-        let Some(log) = self.all.get(room.as_str()).map(|it| it.log) else { return };
+        let Some(log) = self.all.get(room.as_str()).map(|subscription| subscription.log) else { return };
         let mut position = log.position;
         let mut wanted = None::<u64>;
         for index in 0..self.clients().len() {
@@ -83,8 +86,10 @@ impl AccountMucSubView<'_> {
                 false => self.is_due = true,
             }
         }
-        if let Some(it) = self.all.get_mut(room.as_str()).filter(|_| position > log.position) {
-            it.log.position = position;
+        if position > log.position
+            && let Some(subscription) = self.all.get_mut(room.as_str())
+        {
+            subscription.log.position = position;
             self.mark_unsaved(room.as_str());
             self.set_timer();
         }
@@ -93,7 +98,7 @@ impl AccountMucSubView<'_> {
         }
     }
 
-    /// The cursor of a client that takes the room's messages. With `is_entering`, its stay begins where it is now.
+    /// The cursor of a client that takes the room's messages. With `is_entering`, its occupant session begins now.
     pub(super) fn cursor(&mut self, index: usize, room: &str, is_entering: bool) -> Option<SubscriberCursor> {
         let client = self.clients().get(index)?;
         let log = self.all.get(room)?.log;
@@ -105,9 +110,13 @@ impl AccountMucSubView<'_> {
         let session = line(room).map(|session| session.at);
         let is_served = client.accepts_messages() || session.is_some();
         let before = known.or(is_served.then_some(SubscriberCursor { at: log.position, until: None }))?;
-        let until = session.map(|session| before.until.filter(|_| !is_entering).unwrap_or(session));
+        let until =
+            session.map(|session| if is_entering { session } else { before.until.unwrap_or(session) });
         let at = before.at.max(log.start);
-        let at = session.filter(|_| until <= Some(at)).map_or(at, |session| session.max(at));
+        let at = match session {
+            Some(session) if until <= Some(at) => session.max(at),
+            _ => at,
+        };
         let cursor = SubscriberCursor { at, until };
         if known != Some(cursor) {
             self.set_cursor(index, room, &log, cursor, known.is_none_or(|known| known.until != until));
@@ -115,7 +124,8 @@ impl AccountMucSubView<'_> {
         is_served.then_some(cursor)
     }
 
-    /// The session reads the position from the messages that it writes. It is told only of a cursor that `is_new`.
+    /// Sets a client's cursor. The session is only notified if `is_new`, because it reads the position from the
+    /// messages that it writes.
     fn set_cursor(
         &mut self,
         index: usize,
@@ -125,17 +135,17 @@ impl AccountMucSubView<'_> {
         is_new: bool,
     ) {
         let name = RoomCursors::cursor_name(room);
-        self.update_client(index, |_, received| {
-            let received = received.get_or_insert_default();
+        self.update_client(index, |_, cursors| {
+            let cursors = cursors.get_or_insert_default();
             if is_new {
-                received.begin(&name, cursor.until.map_or(0, |until| until + 1));
+                cursors.begin(&name, cursor.until.map_or(0, |until| until + 1));
             }
-            received.set_last(&name, Some(&log.ids.encode(LogId(cursor.at))));
+            cursors.set_last(&name, Some(&log.ids.encode(LogId(cursor.at))));
             is_new
         });
     }
 
-    /// Delivers the messages of a page behind a client's cursor, while the client keeps up. Returns the last one.
+    /// Delivers the messages of a page after a client's cursor, while the client keeps up. Returns the last one.
     fn deliver_page(
         &mut self,
         index: usize,
@@ -150,18 +160,19 @@ impl AccountMucSubView<'_> {
         let mut due = page
             .messages
             .iter()
-            .filter(|messages| messages.id.0 > cursor.at && messages.id.0 <= limit)
+            .filter(|message| message.id.0 > cursor.at && message.id.0 <= limit)
             .peekable();
         let is_ready = |account: &Self| {
             let client = account.clients().get(index);
-            client.is_some_and(|it| it.session.is_some() && !it.is_behind(&account.hosts().limits))
+            client
+                .is_some_and(|client| client.session.is_some() && !client.is_behind(&account.hosts().limits))
         };
-        while let Some(messages) = due.next_if(|_| is_ready(self)) {
-            has_lost |= messages.after.0 > at;
-            at = messages.id.0;
-            self.wrap_message(room, log, messages, page.is_live)
-                .iter()
-                .for_each(|event| self.deliver(index, event));
+        while let Some(message) = due.next_if(|_| is_ready(self)) {
+            has_lost |= message.after.0 > at;
+            at = message.id.0;
+            if let Some(event) = self.wrap_message(room, log, message, page.is_live) {
+                self.deliver(index, &event);
+            }
         }
         if due.peek().is_none() && at < page.end.min(limit) {
             has_lost = true;
@@ -194,20 +205,22 @@ impl AccountMucSubView<'_> {
         Some(event.with_to(self.jid()))
     }
 
-    /// Reads the page behind `after` in the store, without the room. It has no message before the entry `from`.
+    /// Reads the page after `after` from the store, without the room. It has no message before the entry `from`.
     fn read_page(&mut self, room: BareJid, log: RoomLogRange, after: u64, from: u64) {
         if self.reading.len() >= CONCURRENT_READS_MAX || !self.reading.insert(room.as_str().into()) {
             return;
         }
         self.query(entries_query(&room, from, &log, false, PAGE_SIZE), move |account, query_result| {
             account.reading.remove(room.as_str());
-            let [QueryResult::Log(query_result)] = &query_result[..] else { return account.set_timer() };
-            let messages: Vec<_> = query_result
-                .iter()
-                .filter_map(|row| Some(RoomMessage::from_row(row, &room, &log.ids)?.0))
-                .collect();
-            match query_result.last().filter(|_| query_result.len() == PAGE_SIZE as usize) {
-                // The room's mail stands between its messages.
+            let [QueryResult::Log(rows)] = &query_result[..] else {
+                account.set_timer();
+                return;
+            };
+            let messages: Vec<_> =
+                rows.iter().filter_map(|row| Some(RoomMessage::from_row(row, &room, &log.ids)?.0)).collect();
+            let last_of_full_page = if rows.len() == PAGE_SIZE as usize { rows.last() } else { None };
+            match last_of_full_page {
+                // The room's log also has entries of reliable delivery between its messages.
                 Some(last) if messages.is_empty() => account.read_page(room, log, after, last.id.0),
                 last => {
                     let end = if last.is_some() { 0 } else { log.last };

@@ -56,20 +56,24 @@ pub(super) fn with_events(parent: ElementBuilder, nodes: u16) -> ElementBuilder 
 pub(super) fn subscriptions_element<'a>(
     all: impl Iterator<Item = (Option<&'a str>, &'a str, u16)>,
 ) -> Element {
-    let add = |subscriptions_element: ElementBuilder, (jid, nick, nodes): (Option<&str>, &str, u16)| {
-        let item = jid
-            .iter()
-            .fold(subscriptions_element.open("subscription", ns::MUCSUB), |item, jid| item.attr("jid", jid));
+    let add = |list: ElementBuilder, (jid, nick, nodes): (Option<&str>, &str, u16)| {
+        let mut item = list.open("subscription", ns::MUCSUB);
+        if let Some(jid) = jid {
+            item = item.attr("jid", jid);
+        }
         with_events(item.attr("nick", nick), nodes).close()
     };
     all.fold(ElementBuilder::new("subscriptions", ns::MUCSUB), add).build()
 }
 
-/// An event of a room. Only a message of the log has an id. Sessions read it from this form (`Heard` in `engine`).
+/// An event of a room. Only a message of the log has an id. Sessions read the id from this form (`RoomCursors` in
+/// `engine`).
 pub(super) fn event(room: &BareJid, node: MucSubNode, id: Option<&str>, payload: &Element) -> Stanza {
     let items = ElementBuilder::new("event", ns::PUBSUB_EVENT).open("items", ns::PUBSUB_EVENT);
-    let item = items.attr("node", node.name()).open("item", ns::PUBSUB_EVENT);
-    let item = id.iter().fold(item, |item, id| item.attr("id", id));
+    let mut item = items.attr("node", node.name()).open("item", ns::PUBSUB_EVENT);
+    if let Some(id) = id {
+        item = item.attr("id", id);
+    }
     let mut event = Stanza::message(MessageType::Normal).with_from(room);
     event.set_id(id);
     event.with(&item.child(payload.root()).close().close().build())

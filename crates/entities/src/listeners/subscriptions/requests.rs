@@ -8,10 +8,11 @@ use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, ns};
 
 impl RoomMucSubView<'_> {
-    /// Answers a request of MucSub. Returns false for any other.
+    /// Handles a request of MucSub. Returns false for any other.
     pub(super) fn handle_request(&mut self, request: &Stanza) -> bool {
         let is_to_room = request.to().is_some_and(Jid::is_bare);
-        let payload = request.child_in(ns::MUCSUB).filter(|_| is_to_room).and_then(|_| request.payload());
+        let payload =
+            if is_to_room && request.child_in(ns::MUCSUB).is_some() { request.payload() } else { None };
         let Some((payload, from)) = payload.zip(request.from()) else { return false };
         let iq_response = match (payload.name(), request.iq_type()) {
             (_, IqType::Result | IqType::Error) => return false,
@@ -33,7 +34,7 @@ impl RoomMucSubView<'_> {
     fn is_moderator(&self, who: &Jid) -> bool {
         let occupant = who.to_full().and_then(|client| self.occupants().by_client(&client));
         self.affiliation_of(who) >= RoomAffiliation::Admin
-            || occupant.is_some_and(|it| it.role == OccupantRole::Moderator)
+            || occupant.is_some_and(|occupant| occupant.role == OccupantRole::Moderator)
     }
 
     /// The person whom a request is about. Only a moderator may name another one.
@@ -57,7 +58,8 @@ impl RoomMucSubView<'_> {
             payload.attribute("nick").filter(|nick| !nick.is_empty()).ok_or(StanzaCondition::BadRequest)?;
         let address = self.jid().with_resource(nick).map_err(|_| StanzaCondition::JidMalformed)?;
         self.check_subscriber(&user)?;
-        let (client, password) = match from.to_full().filter(|_| user == from.to_bare()) {
+        let own_client = if user == from.to_bare() { from.to_full() } else { None };
+        let (client, password) = match own_client {
             Some(client) => (client, payload.attribute("password")),
             None if self.is_moderator(from) => (
                 user.with_resource("subscriber").map_err(|_| StanzaCondition::JidMalformed)?,
@@ -78,8 +80,8 @@ impl RoomMucSubView<'_> {
         let nodes = mucsub::parse_nodes(payload);
         let nick = address.resource();
         let is_new = !self.subscribers().all().contains_key(&user);
-        let character = self.subscribe(&user, nick.to_owned(), nodes);
-        self.post([character]);
+        let message = self.subscribe(&user, nick.to_owned(), nodes);
+        self.post([message]);
         if is_new {
             self.publish_subscriber("subscribe", nick);
         }
@@ -95,8 +97,8 @@ impl RoomMucSubView<'_> {
             return Err(StanzaCondition::Forbidden.into());
         }
         let has_addresses = is_moderator || self.config().is_non_anonymous;
-        Ok(IqResponse::Payload(mucsub::subscriptions_element(
-            all.values().map(|it| (has_addresses.then_some(&*it.person), &*it.nick, it.nodes)),
-        )))
+        Ok(IqResponse::Payload(mucsub::subscriptions_element(all.values().map(|subscriber| {
+            (has_addresses.then_some(&*subscriber.person), &*subscriber.nick, subscriber.nodes)
+        }))))
     }
 }

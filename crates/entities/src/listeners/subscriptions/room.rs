@@ -1,5 +1,5 @@
-//! The room's side: it keeps the subscribers, and tells their accounts of each message. A notice may be lost. So a while
-//! later, the room repeats where its log ends, until each account has confirmed that.
+//! The room's side: it stores the subscribers, and notifies their accounts of each message. A notice may be lost. So a
+//! while later, the room polls each account with the end of its log, until the account has confirmed that.
 
 use super::mucsub::{self, MucSubNode};
 use crate::protocol::InternalElement;
@@ -22,12 +22,12 @@ use stentor_xmpp::{
     BareJid, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,
 };
 
-/// The record of [`MucSubProgress`], and the beginning of the name of each subscriber's.
+/// The record of [`MucSubProgress`], and the prefix of the name of each subscriber's record.
 const PROGRESS_RECORD: &str = "subscribers";
 const SUBSCRIBER_PREFIX: &str = "subscriber ";
 /// Subscribers of one room.
 const SUBSCRIBERS_MAX: usize = 10_000;
-/// Milliseconds between two questions to an account. Each question costs it one write, for all messages of that time.
+/// Milliseconds between two polls of an account. Each poll costs it one write, for all messages of that time.
 const POLL_INTERVAL: u64 = 5_000;
 
 /// The subscribers of a room.
@@ -40,27 +40,28 @@ pub(crate) struct RoomMucSub {
 
 #[derive(Default, Serialize, Deserialize)]
 struct MucSubProgress {
-    /// All accounts have heard of the messages up to here.
+    /// All accounts were notified of the messages up to here.
     told: u64,
     /// True if the setting that subscribes members was applied to the members of that moment.
     has_members: bool,
 }
 
 pub(super) type RoomMucSubView<'a> = RoomView<'a, RoomMucSub>;
-/// Mail to the accounts of subscribers.
+/// Reliable messages to the accounts of subscribers.
 pub(super) type SubscriberMessages = Vec<(EntityKey, Stanza)>;
 
 impl RoomListener for RoomMucSub {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
-        (PROGRESS_RECORD, |it, record| it.progress = stored::decode(record).unwrap_or_default()),
-        (SUBSCRIBER_PREFIX, |it, record| {
-            let read = stored::decode::<RoomSubscriber>(record).map(|one| (BareJid::parse(&one.person), one));
-            if let Some((Ok(user), one)) = read {
-                it.all.insert(user, one);
+        (PROGRESS_RECORD, |state, record| state.progress = stored::decode(record).unwrap_or_default()),
+        (SUBSCRIBER_PREFIX, |state, record| {
+            let read = stored::decode::<RoomSubscriber>(record)
+                .map(|subscriber| (BareJid::parse(&subscriber.person), subscriber));
+            if let Some((Ok(user), subscriber)) = read {
+                state.all.insert(user, subscriber);
             }
         }),
     ];
-    /// The subscriptions end only after their accounts were told.
+    /// The subscriptions end only after their accounts were notified.
     const OUTLIVES_ROOM: bool = true;
 
     fn on_fact(room: &mut RoomMucSubView<'_>, fact: RoomFact<'_>) {
@@ -103,8 +104,8 @@ impl RoomListener for RoomMucSub {
             return room.handle_request(stanza);
         }
         let Some(user) = stanza.child_in(NS).and(stanza.from()).map(Jid::to_bare) else { return false };
-        if let Some(RoomLogTailAck { id }) =
-            RoomLogTailAck::from_stanza(stanza).filter(|_| !room.all.all().is_empty())
+        if let Some(RoomLogTailAck { id }) = RoomLogTailAck::from_stanza(stanza)
+            && !room.all.all().is_empty()
         {
             room.all.confirm(&user, id);
         } else if DeclineSubscription::is_in(stanza) {
@@ -120,15 +121,17 @@ impl RoomListener for RoomMucSub {
         if room.all.all().is_empty() || room.hosts().is_closed(room.jid().domain()) {
             return;
         }
-        if room.all.all().values().all(|it| it.confirmed.max(told) >= last) {
+        if room.all.all().values().all(|subscriber| subscriber.confirmed.max(told) >= last) {
             room.progress.told = last.0;
-            return room.put_progress();
+            room.put_progress();
+            return;
         }
         // An account that has not got its subscription yet would decline it.
-        let awaited: BTreeSet<EntityKey> = room.mail().outbox_entries().map(|it| it.target.clone()).collect();
+        let awaited: BTreeSet<EntityKey> =
+            room.mail().outbox_entries().map(|entry| entry.target.clone()).collect();
         let query = RoomLogTailNotice { id: last }.to_message(room.jid(), room.jid());
-        room.send_all(query, |user, it| {
-            it.confirmed < last && !awaited.contains(&EntityKey::User(user.clone()))
+        room.send_all(query, |user, subscriber| {
+            subscriber.confirmed < last && !awaited.contains(&EntityKey::User(user.clone()))
         });
         room.schedule_poll(POLL_INTERVAL);
     }
@@ -154,10 +157,10 @@ impl RoomMucSubView<'_> {
         self.out.put(ROOM, PROGRESS_RECORD, record);
     }
 
-    /// Sends a stanza to the accounts that are meant. The copies for one member of the cluster become one frame.
+    /// Sends a stanza to the accounts that `predicate` selects. The copies for one cluster member become one frame.
     fn send_all(&mut self, mut stanza: Stanza, predicate: impl Fn(&BareJid, &RoomSubscriber) -> bool) {
         let (state, out) = self.split();
-        for (user, _) in state.all.all().iter().filter(|(user, it)| predicate(user, it)) {
+        for (user, _) in state.all.all().iter().filter(|(user, subscriber)| predicate(user, subscriber)) {
             stanza.set_to(Some(user.to_jid()));
             out.relay(EntityKey::User(user.clone()), stanza.clone());
         }
@@ -170,16 +173,17 @@ impl RoomMucSubView<'_> {
         payload: impl FnOnce() -> Option<Element>,
         predicate: impl Fn(&BareJid) -> bool,
     ) {
-        if let Some(payload) = self.all.all().values().any(|it| node.is_in(it.nodes)).then(payload).flatten()
+        if let Some(payload) =
+            self.all.all().values().any(|subscriber| node.is_in(subscriber.nodes)).then(payload).flatten()
         {
             let event =
                 mucsub::event(self.jid(), node, None, &payload).with(&TransientEventMarker {}.to_element());
-            self.send_all(event, |user, it| node.is_in(it.nodes) && predicate(user));
+            self.send_all(event, |user, subscriber| node.is_in(subscriber.nodes) && predicate(user));
         }
     }
 
     fn publish_presence(&mut self, nick: &str) {
-        let presence = match self.occupants().get(nick).filter(|it| it.is_visible) {
+        let presence = match self.occupants().get(nick).filter(|occupant| occupant.is_visible) {
             Some(occupant) => Some(self.presence_of(occupant)),
             None => self.jid().with_resource(nick).ok().map(|address| {
                 Stanza::presence(PresenceType::Unavailable).with_from(&address).with(&absent().build())
@@ -201,7 +205,7 @@ impl RoomMucSubView<'_> {
         self.hosts()
             .level
             .require(FormatLevel::V3, "A subscription")
-            .map_err(|it| refused(it.to_string()))?;
+            .map_err(|error| refused(error.to_string()))?;
         if user.local().is_none() || self.hosts().get(user.domain()).is_none() {
             return Err(refused("Only accounts of this server can subscribe.".to_owned()));
         }
@@ -211,10 +215,10 @@ impl RoomMucSubView<'_> {
         }
     }
 
-    /// Begins or changes a subscription. Returns the mail for its account.
+    /// Begins or changes a subscription. Returns the reliable message for its account.
     pub(super) fn subscribe(&mut self, user: &BareJid, nick: String, nodes: u16) -> (EntityKey, Stanza) {
         let last = self.last_message();
-        let confirmed = self.all.all().get(user).map_or(last, |it| it.confirmed);
+        let confirmed = self.all.all().get(user).map_or(last, |subscriber| subscriber.confirmed);
         let subscriber = RoomSubscriber { person: user.to_string(), nick: nick.clone(), nodes, confirmed };
         self.out.put(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"), stored::encode(&subscriber));
         self.all.insert(user.clone(), subscriber);
@@ -229,7 +233,7 @@ impl RoomMucSubView<'_> {
         (EntityKey::User(user.clone()), subscription.to_message(self.jid(), user))
     }
 
-    /// Tells the subscribers that one has come or gone.
+    /// Notifies the subscribers that one has subscribed or unsubscribed.
     pub(super) fn publish_subscriber(&mut self, change: &str, nick: &str) {
         let element = || Some(ElementBuilder::new(change, ns::MUCSUB).attr("nick", nick).build());
         self.publish(MucSubNode::Subscribers, element, |_| true);
@@ -239,8 +243,9 @@ impl RoomMucSubView<'_> {
     pub(super) fn unsubscribe(&mut self, users: impl IntoIterator<Item = BareJid>) {
         let last = self.lifecycle().exists().then(|| self.last_message());
         let mut messages = SubscriberMessages::new();
-        let users: Vec<_> = users.into_iter().filter(|it| self.all.all().contains_key(it)).collect();
-        let ended: Vec<_> = users.into_iter().filter_map(|it| Some((self.all.remove(&it)?, it))).collect();
+        let users: Vec<_> = users.into_iter().filter(|user| self.all.all().contains_key(user)).collect();
+        let ended: Vec<_> =
+            users.into_iter().filter_map(|user| Some((self.all.remove(&user)?, user))).collect();
         for (subscriber, user) in ended {
             self.out.delete(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"));
             self.publish_subscriber("unsubscribe", &subscriber.nick);
@@ -262,11 +267,11 @@ impl RoomMucSubView<'_> {
     }
 
     fn unsubscribe_excluded(&mut self) {
-        let users: Vec<_> = self.all.all().keys().filter(|it| self.is_excluded(it)).cloned().collect();
+        let users: Vec<_> = self.all.all().keys().filter(|user| self.is_excluded(user)).cloned().collect();
         self.unsubscribe(users);
     }
 
-    /// Subscribes all members when the setting is turned on. Those who unsubscribe afterwards stay out.
+    /// Subscribes all members when the setting is turned on. Members who unsubscribe afterwards stay unsubscribed.
     fn apply_auto_subscribe(&mut self) {
         let is_on = self.subscribes_members();
         if is_on == self.progress.has_members {
@@ -276,9 +281,10 @@ impl RoomMucSubView<'_> {
         if self.lifecycle().exists() {
             self.put_progress();
         }
-        let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin, RoomAffiliation::Member]
-            .into_iter()
-            .filter(|_| is_on);
+        if !is_on {
+            return;
+        }
+        let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin, RoomAffiliation::Member].into_iter();
         let members = ranks.flat_map(|rank| self.affiliations().list(rank)).map(|(user, _)| user.clone());
         self.subscribe_members(members.collect());
     }
@@ -306,7 +312,7 @@ impl RoomMucSubView<'_> {
                     break;
                 }
             }
-            let reserved = self.affiliations().get(&user).and_then(|it| it.nick.clone());
+            let reserved = self.affiliations().get(&user).and_then(|entry| entry.nick.clone());
             let name = reserved.unwrap_or_else(|| user.local().unwrap_or_default().to_owned());
             let mut nicks = [name.clone()].into_iter().chain((2..).map(|number| format!("{name} {number}")));
             if let Some(nick) = nicks.find(|nick| !self.is_nick_taken(nick, &user)) {
@@ -338,7 +344,7 @@ impl RoomMucSubView<'_> {
         }
         let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin].into_iter();
         let admins: BTreeSet<_> =
-            ranks.flat_map(|rank| self.affiliations().list(rank)).map(|it| it.0.clone()).collect();
+            ranks.flat_map(|rank| self.affiliations().list(rank)).map(|entry| entry.0.clone()).collect();
         let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         let x = item.attr("affiliation", affiliation.name()).attr("jid", user.as_str()).attr("role", "none");
         let is_open = self.config().is_non_anonymous;

@@ -39,7 +39,10 @@ impl AccountListener for TraceListener {
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
         let predicate = iq_target == IqTarget::Operator && account.jid().local().is_some();
-        let AdminCommand::Trace(command) = predicate.then(|| request.decode().ok())?? else { return None };
+        if !predicate {
+            return None;
+        }
+        let AdminCommand::Trace(command) = request.decode().ok()? else { return None };
         Some(exclusive(|account, _| handle_trace(account, command)))
     }
 
@@ -63,7 +66,7 @@ fn handle_trace(account: &mut AccountTraceView<'_>, command: TraceCommand) -> Ha
                 let LogEntry { at, direction, stanza, .. } = LogEntry::parse(&row.value).ok()?;
                 account.trace_event(&peer, row.id, (at, &direction, &stanza))
             });
-            // The watch has more details than the log. It comes first, because only the first sighting of an entry counts.
+            // The watch has more details than the log. It comes first, because only an entry's first event counts.
             let events = account.watched_events(&peer).iter().cloned().chain(logged).collect();
             let obstacle = account.rejection_reason(&peer.to_jid());
             let notes = account.diagnostic_notes(&peer);
@@ -77,7 +80,7 @@ fn handle_trace(account: &mut AccountTraceView<'_>, command: TraceCommand) -> Ha
 }
 
 impl AccountTraceView<'_> {
-    /// The sighting in a log entry, if that is a message from or to the peer.
+    /// The trace event for a log entry, if that is a message from or to the peer.
     pub(super) fn trace_event(
         &self,
         peer: &BareJid,
@@ -93,9 +96,9 @@ impl AccountTraceView<'_> {
             }
         };
         let is_own = direction != TraceDirection::Sent || stanza.from().is_some_and(|from| !from.is_bare());
-        other.filter(|other| {
-            other.bare() == peer.as_str() && stanza.kind() == StanzaKind::Message && is_own
-        })?;
+        if other?.bare() != peer.as_str() || stanza.kind() != StanzaKind::Message || !is_own {
+            return None;
+        }
         let state = match direction {
             TraceDirection::Bounced => {
                 DeliveryState::Refused(describe_error_stanza(stanza, self.hosts().serves(peer.domain())))
@@ -113,7 +116,9 @@ impl AccountTraceView<'_> {
             return self.inbox().is_held(id).map_or(DeliveryState::Done(None), |is_held| {
                 let why = match is_held {
                     _ if self.status().is_disabled => "the account is disabled",
-                    _ if self.clients().iter().all(|it| it.session.is_none()) => "no client is connected",
+                    _ if self.clients().iter().all(|client| client.session.is_none()) => {
+                        "no client is connected"
+                    }
                     true => "a client was sent it, and has not acknowledged it",
                     false => "no connected client takes it yet",
                 };
@@ -134,7 +139,7 @@ impl AccountTraceView<'_> {
         }
     }
 
-    /// Notes the push that a waiting message has caused, or one after it.
+    /// Records the push that a waiting message has caused, or one after it.
     pub(super) fn record_push(&self, trace_event: &mut TraceEvent) {
         if trace_event.side == TraceDirection::Received
             && matches!(trace_event.state, DeliveryState::Waiting(_))
@@ -158,8 +163,8 @@ impl AccountTraceView<'_> {
             is_offline.then(|| format!("{own} has no connected client")),
             (!is_archived).then(|| format!("{own} does not archive these messages")),
         ];
-        let problems = self.all_listeners().wakeable().into_iter().map(|it| {
-            Some(format!("the push service {} of {own} last answered {}", it.service, it.last_error?))
+        let problems = self.all_listeners().wakeable().into_iter().map(|client| {
+            Some(format!("the push service {} of {own} last answered {}", client.service, client.last_error?))
         });
         notes.into_iter().chain(problems).flatten().collect()
     }

@@ -18,7 +18,7 @@ const WATCHES_MAX: usize = 8;
 /// Milliseconds for which a watch lasts.
 const WATCH_TTL: u64 = WATCH_MINUTES * 60_000;
 
-/// What was seen of the messages with one address.
+/// The recorded events of the messages with one address.
 #[derive(Debug)]
 pub(super) struct TraceWatch {
     peer: BareJid,
@@ -61,12 +61,12 @@ impl AccountTraceView<'_> {
         self.out.set_timer(WATCH_TTL, 0);
     }
 
-    /// The sightings of messages with this peer.
+    /// The recorded events of messages with this peer.
     pub(super) fn watched_events(&self, peer: &BareJid) -> &[TraceEvent] {
         self.watches.iter().find(|watch| watch.peer == *peer).map_or(&[], |watch| &watch.events)
     }
 
-    /// Notes the messages of a fact. At the end of an event, it notes what has become of earlier ones.
+    /// Records the messages of a fact. At the end of an event, it updates the delivery state of earlier ones.
     pub(super) fn record_fact(&mut self, fact: AccountFact<'_>) {
         let at = self.now.unix;
         let mut watches = std::mem::take(&mut self.watches);

@@ -42,7 +42,7 @@ impl AccountListener for AccountWebhooks {
                 };
                 account.emit_message_event(kind, &entry.stanza, entry.is_archived.then_some(id));
             }
-            // As there is no push, nobody is told to pass a message on to somebody who is locked out.
+            // A locked-out account gets no push, so no webhook is asked to pass a message on either.
             AccountFact::Missed(..) | AccountFact::Undeliverable { .. }
                 if account.status().check_active().is_err() => {}
             AccountFact::Missed(message, archived) => {
@@ -83,7 +83,7 @@ impl AccountWebhooksView<'_> {
         self.hosts().has_webhook(kind, self.jid().domain())
     }
 
-    /// The account was created, disabled, enabled or removed. A guest lasts for one login, and has no such events.
+    /// Emits the event for a created, disabled, enabled or removed account. A guest lasts for one login, and has none.
     pub(crate) fn emit_account_event(&mut self, kind: WebhookEventKind) {
         if self.has_webhook(kind) && !is_guest(self.jid()) {
             let data = json!({ "account": self.jid().as_str() });

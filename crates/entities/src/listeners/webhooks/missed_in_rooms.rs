@@ -13,11 +13,15 @@ impl AccountWebhooksView<'_> {
     pub(super) fn emit_missed_in_room(&mut self, message: &Stanza) {
         let is_of_room = message.kind() == stentor_xmpp::StanzaKind::Message
             && message.message_type() == MessageType::Groupchat;
-        let Some(room) = message.from().map(Jid::bare).filter(|_| is_of_room) else { return };
+        if !is_of_room {
+            return;
+        }
+        let Some(room) = message.from().map(Jid::bare) else { return };
         let mut occupants = self.clients().iter().filter(|resource| resource.occupant_jid(room).is_some());
         // Each client in the room gets the message. Only that of the first one has an event.
-        let is_first = |it: &Resource| message.to().and_then(Jid::resource) == Some(it.name());
-        if occupants.clone().all(|it| it.session.is_none()) && occupants.next().is_some_and(is_first) {
+        let is_first = |client: &Resource| message.to().and_then(Jid::resource) == Some(client.name());
+        if occupants.clone().all(|client| client.session.is_none()) && occupants.next().is_some_and(is_first)
+        {
             self.emit_room_offline_event(message);
         }
     }
@@ -37,11 +41,11 @@ impl AccountWebhooksView<'_> {
             return;
         };
         let is_alone = |room: &str| {
-            let mut others = self.clients().iter().filter(|it| it.jid != resource.jid);
-            !others.any(|it| it.session.is_some() && it.occupant_jid(room).is_some())
+            let mut others = self.clients().iter().filter(|client| client.jid != resource.jid);
+            !others.any(|client| client.session.is_some() && client.occupant_jid(room).is_some())
         };
         let queue = resource.management.iter().flat_map(|management| management.queue.iter());
-        let messages = queue.filter(|it| it.bytes.starts_with(b"<message"));
+        let messages = queue.filter(|pending| pending.bytes.starts_with(b"<message"));
         let messages = messages.filter_map(|pending| Stanza::from_bytes(&pending.bytes)).filter(|message| {
             message.message_type() == MessageType::Groupchat
                 && message.from().is_some_and(|from| is_alone(from.bare()))

@@ -36,10 +36,10 @@ impl RoomListener for RoomWebhooks {
 }
 
 impl RoomView<'_, RoomWebhooks> {
-    /// The room has stored a message of this person.
+    /// Emits the events for a message of this person that the room has stored.
     pub(super) fn emit_message_event(&mut self, by: &BareJid, said: &Stanza, archive_id: Option<&str>) {
         // A backend may show the event to members, so an anonymous room keeps the author secret.
-        let author = Some(by.as_str()).filter(|_| self.config().is_non_anonymous);
+        let author = if self.config().is_non_anonymous { Some(by.as_str()) } else { None };
         let room = self.jid().to_string();
         if self.hosts().has_webhook(WebhookEventKind::RoomMessage, self.jid().domain()) {
             let data = message_data(said, archive_id, json!({ "room": room, "author": author }));
@@ -61,13 +61,13 @@ impl RoomView<'_, RoomWebhooks> {
         }
     }
 
-    /// The members and subscribers who are not in the room, in portions. Somebody who was only invited is no member yet:
+    /// The members and subscribers who are not in the room, in batches. Somebody who was only invited is no member yet:
     /// otherwise anybody could cause events about anybody.
     fn absent_members(&self, author: &BareJid) -> Vec<Vec<String>> {
         let mut seen = HashSet::new();
         let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin, RoomAffiliation::Member];
         let members = ranks.into_iter().flat_map(|rank| self.affiliations().list(rank));
-        let members = members.filter(|(_, it)| !it.is_invited).map(|(user, _)| user);
+        let members = members.filter(|(_, entry)| !entry.is_invited).map(|(user, _)| user);
         let mut batches = Vec::<Vec<String>>::new();
         let mut bytes = 0;
         for user in members.chain(self.subscribers().all().keys()) {
@@ -76,9 +76,9 @@ impl RoomView<'_, RoomWebhooks> {
                 continue;
             }
             bytes += user.as_str().len();
-            match batches.last_mut().filter(|_| bytes <= ABSENT_BYTES_MAX) {
-                Some(batch) => batch.push(user.to_string()),
-                None => {
+            match batches.last_mut() {
+                Some(batch) if bytes <= ABSENT_BYTES_MAX => batch.push(user.to_string()),
+                _ => {
                     bytes = user.as_str().len();
                     batches.push(vec![user.to_string()]);
                 }

@@ -9,7 +9,7 @@ use stentor_xmpp::{BareJid, IqType, Stanza, StanzaKind, ns};
 
 /// Starts an escaped byte. Two hexadecimal digits follow.
 const ESCAPE: char = '=';
-/// Stands between a node and the number of its relay. No node's address has it.
+/// Separates a node from the number of its relay. No node's address has it.
 const RELAY_SEPARATOR: char = '+';
 
 /// The address of a node. `None` if the name is empty, or too long for an address.
@@ -70,7 +70,7 @@ pub(crate) fn target_node(service: &BareJid, stanza: &Stanza) -> Option<BareJid>
             };
             node_address(service, name?)
         }
-        // 8.6: an owner's answer to a request for a subscription.
+        // 8.6: an owner's response to a request for a subscription.
         (StanzaKind::Message, _) => {
             let form = SubmittedForm::parse(stanza.child("x", ns::DATA_FORMS)?.root())?;
             node_address(service, form.value("pubsub#node")?)

@@ -47,7 +47,9 @@ pub(crate) fn error(
     rejected: &[(String, &str)],
     limit: Option<PubSubError>,
 ) -> Option<Stanza> {
-    rejected.first()?;
+    if rejected.is_empty() {
+        return None;
+    }
     let text = limit.and_then(|limit| StanzaError::from(limit).text);
     let mut reply = request.error_reply(StanzaError { text, ..StanzaCondition::NotAcceptable.into() })?;
     reply.push(&list(node, entry_name, rejected.iter().map(|(jid, state)| (jid.as_str(), *state))));

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// The beginnings of node types that name a kind of feed, and not a namespace (XEP-0277, XEP-0472).
+/// The prefixes of node types that name a kind of feed, and not a namespace (XEP-0277, XEP-0472).
 const FEED_PREFIXES: &[&str] = &["urn:xmpp:microblog:", "urn:xmpp:pubsub-social-feed:"];
 
 /// The people who may read a node (4.5).
@@ -40,7 +40,7 @@ pub(crate) enum PublishModel {
 }
 
 /// A configuration: the values that differ from the defaults in the table. Each has the name of its option, by which
-/// they are sorted. Every node has a configuration in memory, and reads it for each item, so it is in one piece.
+/// they are sorted. Every node has a configuration in memory, and reads it for each item, so it is one vector.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NodeConfig(Vec<(OptionText, OptionText)>);
 
@@ -72,12 +72,12 @@ impl<'de> Deserialize<'de> for NodeConfig {
 }
 
 impl NodeConfig {
-    /// The defaults, except for these options.
+    /// The default configuration of a node in an account, except for these options.
     pub(crate) fn with_options(options: &[(&str, &str)]) -> Self {
         Self::for_host(NodeHost::Account, options)
     }
 
-    /// The same for a node in `node_host`.
+    /// The default configuration of a node in `node_host`, except for these options.
     pub(crate) fn for_host(node_host: NodeHost, options: &[(&str, &str)]) -> Self {
         let mut config = Self::default();
         for (name, value) in options {
@@ -373,7 +373,7 @@ mod tests {
         );
     }
 
-    /// Also with options of another version.
+    /// The stored configuration also has an option of another version.
     #[test]
     fn stored_configuration_stays_the_same() {
         let stored = r#"{"access_model":["open"],"contact":["a@b","c@d"],"max_items":["10"],"other":["x"]}"#;

@@ -6,7 +6,7 @@ use crate::delivery::DedupKey;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::ns::PUBSUB_EVENT;
 
-/// The beginning of the ids of a node's notifications. Errors repeat these ids, and often nothing else (12.4).
+/// The prefix of the ids of a node's notifications. Errors echo these ids, and often nothing else (12.4).
 pub(crate) fn id_prefix(node: &str) -> String {
     format!("{}-", DedupKey::from_parts([node]))
 }
@@ -45,7 +45,7 @@ pub(crate) fn itemless(node: &str) -> Element {
     node_event(node, "items")
 }
 
-/// The node was deleted. Another place may replace it (8.4.2).
+/// The node was deleted. Another location may replace it (8.4.2).
 pub(crate) fn deleted(node: &str, redirect: Option<&str>) -> Element {
     let event = ElementBuilder::new("event", PUBSUB_EVENT).open("delete", PUBSUB_EVENT).attr("node", node);
     match redirect {
@@ -54,7 +54,7 @@ pub(crate) fn deleted(node: &str, redirect: Option<&str>) -> Element {
     }
 }
 
-/// The place that an owner's request names as the replacement of a deleted node (8.4.1).
+/// The URI that an owner's request names as the replacement of a deleted node (8.4.1).
 pub(crate) fn redirect_uri(verb: ElementRef<'_>) -> Option<&str> {
     verb.children().find(|child| child.name() == "redirect")?.attribute("uri").filter(|uri| !uri.is_empty())
 }

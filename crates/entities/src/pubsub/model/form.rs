@@ -45,7 +45,7 @@ impl NodeConfig {
     }
 
     /// The configuration as a form: to be filled in, or as a result. `groups` are those of the owner's roster.
-    pub(crate) fn to_form(&self, node_host: NodeHost, option_type: &str, groups: &[String]) -> Element {
+    pub(crate) fn to_form(&self, node_host: NodeHost, form_type: &str, groups: &[String]) -> Element {
         let choices = |name, option_type| -> Vec<&str> {
             let offered: BTreeSet<&str> = match option_type {
                 OptionType::OneOf(options) => return options.to_vec(),
@@ -63,7 +63,7 @@ impl NodeConfig {
             values: self.displayed_values(row.0),
             ..FormField::new(name, row.kind(node_host).field_type(), row.4)
         });
-        forms::write(option_type, NODE_CONFIG, fields)
+        forms::write(form_type, NODE_CONFIG, fields)
     }
 
     /// The metadata for everybody who may read the node. `more` has the fields that are not in the configuration: their
@@ -76,9 +76,10 @@ impl NodeConfig {
         let size = ("max_payload_size", "text-single", payload_max.as_deref().into_iter().collect());
         let all = own.chain([size]).chain(more.iter().cloned()).filter(|(.., values)| !values.is_empty());
         let all: Vec<_> = all.map(|(name, kind, values)| (format!("pubsub#{name}"), kind, values)).collect();
-        let fields = all
-            .iter()
-            .map(|(name, kind, it)| FormField { values: it.clone(), ..FormField::new(name, kind, "") });
+        let fields = all.iter().map(|(name, kind, values)| FormField {
+            values: values.clone(),
+            ..FormField::new(name, kind, "")
+        });
         forms::write("result", META_DATA, fields)
     }
 }

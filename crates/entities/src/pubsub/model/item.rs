@@ -28,8 +28,8 @@ pub(crate) struct ItemRecord {
     /// The bare JID of the publisher, if that may be somebody else than the owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<Box<str>>,
-    /// The mark of the request that published the item, in the format of `Mark`. Set if a repeated request must be
-    /// recognised.
+    /// The dedup key of the request that published the item, in the format of `DedupKey`. Set if a retransmitted
+    /// request must be recognised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<Box<str>>,
     /// The round in which the publisher's account sent that request.
@@ -43,12 +43,12 @@ impl ItemRecord {
         Self { v: 1, position, at, xml, by: None, request: None, round: None }
     }
 
-    /// Reads what [`ItemRecord::to_json`] wrote; `None` if it cannot be read.
+    /// Parses the output of [`ItemRecord::to_json`]; `None` if it is invalid.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
         stored::decode(json)
     }
 
-    /// As stored.
+    /// Encodes the item for the store.
     pub(crate) fn to_json(&self) -> Vec<u8> {
         stored::encode(self)
     }
@@ -82,7 +82,10 @@ pub(super) fn open_element(
     list: ElementBuilder,
 ) -> ElementBuilder {
     let item = list.open("item", ns).attr("id", id);
-    publisher.into_iter().fold(item, |item, publisher| item.attr("publisher", publisher))
+    match publisher {
+        Some(publisher) => item.attr("publisher", publisher),
+        None => item,
+    }
 }
 
 /// A payload as it is stored: with all namespaces that it needs.
@@ -112,17 +115,17 @@ pub(super) fn split_key(key: &str) -> Option<(&str, &str)> {
     key.split_once(SEPARATOR)
 }
 
-/// Asks for an item.
+/// Returns the store query for an item.
 pub(crate) fn query(node: &str, id: &str) -> StoreQuery {
     StoreQuery::Record { collection: ITEMS, key: key(node, id) }
 }
 
-/// Asks for all items of a node. `count` is their number.
+/// Returns the store query for all items of a node. `count` is their number.
 pub(crate) fn query_all(node: &str, count: u32) -> StoreQuery {
     StoreQuery::Records { collection: ITEMS, after: Some(key(node, "")), limit: count }
 }
 
-/// The answer to [`query`].
+/// Parses the result of [`query`].
 pub(crate) fn parse_item(query_result: Option<&QueryResult>) -> Option<ItemRecord> {
     match query_result? {
         QueryResult::Record(record) => ItemRecord::parse(&record.as_ref()?.value),
@@ -130,7 +133,7 @@ pub(crate) fn parse_item(query_result: Option<&QueryResult>) -> Option<ItemRecor
     }
 }
 
-/// The answer to [`query_all`]: ids and items, the oldest first.
+/// Parses the result of [`query_all`]: ids and items, the oldest first.
 pub(crate) fn parse_items(node: &str, query_result: Option<QueryResult>) -> Vec<(Box<str>, ItemRecord)> {
     let Some(QueryResult::Records(records)) = query_result else { return Vec::new() };
     let parse_item = |record: StoredRecord| {

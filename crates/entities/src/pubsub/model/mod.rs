@@ -87,7 +87,7 @@ pub(crate) enum NodeAffiliation {
     Outcast,
 }
 
-/// The relation of somebody who asks to the owner, according to the owner's roster.
+/// The relation of a requester to the owner, according to the owner's roster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OwnerRelation<'a> {
     /// The owner.
@@ -98,7 +98,7 @@ pub(crate) enum OwnerRelation<'a> {
     NonContact,
 }
 
-/// The place of a published item, and the number of items that it displaces.
+/// The position of a published item, and the number of items that it displaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ItemPlacement {
     /// The number by which items are ordered.
@@ -113,12 +113,12 @@ impl NodeRecord {
         Self { v: 1, config, ..Self::default() }
     }
 
-    /// Reads what [`NodeRecord::to_json`] wrote; `None` if it cannot be read.
+    /// Parses the output of [`NodeRecord::to_json`]; `None` if it is invalid.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
         stored::decode(json)
     }
 
-    /// As stored.
+    /// Encodes the node for the store.
     pub(crate) fn to_json(&self) -> Vec<u8> {
         stored::encode(self)
     }
@@ -311,7 +311,7 @@ impl NodeAffiliation {
 mod tests {
     use super::*;
 
-    /// 4.5: (access model, what is answered to a friend, to a servant, to a stranger).
+    /// 4.5: (access model, the result for a friend, for a servant, for a non-contact).
     #[test]
     fn access_model_decides_who_may_read() {
         use PubSubError::{Closed, NotInGroup, PresenceRequired};

@@ -23,7 +23,7 @@ const TEXTS_MAX: usize = 256;
 /// The value that means the greatest possible number.
 pub(super) const MAX: &str = "max";
 
-/// Where a node is. Some options exist in only one of these places.
+/// The location of a node. Some options exist in only one of these locations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeHost {
     /// In an account (XEP-0163).

@@ -1,4 +1,4 @@
-//! Selects the items of an answer (XEP-0060 6.5): by their ids, or as a page (XEP-0059).
+//! Selects the items of a response (XEP-0060 6.5): by their ids, or as a page (XEP-0059).
 
 use super::PubSubError;
 use crate::stanza::xep_0059_paging::{self as paging, RsmRequest};
@@ -6,19 +6,19 @@ use std::collections::HashSet;
 use stentor_xml::{Element, ElementRef as Xml};
 use stentor_xmpp::StanzaCondition;
 
-/// Bytes of items in one answer. This is limited because a client with too many unacknowledged bytes loses its stream.
+/// Bytes of items in one response. This is limited, since a client with too many unacknowledged bytes loses its stream.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 512 * 1024;
-/// Items that a request can name. Each is a question to the store.
+/// Items that a request can name. Each is a store query.
 const REQUESTED_IDS_MAX: usize = 10_000;
 
-/// What a request asks for, if it names no items.
+/// The selection of a request that names no items.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ItemSelection<'a> {
     /// Only so many of the last items.
     pub newest: Option<usize>,
     /// The requested page.
     pub set: Option<Xml<'a>>,
-    /// The most items in one answer.
+    /// The maximum number of items in one response.
     pub max: usize,
 }
 
@@ -31,10 +31,10 @@ pub(crate) fn requested_ids(verb: Xml<'_>) -> Result<Vec<Box<str>>, PubSubError>
 }
 
 /// The ids of the items on the requested page, oldest first, and the description of the page. Without a requested page,
-/// these are the last items, and the description is there if the answer lacks some (6.5.4).
+/// these are the last items, and the description is there if the response lacks some (6.5.4).
 ///
-/// `all` has the position, the id and the size in the answer of each item, oldest first. `position_of` finds the position of an
-/// id.
+/// `all` has the position, the id and the size in the response of each item, oldest first. `position_of` finds the
+/// position of an id.
 pub(crate) fn select<'a>(
     item_selection: ItemSelection<'_>,
     all: impl DoubleEndedIterator<Item = (u64, &'a str, usize)> + ExactSizeIterator,
@@ -52,9 +52,9 @@ pub(crate) fn select<'a>(
         bytes += size.max(&1);
         is_first || bytes <= RESPONSE_BYTES_MAX
     };
-    let within = all.filter(|(position_of, ..)| {
-        rsm_request.after.is_none_or(|after| *position_of > after)
-            && rsm_request.before.is_none_or(|before| *position_of < before)
+    let within = all.filter(|(position, ..)| {
+        rsm_request.after.is_none_or(|after| *position > after)
+            && rsm_request.before.is_none_or(|before| *position < before)
     });
     let mut ids: Vec<Box<str>>;
     if item_selection.set.is_none() || rsm_request.is_backward {

@@ -28,7 +28,7 @@ pub(crate) enum PubSubError {
     Full(u64, &'static str),
     /// There is no room for more: who has the limit, the limit, and its unit.
     QuotaExceeded(&'static str, u64, &'static str),
-    /// So many requests wait already.
+    /// This many requests are already queued.
     Busy(usize),
     /// A request names more items than this.
     TooManyIds(usize),
@@ -56,7 +56,7 @@ pub(crate) enum PubSubError {
     Unsupported(&'static str),
     /// Only subscribers may read.
     SubscriptionRequired,
-    /// No owner has answered yet whether the subscription is approved.
+    /// No owner has decided yet whether the subscription is approved.
     PendingSubscription,
     /// The node has as many subscriptions as it may have, or the subscriber has: which of them, and the limit.
     TooManySubscriptions(&'static str, usize),
@@ -70,7 +70,7 @@ pub(crate) enum PubSubError {
     TooManyNodes(u32),
     /// Somebody has published too many items in a minute: the limit, its unit, and the seconds to wait.
     RateLimited(u64, &'static str, u64),
-    /// So many notifications, or so many bytes of them, have not arrived yet.
+    /// This many notifications, or this many bytes of them, are still in flight.
     Backlogged(usize, usize),
 }
 

@@ -9,7 +9,7 @@ use stentor_transfer::{TransferFormFields, TransferRecord};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, StanzaError};
 
-/// A refusal in words.
+/// Describes a rejection as text.
 pub(crate) fn describe_error(sub_error: PubSubError) -> String {
     let error = StanzaError::from(sub_error);
     error.text.map_or_else(|| error.condition.name().to_owned(), Into::into)
@@ -93,7 +93,7 @@ impl NodeRecord {
     }
 }
 
-/// The person and the affiliation of an imported piece.
+/// The person and the affiliation of an imported record.
 pub(crate) fn parse_affiliation(jid: &str, name: &str) -> Result<(BareJid, Option<NodeAffiliation>), String> {
     let affiliation = NodeAffiliation::parse(name).ok_or("there is no such affiliation")?;
     Ok((BareJid::parse(jid).map_err(invalid_address)?, affiliation))

@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
-/// People in one question to an owner's account.
+/// People in one request to an owner's account.
 const USERS_PER_REQUEST_MAX: usize = 500;
 
 impl ServiceNode {
-    /// The configuration has changed. People with an affiliation keep their subscriptions.
+    /// Rechecks all subscribers after a configuration change. People with an affiliation keep their subscriptions.
     pub(super) fn check_subscribers(&mut self, now: Now, before: &NodeConfig, effects: &mut Effects) {
         let config = &self.node.config;
         if (before.access_model(), before.groups()) == (config.access_model(), config.groups()) {
@@ -48,15 +48,17 @@ impl ServiceNode {
     }
 
     /// Subscribers without an affiliation.
-    fn unaffiliated_subscribers(&self, is_meant: fn(bool) -> bool) -> Vec<Jid> {
-        let meant = self.subscribers.iter().filter(|(_, subscription)| is_meant(subscription.is_approved));
+    fn unaffiliated_subscribers(&self, matches_approval: fn(bool) -> bool) -> Vec<Jid> {
+        let meant =
+            self.subscribers.iter().filter(|(_, subscription)| matches_approval(subscription.is_approved));
         let unaffiliated_subscribers = meant.filter(|(jid, _)| self.node.affiliation(jid.bare()).is_none());
         unaffiliated_subscribers.map(|(jid, _)| jid.clone()).collect()
     }
 
     /// The account whose roster decides: the first owner with an account on this server.
     pub(super) fn roster_owner(&self) -> Option<BareJid> {
-        let owners = self.node.affiliations().filter(|(_, what)| *what == NodeAffiliation::Owner);
+        let owners =
+            self.node.affiliations().filter(|(_, affiliation)| *affiliation == NodeAffiliation::Owner);
         let owners = owners.filter_map(|(owner, _)| BareJid::parse(owner).ok());
         owners
             .into_iter()
@@ -96,13 +98,13 @@ impl ServiceNode {
         &mut self,
         now: Now,
         owner: &BareJid,
-        what: WatchRosterRelations,
+        request: WatchRosterRelations,
         effects: &mut Effects,
     ) {
         self.delivery.post(
             now,
             EntityKey::User(owner.clone()),
-            what.to_message(self.key.jid(), owner),
+            request.to_message(self.key.jid(), owner),
             effects,
         );
     }
@@ -118,11 +120,12 @@ impl ServiceNode {
     /// An owner's account reports how its roster lists people. Ends the subscriptions of those who may not read, and
     /// approves those that waited under another access model.
     pub(super) fn on_relations_report(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        let is_of_owner = stanza.from().is_some_and(|from| self.roster_owner() == Some(from.to_bare()));
-        let report = RosterRelations::from_stanza(stanza).filter(|_| is_of_owner && self.depends_on_roster());
-        for nodes::RosterRelationInfo { jid, is_contact, groups } in
-            report.into_iter().flat_map(|report| report.all)
-        {
+        let is_from_owner = stanza.from().is_some_and(|from| self.roster_owner() == Some(from.to_bare()));
+        if !is_from_owner || !self.depends_on_roster() {
+            return;
+        }
+        let Some(report) = RosterRelations::from_stanza(stanza) else { return };
+        for nodes::RosterRelationInfo { jid, is_contact, groups } in report.all {
             let Some(who) = jid else { continue };
             if self.node.affiliation(who.as_str()).is_some() {
                 continue;
@@ -130,7 +133,10 @@ impl ServiceNode {
             let relation =
                 if is_contact { OwnerRelation::Contact(&groups) } else { OwnerRelation::NonContact };
             let may_read = self.node.check_access(who.as_str(), &relation).is_ok();
-            let own = self.subscribers.for_user(&who).filter(|(_, it)| !(may_read && it.is_approved));
+            let own = self
+                .subscribers
+                .for_user(&who)
+                .filter(|(_, subscription)| !(may_read && subscription.is_approved));
             for jid in own.map(|(jid, _)| jid.clone()).collect::<Vec<_>>() {
                 self.resolve_subscription(now, &jid, may_read, effects);
             }

@@ -10,7 +10,7 @@ use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::{BareJid, Jid, ns};
 
-/// Subscribers in one answer.
+/// Subscribers in one response.
 const LISTED_MAX: usize = 10_000;
 
 impl ServiceNode {
@@ -20,7 +20,7 @@ impl ServiceNode {
         IqResponse::Payload(changes::list(&self.name, "affiliation", named))
     }
 
-    /// The subscribers (8.8.1), without pending ones. A list that is too long for one answer has pages (XEP-0059).
+    /// The subscribers (8.8.1), without pending ones. A list that is too long for one response has pages (XEP-0059).
     pub(super) fn subscriptions(&self, request: &NodeRequest<'_>) -> IqResult {
         let approved = self.subscribers.iter().filter(|(_, subscription)| subscription.is_approved);
         let mut all: Vec<&str> = approved.map(|(jid, _)| jid.as_str()).collect();
@@ -54,9 +54,12 @@ impl ServiceNode {
             // 8.9.2.4: a node needs an owner.
             let is_last =
                 before == Some(NodeAffiliation::Owner) && affiliation != before && self.owners().count() == 1;
-            let mut change =
-                || self.node.set_affiliation(who.as_str(), affiliation).map_err(|full| limit = Some(full));
-            if is_last || !can_become(before, affiliation) || change().is_err() {
+            let mut is_rejected = is_last || !can_become(before, affiliation);
+            if !is_rejected && let Err(full) = self.node.set_affiliation(who.as_str(), affiliation) {
+                limit = Some(full);
+                is_rejected = true;
+            }
+            if is_rejected {
                 rejected.push((who.as_str().to_owned(), before.map_or("none", NodeAffiliation::name)));
             } else if affiliation != before {
                 self.sync_subscriptions(request.now, &who, affiliation, effects);
@@ -100,8 +103,9 @@ impl ServiceNode {
             self.subscribers.remove(jid, effects);
             self.notify_owners(now, jid, "none", effects);
         }
-        let has_owner =
-            |node: &NodeRecord| node.affiliations().any(|(_, what)| what == NodeAffiliation::Owner);
+        let has_owner = |node: &NodeRecord| {
+            node.affiliations().any(|(_, affiliation)| affiliation == NodeAffiliation::Owner)
+        };
         let had_owner = has_owner(&self.node);
         let deciding = self.roster_owner();
         if self.node.affiliation(who.as_str()).is_some()
@@ -139,11 +143,11 @@ impl ServiceNode {
         for (jid, state) in changes {
             let before = self.subscribers.get(&jid).map(|subscription| subscription.state());
             let is_outcast = self.node.affiliation(jid.bare()) == Some(NodeAffiliation::Outcast);
-            let has_room = self
-                .subscribers
-                .check_capacity(&self.hosts, &jid)
-                .inspect_err(|full| limit = Some(*full))
-                .is_ok();
+            let capacity = self.subscribers.check_capacity(&self.hosts, &jid);
+            let has_room = capacity.is_ok();
+            if let Err(full) = capacity {
+                limit = Some(full);
+            }
             match state {
                 "subscribed" if before == Some("subscribed") => {}
                 "subscribed" if has_room && !is_outcast => {
@@ -157,7 +161,7 @@ impl ServiceNode {
         self.respond_to_changes(request, "subscription", &rejected, limit, effects)
     }
 
-    /// Answers with an empty result, or with an error that lists unchanged entries and their states.
+    /// Responds with an empty result, or with an error that lists unchanged entries and their states.
     fn respond_to_changes(
         &self,
         request: &NodeRequest<'_>,

@@ -1,12 +1,11 @@
-//! Recognises repeated publications. A publisher gets no answer if a server dies, and then sends its request again.
+//! Recognises retransmitted publications. A publisher gets no response if a server dies, and sends its request again.
 //!
-//! The node reads no clock for this. The publisher's account stamps each publication with its current round, and with the
-//! first round from which an answer can be missing ([`crate::user::User::amend_node_request`]). A request is a repeat if an
-//! equal one from these rounds has published an item that the node still has. Items are stored with the mark and the
+//! The node reads no clock for this. The publisher's account stamps each publication with its current round, and with
+//! the first round from which a response can be missing (`amend_node_request`). A request is a duplicate if an equal
+//! one from these rounds has published an item that the node still has. Items are stored with the dedup key and the
 //! round of their request, so this also works if the node itself was lost.
 //!
-//! Requests from other servers have no stamp, so each is a new publication. An item that comes twice is better than a
-//! lost one.
+//! Requests from other servers have no stamp, so each is a new publication. A duplicate item is better than a lost one.
 
 use super::ServiceNode;
 use crate::delivery::DedupKey;
@@ -16,7 +15,7 @@ use std::collections::VecDeque;
 /// Publications without an item that are remembered. They are only in memory.
 const ITEMLESS_MAX: usize = 256;
 
-/// The marks and rounds of the last publications without an item, the oldest first.
+/// The dedup keys and rounds of the last publications without an item, the oldest first.
 #[derive(Debug, Default)]
 pub(super) struct ItemlessPublications(VecDeque<(DedupKey, u64)>);
 
@@ -31,7 +30,7 @@ impl ItemlessPublications {
 }
 
 impl ServiceNode {
-    /// The result of the publication that a request repeats: the id of its item, if it had one.
+    /// The result of the publication that a request duplicates: the id of its item, if it had one.
     pub(super) fn find_duplicate(
         &self,
         dedup_key: DedupKey,

@@ -40,14 +40,14 @@ impl NodeExpiry {
         self.due = stored::decode::<WakeTimeRecord>(value).map(|record| record.at);
     }
 
-    /// The items may now expire at other times.
+    /// Forgets the timer, because the items may now expire at other times.
     pub(super) fn reset_timer(&mut self) {
         self.timer = None;
     }
 }
 
 impl ServiceNode {
-    /// Removes expired items, and plans for the others.
+    /// Removes expired items, and schedules the expiry of the others.
     pub(super) fn expire(&mut self, now: Now, effects: &mut Effects) {
         self.drop_expired(now, effects);
         let Some(at) = self.next_expiry() else { return };
@@ -64,7 +64,8 @@ impl ServiceNode {
     /// The timer has run out. A timer that was set before the entity was reloaded expires at another time, and is
     /// ignored. Otherwise, each reload would add one more timer.
     pub(super) fn on_expiry_timer(&mut self, now: Now, effects: &mut Effects) {
-        if self.expiry.timer.take_if(|due| *due <= now.monotonic + CLOCK_TOLERANCE).is_some() {
+        let expired = self.expiry.timer.take_if(|due| *due <= now.monotonic + CLOCK_TOLERANCE);
+        if expired.is_some() {
             self.expire(now, effects);
         }
     }
@@ -76,7 +77,7 @@ impl ServiceNode {
         }
     }
 
-    /// Tells the service to wake the node for its oldest item, and no longer at the time `before`.
+    /// Asks the service to wake the node for its oldest item, and no longer at the time `before`.
     pub(super) fn report_due(&mut self, now: Now, before: Option<u64>, effects: &mut Effects) {
         let after = self.next_expiry().map(|at| self.next_hour(at));
         match after {

@@ -14,12 +14,12 @@ pub(super) struct ItemHeader {
     pub size: usize,
     /// The bare JID of its publisher.
     pub by: Box<str>,
-    /// The mark and the round of the request that published it.
+    /// The dedup key and the round of the request that published it.
     pub request: Option<(DedupKey, u64)>,
 }
 
 impl ItemHeader {
-    /// The head of this item.
+    /// The header of this item.
     pub(super) fn from_item(id: &str, item: &ItemRecord) -> Self {
         let by = item.by.clone().unwrap_or_default();
         let request = item.request.as_deref().and_then(DedupKey::parse).zip(item.round);
@@ -32,13 +32,13 @@ pub(super) struct ItemIndex {
     /// In boxes, because an empty map keeps room for eleven values.
     headers: BTreeMap<u64, Box<ItemHeader>>,
     positions: HashMap<Box<str>, u64>,
-    /// The place of the last item of each request.
+    /// The position of the last item of each request.
     requests: HashMap<DedupKey, u64>,
     bytes: u64,
 }
 
 impl ItemIndex {
-    /// Adds an item. Its place is behind all others, or the one that the store has.
+    /// Adds an item. Its position is after all others, or the one that the store has.
     pub(super) fn insert(&mut self, position: u64, item_header: ItemHeader) {
         self.bytes += item_header.size as u64;
         self.positions.insert(item_header.id.clone(), position);
@@ -67,27 +67,27 @@ impl ItemIndex {
         self.headers.get(self.positions.get(id)?).map(AsRef::as_ref)
     }
 
-    /// The last item that a request with this mark has published.
+    /// The last item that a request with this dedup key has published.
     pub(super) fn published_by(&self, dedup_key: DedupKey) -> Option<&ItemHeader> {
         self.headers.get(self.requests.get(&dedup_key)?).map(AsRef::as_ref)
     }
 
-    /// The place of an item.
+    /// The position of an item.
     pub(super) fn position(&self, id: &str) -> Option<u64> {
         self.positions.get(id).copied()
     }
 
-    /// All of them, the oldest first.
+    /// All items with their positions, the oldest first.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, &ItemHeader)> + ExactSizeIterator {
         self.headers.iter().map(|(position, item_header)| (*position, &**item_header))
     }
 
-    /// The oldest.
+    /// The oldest item.
     pub(super) fn oldest(&self) -> Option<&ItemHeader> {
         self.headers.first_key_value().map(|(_, item_header)| &**item_header)
     }
 
-    /// The newest.
+    /// The newest item.
     pub(super) fn newest(&self) -> Option<&ItemHeader> {
         self.headers.last_key_value().map(|(_, item_header)| &**item_header)
     }
@@ -102,7 +102,7 @@ impl ItemIndex {
         self.bytes
     }
 
-    /// The place of the newest; zero if there is none.
+    /// The position of the newest item; zero if there is none.
     pub(super) fn last_position(&self) -> u64 {
         self.headers.last_key_value().map_or(0, |(position, _)| *position)
     }

@@ -6,14 +6,14 @@ use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
 use stentor_xmpp::Jid;
 
-/// Addresses in the table. If there are more, it starts again, and the nodes that have older addresses keep them.
+/// Addresses in the table. If there are more, it is cleared, and the nodes that have older addresses keep them.
 const ADDRESSES_MAX: usize = 16_384;
 
 #[derive(Debug, Default)]
 pub(crate) struct JidInterner(Mutex<HashSet<Jid>>);
 
 impl JidInterner {
-    /// The same address, in the memory that all nodes share.
+    /// Returns a copy of the address whose memory all nodes share.
     pub(super) fn intern(&self, jid: &Jid) -> Jid {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = known.get(jid) {

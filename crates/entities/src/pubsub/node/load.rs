@@ -17,7 +17,7 @@ use stentor_xmpp::BareJid;
 
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
-/// Senders whose mail is remembered.
+/// Senders whose reliable messages are remembered.
 const SENDERS_LOADED_MAX: u32 = 20_000;
 
 /// The configuration of a node of a service, unless its creator chooses another. 4.5: open to everybody.
@@ -42,12 +42,12 @@ pub(super) struct NodeCreationRecord {
     pub at: u64,
     /// The bare JID of the creator.
     pub by: Box<str>,
-    /// False for a node from before services had parts.
+    /// False for a node from before services had shards.
     #[serde(default)]
     has_parts: bool,
 }
 
-/// The questions to the store before the first event.
+/// The store queries before the first event.
 pub(super) fn queries() -> Vec<StoreQuery> {
     let all = |collection, limit| StoreQuery::Records { collection, after: None, limit };
     vec![
@@ -60,14 +60,14 @@ pub(super) fn queries() -> Vec<StoreQuery> {
     ]
 }
 
-/// The head and the position of the item in a record.
+/// The header and the position of the item in a record.
 fn parse_header(node: &str, record: &StoredRecord) -> Option<(ItemHeader, u64)> {
     let item = ItemRecord::parse(&record.value)?;
     Some((ItemHeader::from_item(item::id_from_key(node, &record.key)?, &item), item.position))
 }
 
 impl ServiceNode {
-    /// Restores the state from the store's answers, in the order of [`queries`]. `None` if an answer cannot be read.
+    /// Restores the state from the query results, in the order of [`queries`]. `None` if a result cannot be read.
     pub(super) fn load(
         &mut self,
         now: Now,
@@ -151,7 +151,8 @@ impl ServiceNode {
         effects.put(NODE, "node", self.node.to_json());
     }
 
-    /// Deletes the node with everything that it has (8.4). `redirect` is the URI of its replacement. Notifications that are under way still arrive.
+    /// Deletes the node with everything that it has (8.4). `redirect` is the URI of its replacement. Notifications that
+    /// are in flight still arrive.
     pub(super) fn delete(&mut self, now: Now, redirect: Option<&str>, effects: &mut Effects) {
         if self.node.config.notifies_delete() {
             // 8.4.1: subscribers whose subscription is not approved are notified too.

@@ -100,7 +100,7 @@ pub struct ServiceNode {
     event_count: u64,
     is_settle_due: bool,
     expiry: NodeExpiry,
-    /// True if the node reports people to the parts of its service, and not to the service itself.
+    /// True if the node reports people to the shards of its service, and not to the service itself.
     has_parts: bool,
     /// The store could not be read, so the node decides nothing.
     is_unreadable: bool,
@@ -141,7 +141,8 @@ impl Entity for ServiceNode {
 
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.reject_unavailable(event, effects);
+            self.hosts.reject_unavailable(event, effects);
+            return;
         }
         if matches!(event, EntityEvent::Forward(_) | EntityEvent::Relay(_) | EntityEvent::Command(..)) {
             self.expire(now, effects);
@@ -154,7 +155,10 @@ impl Entity for ServiceNode {
             EntityEvent::Rows(token, rows) => self.on_query_result(now, token, rows, effects),
             EntityEvent::Timer(RETRY_TIMER) => self.delivery.on_retry_timer(now, effects),
             EntityEvent::Timer(timer::SETTLE) => self.settle(now, effects),
-            EntityEvent::Timer(timer::EXPIRE) => return self.on_expiry_timer(now, effects),
+            EntityEvent::Timer(timer::EXPIRE) => {
+                self.on_expiry_timer(now, effects);
+                return;
+            }
             EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
                 let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
                     self.handle_stanza(now, &delivery.stanza, effects);
@@ -163,16 +167,17 @@ impl Entity for ServiceNode {
                 effects.reply(ask, reply);
             }
             EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
-            EntityEvent::Command(ask, EntityCommand::Request(it)) => {
-                let reply = match DirectRequest::decode(it.payload().as_ref()) {
-                    Some(DirectRequest::EraseEntity(_)) => self.erase(now, &it, effects),
+            EntityEvent::Command(ask, EntityCommand::Request(request)) => {
+                let reply = match DirectRequest::decode(request.payload().as_ref()) {
+                    Some(DirectRequest::EraseEntity(_)) => self.erase(now, &request, effects),
                     Some(DirectRequest::StanzaSubmission(submission)) => {
-                        self.handle_submission(now, &it, submission, effects)
+                        self.handle_submission(now, &request, submission, effects)
                     }
                     Some(DirectRequest::ImportBatch(batch)) => {
-                        let reply = handle_request(self, now, &it, &batch, effects);
+                        let reply = handle_request(self, now, &request, &batch, effects);
                         self.sync_relays(now, effects);
-                        return effects.reply(ask, reply);
+                        effects.reply(ask, reply);
+                        return;
                     }
                     _ => CommandReply::NotFound,
                 };
@@ -216,19 +221,20 @@ impl Entity for ServiceNode {
 }
 
 impl ServiceNode {
-    /// Handles a message that must not be lost: an owner approves a subscription. It is decided once, and each repeat
-    /// gets the same answer.
+    /// Handles a reliable message: an owner approves a subscription. It is decided once, and each retransmission gets
+    /// the same outcome.
     fn handle_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
         let ForwardedStanza { name, previous, stanza } = forward;
         let is_report = nodes::RosterRelations::is_in(&stanza);
         if self.creation.is_none() {
-            // The answer for a node that does not exist is always the same, so it need not be remembered.
-            let refused = ForwardOutcome::Rejected(StanzaCondition::ItemNotFound.into());
-            return self.delivery.confirm(
-                name,
-                if is_report { ForwardOutcome::Accepted } else { refused },
-                effects,
-            );
+            // The outcome for a node that does not exist is always the same, so it need not be remembered.
+            let outcome = if is_report {
+                ForwardOutcome::Accepted
+            } else {
+                ForwardOutcome::Rejected(StanzaCondition::ItemNotFound.into())
+            };
+            self.delivery.confirm(name, outcome, effects);
+            return;
         }
         match self.delivery.known_outcome(&name, previous) {
             Some(outcome) => self.delivery.confirm(name, outcome, effects),
@@ -270,10 +276,11 @@ impl ServiceNode {
         }
     }
 
-    /// Handles a message of the service, or of one of its parts. Each gets a report as its answer.
+    /// Handles a message of the service, or of one of its shards. Each gets a report as its response.
     fn handle_service_message(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         if let Some(WakeNode { at }) = WakeNode::from_stanza(stanza) {
-            return self.report_due(now, Some(at), effects);
+            self.report_due(now, Some(at), effects);
+            return;
         }
         let Some(NodeUserRemoval { jid: Some(who) }) = NodeUserRemoval::from_stanza(stanza) else { return };
         self.on_account_removed(now, &who, effects);
@@ -310,7 +317,10 @@ impl ServiceNode {
 
     /// The bare JIDs of the owners.
     fn owners(&self) -> impl Iterator<Item = &str> {
-        self.node.affiliations().filter(|(_, what)| *what == NodeAffiliation::Owner).map(|(owner, _)| owner)
+        self.node
+            .affiliations()
+            .filter(|(_, affiliation)| *affiliation == NodeAffiliation::Owner)
+            .map(|(owner, _)| owner)
     }
 
     /// The owner whom items name as their publisher, if they name an owner.

@@ -25,7 +25,7 @@ const SETTLE_DELAY: u64 = 2_000;
 /// People in one report to the service.
 const USERS_PER_REPORT_MAX: usize = 500;
 
-/// Durable notifications that all relays of a node have under way together. More would delay other people's messages.
+/// Durable notifications that all relays of a node have in flight together. More would delay other people's messages.
 const RELAYED_MAX: usize = 256;
 
 fn outbox_limits() -> UserLimits {
@@ -91,11 +91,12 @@ impl ServiceNode {
         let is_durable = self.node.config.is_durable();
         let outbox = outbox_limits();
         let stanza = self.notification(now, event);
-        // The publisher also gets an answer.
+        // The publisher also gets a response.
         effects.reserve(self.subscribers.direct().len() + 1);
         let mut kept = Vec::new();
         let mut gaps = Vec::new();
-        for (jid, subscription) in self.subscribers.direct().filter(|(_, it)| is_for_all || it.is_notified())
+        for (jid, subscription) in
+            self.subscribers.direct().filter(|(_, subscription)| is_for_all || subscription.is_notified())
         {
             let Some(target) = subscription.key.clone() else { continue };
             let stanza = stanza.clone().with_to(jid.clone());
@@ -103,7 +104,7 @@ impl ServiceNode {
                 effects.send(target, EntityEvent::Relay(stanza));
                 continue;
             }
-            // An account of this server decides itself whether it has room. A server that is away must not stop the node.
+            // A local account decides itself whether it has room. An unreachable server must not stop the node.
             let is_remote = matches!(target, EntityKey::Domain(_));
             let is_left_out = is_remote && self.delivery.is_full(&outbox, &target);
             if is_remote && is_left_out != subscription.has_gap {
@@ -131,14 +132,12 @@ impl ServiceNode {
     /// Sends the relays the changes of their subscriptions. Call it before a notification, and after each event.
     pub(super) fn sync_relays(&mut self, now: Now, effects: &mut Effects) {
         for (relay, RelaySubscriberUpdates { is_cleared, all }) in self.subscribers.take_changes() {
-            let changes = all
-                .chunks(USERS_PER_REPORT_MAX)
-                .map(|all| RelaySubscriberUpdates { is_cleared: false, all: all.to_vec() });
-            for changes in is_cleared
-                .then(|| RelaySubscriberUpdates { is_cleared, all: Vec::new() })
-                .into_iter()
-                .chain(changes)
-            {
+            if is_cleared {
+                let clear = RelaySubscriberUpdates { is_cleared, all: Vec::new() };
+                self.post_to_relay(now, relay, clear.to_message(self.key.jid(), &self.service), effects);
+            }
+            for chunk in all.chunks(USERS_PER_REPORT_MAX) {
+                let changes = RelaySubscriberUpdates { is_cleared: false, all: chunk.to_vec() };
                 self.post_to_relay(now, relay, changes.to_message(self.key.jid(), &self.service), effects);
             }
         }
@@ -172,7 +171,7 @@ impl ServiceNode {
         }
     }
 
-    /// Handles the answer to a message that must not be lost.
+    /// Handles the confirmation of a reliable message.
     pub(super) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
         let is_local = matches!(confirmation.target, EntityKey::User(_));
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects)
@@ -195,7 +194,7 @@ impl ServiceNode {
         }
     }
 
-    /// A notification came back (12.4). A subscriber who does not exist any more loses the subscription at once. Other
+    /// Handles a bounced notification (12.4). A subscriber who no longer exists loses the subscription at once. Other
     /// errors are counted. An account of this server that has no room for more at the moment stays subscribed.
     pub(super) fn on_bounce(&mut self, now: Now, to: &Jid, error: &StanzaError, effects: &mut Effects) {
         if self.subscribers.get(to).is_none() {
@@ -258,7 +257,7 @@ impl ServiceNode {
         }
     }
 
-    /// The part of the service to which the node reports this person.
+    /// The shard of the service to which the node reports this person.
     pub(super) fn shard_for(&self, who: &BareJid) -> Option<u16> {
         self.has_parts.then(|| shards::for_user(who))
     }
@@ -267,12 +266,12 @@ impl ServiceNode {
     pub(super) fn user_relations(&self, jid: BareJid) -> NodeUserRights {
         let subscriptions = self.subscribers.for_user(&jid);
         let subscriptions = subscriptions
-            .map(|(jid, it)| nodes::NodeSubscriptionInfo {
+            .map(|(jid, subscription)| nodes::NodeSubscriptionInfo {
                 jid: jid.as_str().into(),
-                state: it.state().into(),
+                state: subscription.state().into(),
             })
             .collect();
-        let affiliation = self.node.affiliation(jid.as_str()).filter(|_| self.creation.is_some());
+        let affiliation = if self.creation.is_some() { self.node.affiliation(jid.as_str()) } else { None };
         NodeUserRights {
             affiliation: affiliation.map(|affiliation| affiliation.name().into()),
             subscriptions,
@@ -280,7 +279,7 @@ impl ServiceNode {
         }
     }
 
-    /// Sends a report to the service, or to one of its parts.
+    /// Sends a report to the service, or to one of its shards.
     pub(super) fn send_to_service(
         &mut self,
         now: Now,

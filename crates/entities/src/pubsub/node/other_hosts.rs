@@ -1,5 +1,5 @@
-//! People whose accounts are at other hosts of this server. A removed account tells only the service of its own host, and
-//! the services that it knows of. So a node tells such an account when it has an affiliation or a subscription there.
+//! People whose accounts are at other hosts of this server. A removed account notifies only its own host's service,
+//! and the services that it knows of. So a node notifies such an account when it has an affiliation or a subscription.
 
 use super::ServiceNode;
 use crate::protocol::InternalElement;
@@ -8,7 +8,7 @@ use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, is_guest};
 
 impl ServiceNode {
-    /// Tells those of these people who have a relation with the node, and an account at another host.
+    /// Notifies each of these people who has a relation with the node, and an account at another host.
     pub(super) fn notify_other_hosts(&mut self, now: Now, users: &[BareJid], effects: &mut Effects) {
         let is_told = |who: &&BareJid| {
             self.hosts.pubsub_domain(who.domain()) != Some(self.service.as_str())

@@ -21,11 +21,11 @@ impl ServiceNode {
         let is_get = request.stanza.iq_type() == IqType::Get;
         match (verb.name(), is_get) {
             ("configure", true) => {
-                let iq_response =
+                let payload =
                     ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open("configure", ns::PUBSUB_OWNER);
                 let form =
                     self.node.config.to_form(NodeHost::Service, "form", &roster_groups(request.stanza));
-                Ok(IqResponse::Payload(iq_response.attr("node", &*self.name).child(form.root()).build()))
+                Ok(IqResponse::Payload(payload.attr("node", &*self.name).child(form.root()).build()))
             }
             ("configure", false) => self.configure(request, verb, effects),
             ("delete", false) => {

@@ -9,8 +9,8 @@ use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza};
 
 impl ServiceNode {
-    /// Tells the accounts of these people whether the node wants to know when they come online. Skips people of other
-    /// servers.
+    /// Notifies the accounts of these people whether the node wants to know when they come online. Skips people of
+    /// other servers.
     pub(super) fn notify_presence_interest(&mut self, now: Now, users: Vec<BareJid>, effects: &mut Effects) {
         for who in users {
             let Some(account @ EntityKey::User(_)) = self.hosts.entity_of(&who.to_jid()) else { continue };
@@ -24,10 +24,14 @@ impl ServiceNode {
 
     /// A client has become available. Sends it the last item if its address or its account is subscribed.
     pub(super) fn on_subscriber_available(&mut self, stanza: &Stanza, effects: &mut Effects) {
-        let Some(from) = stanza.from().filter(|_| stanza.presence_type() == PresenceType::Available) else {
+        if stanza.presence_type() != PresenceType::Available {
+            return;
+        }
+        let Some(from) = stanza.from() else {
             return;
         };
-        let takes = |jid: &Jid| self.subscribers.get(jid).is_some_and(|it| it.is_notified());
+        let takes =
+            |jid: &Jid| self.subscribers.get(jid).is_some_and(|subscription| subscription.is_notified());
         if self.node.config.sends_last_on_presence() && (takes(from) || takes(&from.to_bare().to_jid())) {
             self.send_last(from, effects);
         }

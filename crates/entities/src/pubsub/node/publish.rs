@@ -51,13 +51,15 @@ impl ServiceNode {
         let id = id.unwrap_or_else(|| self.node.next_id(now.unix));
         let mut item = ItemRecord::new(0, now.unix, xml);
         item.by = Some(requester.as_str().into());
-        (item.request, item.round) =
-            publish_round.map(|publish_round| (mark.to_string().into(), publish_round.round)).unzip();
+        if let Some(publish_round) = publish_round {
+            item.request = Some(mark.to_string().into());
+            item.round = Some(publish_round.round);
+        }
         self.store_item(now, &id, item, effects)?;
         Ok(self.publish_response(Some(&id)))
     }
 
-    /// 7.1.2: the answer to the publisher of this item.
+    /// 7.1.2: the response to the publisher of this item.
     fn publish_response(&self, id: Option<&str>) -> IqResponse {
         let result = ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB);
         let result = result.attr("node", &*self.name);
@@ -94,7 +96,7 @@ impl ServiceNode {
         let id = item.attribute("id").filter(|id| !id.is_empty());
         id.map_or(Ok(()), check_id)?;
         let mut payloads = item.children();
-        let element_ref = match (payloads.next(), payloads.next()) {
+        let xml = match (payloads.next(), payloads.next()) {
             (Some(payload), None) => {
                 let namespace = config.payload_namespace();
                 if namespace.is_some_and(|namespace| namespace != payload.namespace()) {
@@ -106,10 +108,10 @@ impl ServiceNode {
             (None, _) => Box::default(),
             _ => return Err(PubSubError::InvalidPayload),
         };
-        if let Some(max) = config.payload_max(NodeHost::Service).filter(|max| element_ref.len() > *max) {
+        if let Some(max) = config.payload_max(NodeHost::Service).filter(|max| xml.len() > *max) {
             return Err(PubSubError::TooBig("An item of this node", max));
         }
-        Ok(Some((id.map(Into::into), element_ref)))
+        Ok(Some((id.map(Into::into), xml)))
     }
 
     fn store_item(
@@ -222,7 +224,7 @@ impl ServiceNode {
     }
 }
 
-/// The mark that identifies this publication. It is computed from the sender, the id of the request, and the content.
+/// The dedup key of this publication. It is computed from the sender, the id of the request, and the content.
 fn publication_dedup_key(request: &NodeRequest<'_>, submitted_item: Option<&SubmittedItem>) -> DedupKey {
     let id = request.stanza.id().unwrap_or_default();
     let (item, xml) =

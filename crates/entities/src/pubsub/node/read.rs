@@ -14,12 +14,12 @@ use stentor_engine::{Effects, Now, QueryResult, StoreQuery};
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, ns};
 
-/// Items in one answer.
+/// Items in one response.
 const PAGE_MAX: usize = 1_000;
 /// Requests for items that may wait for the store at one node.
 const READS_MAX: usize = 1_000;
 
-/// The purpose of a question to the store.
+/// The purpose of a store query.
 #[derive(Debug)]
 pub(super) enum NodeQuery {
     /// These items, for the sender of this request.
@@ -61,21 +61,22 @@ impl ServiceNode {
         Ok(IqResponse::Deferred)
     }
 
-    /// Selects the items of an answer. `size` says how many bytes of an item are in it.
+    /// Selects the items of a response. `size` gives the bytes that an item takes in it.
     pub(super) fn select_page(
         &self,
         newest: Option<usize>,
         set: Option<Xml<'_>>,
         size: fn(&ItemHeader) -> usize,
     ) -> Result<(Vec<Box<str>>, Option<Element>), StanzaCondition> {
-        let all = self.items.iter().map(|(place, item_header)| (place, &*item_header.id, size(item_header)));
+        let all =
+            self.items.iter().map(|(position, item_header)| (position, &*item_header.id, size(item_header)));
         page::select(ItemSelection { newest, set, max: PAGE_MAX }, all, |id| self.items.position(id))
     }
 
-    /// Asks the store for these items.
+    /// Queries the store for these items.
     fn query_items(&mut self, ids: &[Box<str>], node_query: NodeQuery, effects: &mut Effects) {
         let count = self.items.len();
-        // If most of the items are needed, a single question for all of them is cheaper.
+        // If most of the items are needed, a single query for all of them is cheaper.
         let queries: Vec<StoreQuery> = if ids.len() > 1 && ids.len() * 4 > count as usize {
             vec![item::query_all(&self.name, count)]
         } else {
@@ -101,14 +102,14 @@ impl ServiceNode {
             }
             NodeQuery::Items { request, ids, set } => {
                 let items = self.parse_rows(&ids, query_result);
-                let answer = self.items_element(&ids, &items, set.as_ref());
-                self.hosts.send(request.result_reply(Some(&answer)), effects);
+                let payload = self.items_element(&ids, &items, set.as_ref());
+                self.hosts.send(request.result_reply(Some(&payload)), effects);
             }
             NodeQuery::Last { id, to } => {
                 // The item, or the node, may have been deleted meanwhile.
-                let is_there = self.items.get(&id).is_some();
+                let still_exists = self.items.get(&id).is_some();
                 let item = query_result.first().and_then(|query_result| item::parse_item(Some(query_result)));
-                if let Some(item) = item.filter(|_| is_there) {
+                if still_exists && let Some(item) = item {
                     let event =
                         event::published(&self.name, &id, &item, &self.node.config, self.first_owner());
                     let mut stanza = self.notification(now, &event);
@@ -156,11 +157,13 @@ impl ServiceNode {
 
     /// Sends the last item to a person who has subscribed, if the node is configured to do so.
     pub(super) fn send_last(&mut self, to: &Jid, effects: &mut Effects) {
-        let last = self.items.newest().filter(|_| self.node.config.sends_last_on_subscription());
-        let Some(id) = last.map(|head| head.id.clone()) else { return };
-        // After an outage, all subscribers come at once. They share one question.
+        if !self.node.config.sends_last_on_subscription() {
+            return;
+        }
+        let Some(id) = self.items.newest().map(|header| header.id.clone()) else { return };
+        // After an outage, all subscribers return at once. They share one query.
         let waiting = self.queries.iter_mut().find_map(|node_query| match node_query {
-            NodeQuery::Last { id: node_query, to } if *node_query == id => Some(to),
+            NodeQuery::Last { id: queried_id, to } if *queried_id == id => Some(to),
             _ => None,
         });
         match waiting {

@@ -1,5 +1,5 @@
 //! The access models `presence` and `roster` (XEP-0060 4.5). The node asks the account of an owner how its roster
-//! lists the person who wants to read or subscribe. The request continues with the answer.
+//! lists the person who wants to read or subscribe. The request continues with the response.
 
 use super::ServiceNode;
 use super::requests::NodeRequest;
@@ -12,7 +12,7 @@ use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError};
 
 /// Requests that wait for an owner's account. When there are more, the oldest ends, and its sender gets an error.
 const PENDING_MAX: usize = 1_000;
-/// The prefix of the ids of these questions.
+/// The prefix of the ids of requests to an owner's account.
 const ID_PREFIX: &str = "relation-";
 
 /// How an owner's roster lists a person.
@@ -23,7 +23,7 @@ pub(super) struct RequesterRelation {
     groups: Vec<Box<str>>,
 }
 
-/// Requests that wait for the answer of an owner's account.
+/// Requests that wait for the response of an owner's account.
 #[derive(Debug, Default)]
 pub(super) struct PendingRelationRequests {
     last: u64,
@@ -43,7 +43,7 @@ impl PendingRelationRequests {
 
 impl ServiceNode {
     /// True if the sender of the request may read. If this depends on an owner's roster, the owner's account is asked
-    /// first. Then this returns false, and the request is handled again after the answer.
+    /// first. Then this returns false, and the request is handled again after the response.
     ///
     /// # Errors
     /// The sender may not read.
@@ -68,7 +68,7 @@ impl ServiceNode {
             Err(PubSubError::PresenceRequired | PubSubError::NotInGroup) if request.relation.is_none() => {
                 self.request_relation(request, effects).map(|()| false)
             }
-            Err(sub_error) => Err(sub_error.into()),
+            Err(rejection) => Err(rejection.into()),
         }
     }
 
@@ -93,13 +93,14 @@ impl ServiceNode {
         Ok(())
     }
 
-    /// Continues the request with the answer of an owner's account. An error means that the person is not on the
+    /// Continues the request with the response of an owner's account. An error means that the person is not on the
     /// roster.
     pub(super) fn on_relation_response(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u64>().ok());
         let place = self.relations.waiting.iter().position(|(waiting, _)| Some(*waiting) == number);
         let Some((_, request)) = place.and_then(|place| self.relations.waiting.remove(place)) else { return };
-        let relation = nodes::RosterRelationInfo::from_stanza(stanza).map(|it| (it.is_contact, it.groups));
+        let relation =
+            nodes::RosterRelationInfo::from_stanza(stanza).map(|info| (info.is_contact, info.groups));
         let (is_contact, groups) = relation.unwrap_or_default();
         self.respond(now, &request, Some(&RequesterRelation { is_contact, groups }), effects);
     }

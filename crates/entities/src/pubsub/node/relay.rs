@@ -1,10 +1,10 @@
 //! A relay of a large node: an entity that notifies some of the node's subscribers
 //! (`docs/decisions/0044-large-audiences.md`). The node sends it notifications and changes of subscriptions in one chain
-//! of mail.
+//! of reliable messages.
 //!
 //! A relay has no log. It confirms a durable notification when all its subscribers have, so the node's outbox is its
 //! queue. Its forwards have the id of the node's. After a crash it begins that notification again, and the accounts
-//! recognise the repeats.
+//! recognise the duplicates.
 
 use super::SUBSCRIBERS;
 use super::subscribers::{NodeSubscription, SubscriptionTable, with_gap_notice};
@@ -23,7 +23,7 @@ use stentor_engine::{
 };
 use stentor_xmpp::{Jid, MessageType, StanzaCondition, StanzaErrorType};
 
-/// Mail of the node that waits in memory. The node repeats what is dropped beyond this.
+/// Reliable messages of the node that wait in memory. The node retransmits those that are dropped beyond this.
 const QUEUED_MAX: usize = 4_096;
 /// Milliseconds after which unconfirmed forwards are sent again.
 const RETRY_TIMEOUT: u64 = 5_000;
@@ -36,7 +36,7 @@ pub(crate) struct NodeRelay {
     hosts: Arc<Hosts>,
     /// At most one for each account.
     subscribers: SubscriptionTable,
-    /// Only remembers what was decided.
+    /// Only remembers the outcomes of the node's messages.
     delivery: ReliableDelivery,
     queued: BTreeMap<LogId, ForwardedStanza>,
     round: Option<RelayRound>,
@@ -44,14 +44,14 @@ pub(crate) struct NodeRelay {
     is_unreadable: bool,
 }
 
-/// The durable notification that is under way.
+/// The durable notification that is in flight.
 #[derive(Debug)]
 struct RelayRound {
     forward: ForwardedStanza,
     window: usize,
     /// The subscribers to whom it was not sent yet.
     remaining: Vec<Jid>,
-    /// The subscribers who have not confirmed it, by account. The flag is true if the account has answered `Waiting`.
+    /// The subscribers who have not confirmed it, by account. The flag is true if the account has returned `Deferred`.
     in_flight: BTreeMap<EntityKey, (Jid, bool)>,
 }
 
@@ -76,7 +76,8 @@ impl Entity for NodeRelay {
 
     fn on_loaded(&mut self, _: Now, query_result: Vec<QueryResult>, _: &mut Effects) {
         let [QueryResult::Records(subscribers), QueryResult::Records(seen)] = query_result.as_slice() else {
-            return self.is_unreadable = true;
+            self.is_unreadable = true;
+            return;
         };
         self.subscribers.recover(subscribers, &self.hosts);
         self.delivery.recover_history(seen, &self.hosts);
@@ -84,7 +85,8 @@ impl Entity for NodeRelay {
 
     fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.reject_unavailable(event, effects);
+            self.hosts.reject_unavailable(event, effects);
+            return;
         }
         match event {
             EntityEvent::Forward(forward) if forward.name.sender == self.node => {
@@ -132,19 +134,23 @@ impl Entity for NodeRelay {
 }
 
 impl NodeRelay {
-    /// Takes mail of the node. A subscription ends at once, so a ban does not wait for earlier notifications.
+    /// Handles a reliable message of the node. A subscription ends at once, so a ban does not wait for earlier
+    /// notifications.
     fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
         if let Some(outcome) = self.delivery.known_outcome(&stanza.name, None) {
-            return self.delivery.confirm(stanza.name, outcome, effects);
+            self.delivery.confirm(stanza.name, outcome, effects);
+            return;
         }
         let id = stanza.name.id;
-        if self.queued.contains_key(&id) || self.round.as_ref().is_some_and(|it| it.forward.name.id == id) {
+        if self.queued.contains_key(&id)
+            || self.round.as_ref().is_some_and(|round| round.forward.name.id == id)
+        {
             return;
         }
         let changes =
             RelaySubscriberUpdates::from_stanza(&stanza.stanza).into_iter().flat_map(|changes| changes.all);
-        for it in changes.filter(|it| it.has_ended) {
-            drop(self.subscribers.remove(&it.jid, effects));
+        for change in changes.filter(|change| change.has_ended) {
+            self.subscribers.remove(&change.jid, effects);
         }
         self.queued.insert(id, stanza);
         if self.queued.len() > QUEUED_MAX {
@@ -152,7 +158,7 @@ impl NodeRelay {
         }
     }
 
-    /// Sends what the window allows, and begins the next mail when one is done.
+    /// Sends what the window allows, and begins the next message when one is done.
     fn advance(&mut self, effects: &mut Effects) {
         loop {
             while let Some(round) = self.round.as_mut().filter(|round| round.in_flight.len() < round.window)
@@ -168,9 +174,13 @@ impl NodeRelay {
                     effects,
                 );
             }
-            let Some(next) = self.queued.first_entry().filter(|_| self.round.is_none()) else { return };
+            if self.round.is_some() {
+                return;
+            }
+            let Some(next) = self.queued.first_entry() else { return };
             if let Some(gap) = self.delivery.known_outcome(&next.get().name, next.get().previous) {
-                return self.delivery.confirm(next.remove().name, gap, effects);
+                self.delivery.confirm(next.remove().name, gap, effects);
+                return;
             }
             let next = next.remove();
             self.begin_round(next, effects);
@@ -180,12 +190,14 @@ impl NodeRelay {
     fn begin_round(&mut self, mut stanza: ForwardedStanza, effects: &mut Effects) {
         if let Some(RelayFanout { is_for_all, window }) = RelayFanout::from_stanza(&stanza.stanza) {
             RelayFanout::remove_from(&mut stanza.stanza);
-            let meant = self.subscribers.iter().filter(|(_, it)| is_for_all || it.is_notified());
+            let meant =
+                self.subscribers.iter().filter(|(_, subscription)| is_for_all || subscription.is_notified());
             let remaining: Vec<Jid> = meant.map(|(jid, _)| jid.clone()).collect();
             if stanza.stanza.message_type() != MessageType::Headline {
                 let window = usize::from(window.max(1));
                 let in_flight = BTreeMap::new();
-                return self.round = Some(RelayRound { forward: stanza, window, remaining, in_flight });
+                self.round = Some(RelayRound { forward: stanza, window, remaining, in_flight });
+                return;
             }
             self.hosts.broadcast(&stanza.stanza, &Arc::new(remaining), &[], effects);
         } else if let Some(RelaySubscriberUpdates { is_cleared, all }) =
@@ -195,20 +207,18 @@ impl NodeRelay {
                 effects.write(StoreWrite::Erase);
                 self.subscribers = SubscriptionTable::default();
                 self.delivery = self.delivery.reset();
-                return self.delivery.confirm(stanza.name, ForwardOutcome::Accepted, effects);
+                self.delivery.confirm(stanza.name, ForwardOutcome::Accepted, effects);
+                return;
             } else if is_cleared {
                 self.subscribers.clear(effects);
             }
-            for it in all {
-                let had_gap = self.subscribers.get(&it.jid).is_some_and(|known| known.has_gap);
-                match it.has_ended {
-                    true => drop(self.subscribers.remove(&it.jid, effects)),
-                    false => self.subscribers.put(
-                        &self.hosts,
-                        &it.jid,
-                        NodeSubscription::from_receiver(&it, had_gap),
-                        effects,
-                    ),
+            for change in all {
+                if change.has_ended {
+                    self.subscribers.remove(&change.jid, effects);
+                } else {
+                    let had_gap = self.subscribers.get(&change.jid).is_some_and(|known| known.has_gap);
+                    let subscription = NodeSubscription::from_receiver(&change, had_gap);
+                    self.subscribers.put(&self.hosts, &change.jid, subscription, effects);
                 }
             }
         }
@@ -248,7 +258,7 @@ impl NodeRelay {
             ForwardOutcome::Rejected(error) if error.kind == StanzaErrorType::Wait => {
                 self.subscribers.set_gap(&to, true, effects);
             }
-            // The node decides whether the subscription ends. If this is lost, the next refusal tells it.
+            // The node decides whether the subscription ends. If this is lost, the next rejection notifies it.
             ForwardOutcome::Rejected(error) => {
                 let reply = round.forward.stanza.clone().with_to(to).error_reply(error);
                 if let Some(reply) = reply {

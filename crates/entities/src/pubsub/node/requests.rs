@@ -24,14 +24,14 @@ pub(super) struct NodeRequest<'a> {
 }
 
 impl<'a> NodeRequest<'a> {
-    /// The child of the payload that says what is asked.
+    /// The child of the payload that says what is requested.
     pub(super) fn action(&self) -> Result<Xml<'a>, StanzaCondition> {
         action_element(self.payload).ok_or(StanzaCondition::BadRequest)
     }
 }
 
 impl ServiceNode {
-    /// Handles an iq stanza. The node itself sends requests only to owners' accounts, so answers come from those.
+    /// Handles an iq stanza. The node itself sends requests only to owners' accounts, so responses come from those.
     pub(super) fn handle_iq(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         match stanza.iq_type() {
             IqType::Result | IqType::Error => self.on_relation_response(now, stanza, effects),
@@ -39,7 +39,7 @@ impl ServiceNode {
         }
     }
 
-    /// Answers a request.
+    /// Responds to a request.
     pub(super) fn respond(
         &mut self,
         now: Now,
@@ -47,7 +47,7 @@ impl ServiceNode {
         relation: Option<&RequesterRelation>,
         effects: &mut Effects,
     ) {
-        let answer = match (stanza.payload(), stanza.from()) {
+        let result = match (stanza.payload(), stanza.from()) {
             (Some(payload), Some(from)) => {
                 let request =
                     NodeRequest { now, stanza, payload: &payload, requester: &from.to_bare(), relation };
@@ -55,7 +55,7 @@ impl ServiceNode {
             }
             _ => Err(StanzaCondition::BadRequest.into()),
         };
-        self.hosts.respond(stanza, answer, effects);
+        self.hosts.respond(stanza, result, effects);
     }
 
     fn dispatch_request(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
@@ -66,7 +66,7 @@ impl ServiceNode {
         let is_get = request.stanza.iq_type() == IqType::Get;
         let verb = action_element(request.payload);
         let name = verb.map_or("", |verb| verb.name());
-        // A request to create a node comes by the service, which has checked the sender and the limits.
+        // A request to create a node arrives via the service, which has checked the sender and the limits.
         if let (ns::PUBSUB, false, "create", Some(verb)) = (request.payload.namespace(), is_get, name, verb) {
             let configure = request.payload.child("configure", ns::PUBSUB);
             // 8.1.3: only the element before this one may name the node.
@@ -122,7 +122,7 @@ impl ServiceNode {
         let is_named = self
             .node
             .affiliation(request.requester.as_str())
-            .is_some_and(|it| it != NodeAffiliation::Outcast);
+            .is_some_and(|affiliation| affiliation != NodeAffiliation::Outcast);
         let is_known = is_named || self.is_subscribed(request.requester);
         if is_closed && !is_known { Err(PubSubError::Closed) } else { Ok(()) }
     }

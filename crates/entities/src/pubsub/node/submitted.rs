@@ -9,7 +9,7 @@ use stentor_engine::{CommandReply, Effects, Now};
 use stentor_xmpp::{Stanza, StanzaCondition, ns};
 
 impl ServiceNode {
-    /// Handles a submitted publication with the rights of its sender. The answer has the item's id.
+    /// Handles a submitted publication with the rights of its sender. The response has the item's id.
     pub(super) fn handle_submission(
         &mut self,
         now: Now,
@@ -30,9 +30,10 @@ impl ServiceNode {
             let IqResponse::Payload(result) = this.publish(&request, effects)? else {
                 return Err(StanzaCondition::InternalServerError.into());
             };
-            let item = result.child("publish", ns::PUBSUB).and_then(|it| it.child("item", ns::PUBSUB));
+            let item =
+                result.child("publish", ns::PUBSUB).and_then(|publish| publish.child("item", ns::PUBSUB));
             Ok(item.and_then(|item| item.attribute("id")).unwrap_or_default().to_owned())
         };
-        submission.process(self, |it| &mut it.receipts, now, request, effects, accept)
+        submission.process(self, |node| &mut node.receipts, now, request, effects, accept)
     }
 }

@@ -27,7 +27,7 @@ impl ServiceNode {
         }
         let options = request.payload.child("options", ns::PUBSUB);
         // 6.3.7: only the element before this one may have the node and the address.
-        if options.is_some_and(|it| it.attribute("node").or(it.attribute("jid")).is_some()) {
+        if options.is_some_and(|options| options.attribute("node").or(options.attribute("jid")).is_some()) {
             return Err(StanzaCondition::BadRequest.into());
         }
         let options = options.and_then(SubmittedForm::find_in);
@@ -72,14 +72,12 @@ impl ServiceNode {
         subscription: &NodeSubscription,
         has_options: bool,
     ) -> IqResponse {
-        let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
-        let iq_response = iq_response.attr("node", &*self.name).attr("jid", jid.as_str());
-        let iq_response = iq_response.attr("subscription", subscription.state()).close();
+        let payload = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
+        let payload = payload.attr("node", &*self.name).attr("jid", jid.as_str());
+        let payload = payload.attr("subscription", subscription.state()).close();
         IqResponse::Payload(match has_options {
-            true => {
-                iq_response.open("options", ns::PUBSUB).child(subscription.to_form("result").root()).build()
-            }
-            false => iq_response.build(),
+            true => payload.open("options", ns::PUBSUB).child(subscription.to_form("result").root()).build(),
+            false => payload.build(),
         })
     }
 
@@ -89,10 +87,10 @@ impl ServiceNode {
         self.subscribers.remove(&jid, effects).ok_or(PubSubError::NotSubscribed)?;
         self.notify_owners(request.now, &jid, "none", effects);
         self.report_users(request.now, [request.requester.clone()], effects);
-        let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
-        let iq_response =
-            iq_response.attr("node", &*self.name).attr("jid", jid.as_str()).attr("subscription", "none");
-        Ok(IqResponse::Payload(iq_response.build()))
+        let payload = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
+        let payload =
+            payload.attr("node", &*self.name).attr("jid", jid.as_str()).attr("subscription", "none");
+        Ok(IqResponse::Payload(payload.build()))
     }
 
     /// `<options/>` (6.3): a request for the form, or the submitted form.
@@ -100,9 +98,9 @@ impl ServiceNode {
         let jid = Self::subscriber(request, PubSubError::Forbidden)?;
         let mut subscription = self.subscribers.get(&jid).cloned().ok_or(PubSubError::NotSubscribed)?;
         if request.stanza.iq_type() == IqType::Get {
-            let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("options", ns::PUBSUB);
-            let iq_response = iq_response.attr("node", &*self.name).attr("jid", jid.as_str());
-            return Ok(IqResponse::Payload(iq_response.child(subscription.to_form("form").root()).build()));
+            let payload = ElementBuilder::new("pubsub", ns::PUBSUB).open("options", ns::PUBSUB);
+            let payload = payload.attr("node", &*self.name).attr("jid", jid.as_str());
+            return Ok(IqResponse::Payload(payload.child(subscription.to_form("form").root()).build()));
         }
         let form = SubmittedForm::find_in(request.action()?).ok_or(PubSubError::InvalidOptions)?;
         if !form.is_cancelled() {
@@ -114,8 +112,8 @@ impl ServiceNode {
 
     /// `<default/>`: the default options of a subscription (6.4).
     pub(super) fn default_subscription(&self) -> IqResponse {
-        let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("default", ns::PUBSUB);
-        IqResponse::Payload(iq_response.attr("node", &*self.name).child(default_options().root()).build())
+        let payload = ElementBuilder::new("pubsub", ns::PUBSUB).open("default", ns::PUBSUB);
+        IqResponse::Payload(payload.attr("node", &*self.name).child(default_options().root()).build())
     }
 
     /// `<subscriptions/>`: the sender's subscriptions (5.6).
@@ -134,13 +132,18 @@ impl ServiceNode {
     pub(super) fn own_affiliation(&self, request: &NodeRequest<'_>) -> IqResponse {
         let list = ElementBuilder::new("pubsub", ns::PUBSUB).open("affiliations", ns::PUBSUB);
         let own = self.node.affiliation(request.requester.as_str()).map(NodeAffiliation::name);
-        let list = own.into_iter().fold(list.attr("node", &*self.name), |list, own| {
-            list.open("affiliation", ns::PUBSUB).attr("node", &*self.name).attr("affiliation", own).close()
-        });
+        let mut list = list.attr("node", &*self.name);
+        if let Some(own) = own {
+            list = list
+                .open("affiliation", ns::PUBSUB)
+                .attr("node", &*self.name)
+                .attr("affiliation", own)
+                .close();
+        }
         IqResponse::Payload(list.build())
     }
 
-    /// 8.6: asks every owner. The first answer counts.
+    /// 8.6: asks every owner for approval. The first response counts.
     fn request_approval(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
         let owners: Vec<Jid> = self.owners().filter_map(|owner| Jid::parse(owner).ok()).collect();
         let form = self.approval_form(jid);
@@ -149,7 +152,7 @@ impl ServiceNode {
         }
     }
 
-    /// 8.7: an owner asks for open requests. Sends him all of them again.
+    /// 8.7: sends all pending approval requests again to the owner who asks for them.
     pub(super) fn resend_pending_approvals(
         &mut self,
         request: &NodeRequest<'_>,
@@ -181,10 +184,10 @@ impl ServiceNode {
         forms::write("form", AUTHORIZATION, fields)
     }
 
-    /// Handles an owner's answer.
+    /// Handles an owner's response to an approval request.
     ///
     /// # Errors
-    /// The message is no such answer, or its sender is no owner.
+    /// The message is no such response, or its sender is no owner.
     pub(super) fn handle_approval(
         &mut self,
         now: Now,
@@ -204,7 +207,7 @@ impl ServiceNode {
             return Ok(());
         }
         let (jid, is_allowed) = jid.zip(is_allowed).ok_or(StanzaCondition::BadRequest)?;
-        // Another owner may have answered before.
+        // Another owner may have responded before.
         if self.subscribers.get(&jid).is_some_and(|subscription| !subscription.is_approved) {
             self.resolve_subscription(now, &jid, is_allowed, effects);
         }

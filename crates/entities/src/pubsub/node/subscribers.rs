@@ -14,7 +14,7 @@ use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// Subscriptions of one node.
 const SUBSCRIBERS_MAX: usize = 100_000;
-/// Those of them that the node notifies itself.
+/// Subscriptions that the node notifies itself, without a relay.
 const DIRECT_MAX: usize = 10_000;
 /// Subscriptions of one relay. A node that notifies as many itself gives further accounts to relays.
 const RELAY_MAX: usize = 1_000;
@@ -23,7 +23,7 @@ const PER_USER_MAX: usize = 200;
 /// Notifications in a row that a subscriber may refuse before the subscription ends (12.4).
 const REJECTIONS_MAX: u32 = 1_000;
 const OPTIONS: &str = "http://jabber.org/protocol/pubsub#subscribe_options";
-/// The body of the first notification behind a gap.
+/// The body of the first notification after a gap.
 const GAP_NOTICE: &str = "Earlier notifications of this node were left out, because too many were waiting for you. Read the \
                    node's items to get them.";
 
@@ -62,8 +62,8 @@ impl NodeSubscription {
     }
 
     /// A relay's copy of a subscription.
-    pub(super) fn from_receiver(it: &RelaySubscriberUpdate, had_gap: bool) -> Self {
-        let RelaySubscriberUpdate { is_approved, delivers, has_gap, .. } = *it;
+    pub(super) fn from_receiver(update: &RelaySubscriberUpdate, had_gap: bool) -> Self {
+        let RelaySubscriberUpdate { is_approved, delivers, has_gap, .. } = *update;
         Self { v: 1, is_approved, delivers, has_gap: has_gap || had_gap, relay: None, key: None, refused: 0 }
     }
 
@@ -72,7 +72,7 @@ impl NodeSubscription {
         self.is_approved && self.delivers
     }
 
-    /// The same subscription with an owner's approval.
+    /// Returns this subscription with an owner's approval.
     pub(super) fn approved(self) -> Self {
         Self { is_approved: true, ..self }
     }
@@ -101,7 +101,7 @@ impl NodeSubscription {
 /// The default options of a subscription (6.4).
 pub(crate) fn default_options() -> Element {
     NodeSubscription::new(true, None)
-        .map_or_else(|_| forms::write("result", OPTIONS, []), |it| it.to_form("result"))
+        .map_or_else(|_| forms::write("result", OPTIONS, []), |subscription| subscription.to_form("result"))
 }
 
 /// A durable notification for this subscription. It says so if earlier ones were left out.
@@ -125,7 +125,7 @@ pub(super) struct SubscriptionTable {
 }
 
 impl SubscriptionTable {
-    /// Those of the node with this address.
+    /// An empty table for the node with this address.
     pub(super) fn for_node(node: &BareJid) -> Self {
         Self { can_have_relays: address::relay_address(node, 0).is_some(), ..Self::default() }
     }
@@ -133,20 +133,21 @@ impl SubscriptionTable {
     /// Restores the subscriptions from their records.
     pub(super) fn recover(&mut self, records: &[StoredRecord], hosts: &Hosts) {
         for record in records {
-            if let Some((jid, it)) = Jid::parse(&record.key).ok().zip(stored::decode(&record.value)) {
-                self.insert(hosts, &jid, it);
+            if let Some((jid, subscription)) = Jid::parse(&record.key).ok().zip(stored::decode(&record.value))
+            {
+                self.insert(hosts, &jid, subscription);
             }
         }
     }
 
-    fn insert(&mut self, hosts: &Hosts, jid: &Jid, mut it: NodeSubscription) {
-        if let Some(relay) = it.relay {
+    fn insert(&mut self, hosts: &Hosts, jid: &Jid, mut subscription: NodeSubscription) {
+        if let Some(relay) = subscription.relay {
             *self.relays.entry(relay).or_default() +=
-                usize::from(self.relayed.insert(jid.clone(), it).is_none());
+                usize::from(self.relayed.insert(jid.clone(), subscription).is_none());
         } else {
             let jid = hosts.subscribers.intern(jid);
-            it.key = hosts.entity_or_host(&jid);
-            self.direct.insert(jid, it);
+            subscription.key = hosts.entity_or_host(&jid);
+            self.direct.insert(jid, subscription);
         }
     }
 
@@ -157,12 +158,12 @@ impl SubscriptionTable {
         }
     }
 
-    /// All of them.
+    /// All subscriptions.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Jid, &NodeSubscription)> {
         self.direct.iter().chain(&self.relayed)
     }
 
-    /// Those without a relay.
+    /// The subscriptions without a relay.
     pub(super) fn direct(&self) -> impl ExactSizeIterator<Item = (&Jid, &NodeSubscription)> {
         self.direct.iter()
     }
@@ -172,7 +173,7 @@ impl SubscriptionTable {
         self.relays.keys().copied()
     }
 
-    /// True if there is such a relay.
+    /// True if any relay has subscriptions.
     pub(super) fn has_relays(&self) -> bool {
         !self.relays.is_empty()
     }
@@ -182,8 +183,11 @@ impl SubscriptionTable {
         std::mem::take(&mut self.changes)
     }
 
-    fn queue_relay_change(&mut self, jid: &Jid, it: &NodeSubscription, has_ended: bool) {
-        let NodeSubscription { is_approved, delivers, has_gap, relay: Some(relay), .. } = *it else { return };
+    fn queue_relay_change(&mut self, jid: &Jid, subscription: &NodeSubscription, has_ended: bool) {
+        let NodeSubscription { is_approved, delivers, has_gap, relay: Some(relay), .. } = *subscription
+        else {
+            return;
+        };
         let change = RelaySubscriberUpdate { jid: jid.clone(), has_ended, is_approved, delivers, has_gap };
         self.changes.entry(relay).or_default().all.push(change);
     }
@@ -219,9 +223,11 @@ impl SubscriptionTable {
         if !is_due || !matches!(hosts.entity_of(jid), Some(EntityKey::User(_))) {
             return None;
         }
-        let own: Vec<u16> = self.for_user(&jid.to_bare()).filter_map(|(_, it)| it.relay).collect();
-        (0..=u16::MAX)
-            .find(|it| self.relays.get(it).is_none_or(|count| *count < RELAY_MAX) && !own.contains(it))
+        let own: Vec<u16> =
+            self.for_user(&jid.to_bare()).filter_map(|(_, subscription)| subscription.relay).collect();
+        (0..=u16::MAX).find(|relay| {
+            self.relays.get(relay).is_none_or(|count| *count < RELAY_MAX) && !own.contains(relay)
+        })
     }
 
     /// Checks that this address has a subscription, or that there is room for one.
@@ -241,10 +247,12 @@ impl SubscriptionTable {
 
     /// Stores whether a subscriber has missed a notification without knowing it. A relay stores that for its own.
     pub(super) fn set_gap(&mut self, jid: &Jid, has_gap: bool, effects: &mut Effects) {
-        if let Some(subscription) = self.direct.get_mut(jid).filter(|it| it.has_gap != has_gap) {
+        if let Some(subscription) =
+            self.direct.get_mut(jid).filter(|subscription| subscription.has_gap != has_gap)
+        {
             subscription.has_gap = has_gap;
             effects.put(SUBSCRIBERS, jid.as_str(), serde_json::json!(subscription).to_string());
-        } else if let Some(subscription) = self.relayed.get(jid).filter(|_| has_gap).cloned() {
+        } else if has_gap && let Some(subscription) = self.relayed.get(jid).cloned() {
             self.queue_relay_change(jid, &NodeSubscription { has_gap, ..subscription }, false);
         }
     }
@@ -275,7 +283,7 @@ impl SubscriptionTable {
         Some(removed)
     }
 
-    /// Ends all of them, behind the notifications that are under way.
+    /// Ends all subscriptions, after the notifications that are in flight.
     pub(super) fn clear(&mut self, effects: &mut Effects) {
         for (jid, _) in std::mem::take(&mut self.direct).into_iter().chain(std::mem::take(&mut self.relayed))
         {
@@ -289,8 +297,10 @@ impl SubscriptionTable {
     /// Counts a notification that arrived or was refused. Returns whether the subscription must end, because too many
     /// were refused in a row.
     pub(super) fn record_delivery(&mut self, jid: &Jid, has_arrived: bool) -> bool {
-        let Some(it) = self.direct.get_mut(jid).or_else(|| self.relayed.get_mut(jid)) else { return false };
-        it.refused = if has_arrived { 0 } else { it.refused + 1 };
-        it.refused >= REJECTIONS_MAX
+        let Some(subscription) = self.direct.get_mut(jid).or_else(|| self.relayed.get_mut(jid)) else {
+            return false;
+        };
+        subscription.refused = if has_arrived { 0 } else { subscription.refused + 1 };
+        subscription.refused >= REJECTIONS_MAX
     }
 }

@@ -44,7 +44,8 @@ impl Importer for ServiceNode {
     }
 
     fn discard_import(&mut self, _: Now, effects: &mut Effects) {
-        if self.imported.take_if(|imported| !imported.is_finished).is_some() {
+        let unfinished = self.imported.take_if(|imported| !imported.is_finished);
+        if unfinished.is_some() {
             self.purge_items(effects);
             self.subscribers.clear(effects);
             self.node = NodeRecord::new(default_config());
@@ -125,7 +126,7 @@ impl ServiceNode {
         Vec::from_iter(named.chain(self.subscribers.users()).collect::<BTreeSet<_>>())
     }
 
-    /// Notes a use if the writes from this position on change the node.
+    /// Records a use if the writes from this position on change the node.
     pub(super) fn detect_use(&mut self, from: usize, effects: &mut Effects) {
         let is_change = |write: &StoreWrite| match write {
             StoreWrite::Put { collection: NODE, key, .. } => &**key == "node",

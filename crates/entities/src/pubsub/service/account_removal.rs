@@ -1,9 +1,9 @@
-//! Passes on what concerns all nodes of a person. If an account was removed, each node that has something stored about
-//! it deletes that. If somebody answers a notification with an error, the node that sent it gets the error.
+//! Forwards messages that concern all nodes of a person. If an account was removed, each node deletes its data
+//! about it. If somebody responds to a notification with an error, the node that sent it gets the error.
 //!
-//! A removal comes by mail. The service stores a record for each of the person's nodes that it knows, and passes the mail
-//! on to the person's [part](super::shards). The part does the same, and confirms the mail. Both ask these nodes again and
-//! again, until each has reported that the person has no relation with it.
+//! A removal is a reliable message. The service stores a record for each of the person's nodes that it knows, and
+//! forwards the message to the person's [shard](super::shards). The shard does the same, and confirms the message. Both
+//! retry their requests to these nodes until each has reported that the person has no relation with it.
 
 use super::requests::NodeServiceRequest;
 use super::user_relations::{self, split};
@@ -24,8 +24,8 @@ const PENDING_REMOVALS: Collection = Collection("leaving");
 const RETRY_INTERVAL: u64 = 5_000;
 /// The number of nodes that are looked up, or asked, at once.
 const NODES_MAX: usize = 500;
-/// With so many requests, no further notice is kept. It comes again: mail is repeated, and so are the errors of a
-/// subscriber who gets more notifications.
+/// With this many requests, no further notice is queued. It arrives again: reliable messages are retransmitted, and a
+/// subscriber who gets more notifications returns more errors.
 const NOTICES_MAX: usize = QUEUED_MAX / 2;
 
 /// A message that concerns all nodes of its sender.
@@ -41,17 +41,17 @@ pub(super) struct FanOutNotice {
 enum FanOutContent {
     /// The account was removed.
     Removal(ForwardedStanza),
-    /// A notification came back.
+    /// A notification has bounced.
     Error(Stanza),
 }
 
 impl FanOutNotice {
-    /// The question for the next nodes.
+    /// The store query for the next nodes.
     pub(super) fn query(&self) -> StoreQuery {
         user_relations::query(&self.who, &self.after, NODES_MAX)
     }
 
-    /// The error, if it is one. A removal comes again by itself.
+    /// The error, if it is one. A removal is retransmitted by its sender.
     pub(super) fn into_stanza(self) -> Option<Stanza> {
         match self.content {
             FanOutContent::Error(stanza) => Some(stanza),
@@ -60,19 +60,19 @@ impl FanOutNotice {
     }
 }
 
-/// The walk over the records of [`PENDING_REMOVALS`].
+/// The sweep over the records of [`PENDING_REMOVALS`].
 #[derive(Debug, Default)]
 pub(super) struct RemovalSweep {
-    /// True if there may be records. Then a timer is set, or the store is asked.
+    /// True if there may be records. Then a timer is set, or a query is in flight.
     is_open: bool,
-    /// The record after which the next portion begins.
+    /// The record after which the next batch begins.
     after: Option<Box<str>>,
-    /// True if a record was added since the store was last asked.
+    /// True if a record was added since the last query.
     has_new: bool,
 }
 
 impl RemovalSweep {
-    /// True if nothing is under way.
+    /// True if no removal is in progress.
     pub(super) fn is_empty(&self) -> bool {
         !self.is_open
     }
@@ -86,11 +86,17 @@ impl RemovalSweep {
 }
 
 impl NodeService {
-    /// Handles the mail in which an account says that it was removed, as part of a batch.
+    /// Handles the reliable message in which an account reports that it was removed, as part of a batch.
     pub(super) fn handle_removal(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
         match self.delivery.known_outcome(&stanza.name, stanza.previous) {
-            Some(ForwardOutcome::Accepted) => return self.finish_removal(stanza, effects),
-            Some(outcome) => return self.delivery.confirm(stanza.name, outcome, effects),
+            Some(ForwardOutcome::Accepted) => {
+                self.finish_removal(stanza, effects);
+                return;
+            }
+            Some(outcome) => {
+                self.delivery.confirm(stanza.name, outcome, effects);
+                return;
+            }
             None => {}
         }
         let who = stanza.name.sender.jid().clone();
@@ -100,10 +106,11 @@ impl NodeService {
         }
     }
 
-    /// This entity has stored a removal. The service has checked the order of the account's mail, so the part need not.
+    /// Finishes a stored removal. The service has checked the order of the account's messages, so the shard need not.
     fn finish_removal(&self, stanza: ForwardedStanza, effects: &mut Effects) {
         if self.shard.is_some() {
-            return self.delivery.confirm(stanza.name, ForwardOutcome::Accepted, effects);
+            self.delivery.confirm(stanza.name, ForwardOutcome::Accepted, effects);
+            return;
         }
         let who = stanza.name.sender.jid().clone();
         self.forward_to_shard(
@@ -160,7 +167,7 @@ impl NodeService {
         }
     }
 
-    /// Sends an error to the node in `key`, if it answers a notification of that node.
+    /// Sends an error to the node in `key`, if it responds to a notification of that node.
     fn forward_error(&self, error: &Stanza, key: &str, effects: &mut Effects) {
         let is_meant = |node: &&str| error.id().is_some_and(|id| id.starts_with(&event::id_prefix(node)));
         if let Some(node) = split(key).map(|(_, node)| node).filter(is_meant) {
@@ -178,7 +185,7 @@ impl NodeService {
         }
     }
 
-    /// Continues the removals that were under way before the entity was loaded.
+    /// Continues the removals that were in progress before the entity was loaded.
     pub(super) fn recover_removals(&mut self, effects: &mut Effects) {
         self.removals.is_open = true;
         self.continue_removals(effects);
@@ -191,7 +198,7 @@ impl NodeService {
         self.requests.query_internal(ServiceQuery::Removals, vec![query], effects);
     }
 
-    /// Asks these nodes again.
+    /// Repeats the removal request to the nodes in the query result.
     pub(super) fn on_removals_result(&mut self, query_result: Vec<QueryResult>, effects: &mut Effects) {
         if let [QueryResult::Records(records)] = &query_result[..] {
             for record in records.iter() {

@@ -1,7 +1,7 @@
-//! Applies a batch of reports, and decides the requests to create nodes behind them.
+//! Applies a batch of reports, and decides the requests to create nodes that follow them.
 //!
-//! The first question reads the listings that the batch touches, and the counts of the creators that it names. The
-//! listings may name further creators. Then a second question reads their counts.
+//! The first query reads the listings that the batch touches, and the counts of the creators that it names. The
+//! listings may name further creators. Then a second query reads their counts.
 
 use super::creation::{CreateNodeRequest, CreatorNodeCounts, NODE_COUNTS};
 use super::reports::NodeListing;
@@ -15,19 +15,19 @@ use std::collections::BTreeMap;
 use stentor_engine::{Effects, ForwardOutcome, ForwardedStanza, Now, QueryResult, StoredRecord};
 use stentor_xmpp::Stanza;
 
-/// The state of the batch that is under way, besides its reports.
+/// The state of the batch that is in progress, besides its reports.
 #[derive(Debug, Default)]
 pub(super) struct ServiceBatch {
     pub creations: Vec<CreateNodeRequest>,
     counts: CreatorNodeCounts,
     /// The current listings of the nodes in the reports and creations.
     listings: BTreeMap<Box<str>, NodeListing>,
-    /// The next portion, while the index is built.
+    /// The next batch of records, while the index is built.
     index_batch: Option<Vec<StoredRecord>>,
 }
 
 impl NodeService {
-    /// Begins a batch if there is work. None may be under way.
+    /// Begins a batch if there is work. None may be in progress.
     pub(super) fn begin_batch(&mut self, effects: &mut Effects) {
         let creations = self.next_creations(effects);
         if self.reports.is_empty() && creations.is_empty() && !self.index.is_building() {
@@ -52,7 +52,7 @@ impl NodeService {
         self.requests.query_internal(ServiceQuery::Batch, queries, effects);
     }
 
-    /// Handles the answer to the first question.
+    /// Handles the result of a batch's first query.
     pub(super) fn on_batch_result(
         &mut self,
         now: Now,
@@ -60,7 +60,8 @@ impl NodeService {
         effects: &mut Effects,
     ) {
         let Some([listings, counts, index_batch]) = self.reports.on_query_result(query_result) else {
-            return self.discard_batch(effects);
+            self.discard_batch(effects);
+            return;
         };
         let batch = &mut self.batch;
         batch.counts.recover(&counts.unwrap_or_default());
@@ -74,14 +75,17 @@ impl NodeService {
         }
     }
 
-    /// Handles the answer to the second question.
+    /// Handles the result of a batch's second query.
     pub(super) fn on_counts_result(
         &mut self,
         now: Now,
         query_result: Vec<QueryResult>,
         effects: &mut Effects,
     ) {
-        let [QueryResult::Records(counts)] = &query_result[..] else { return self.discard_batch(effects) };
+        let [QueryResult::Records(counts)] = &query_result[..] else {
+            self.discard_batch(effects);
+            return;
+        };
         self.batch.counts.recover(counts);
         self.apply_batch(now, effects);
     }
@@ -150,8 +154,12 @@ impl NodeService {
         let before = self.batch.listings.remove(&node);
         self.index.update(&node, before.as_ref(), after.as_ref(), effects);
         if self.index.covers(&node) {
-            after.iter().for_each(|listing| self.batch.counts.adjust(&listing.by, 1));
-            before.iter().for_each(|listing| self.batch.counts.adjust(&listing.by, -1));
+            if let Some(listing) = &after {
+                self.batch.counts.adjust(&listing.by, 1);
+            }
+            if let Some(listing) = &before {
+                self.batch.counts.adjust(&listing.by, -1);
+            }
         }
         self.creations.on_listed(&node);
         self.batch.listings.extend(after.map(|listing| (node, listing)));

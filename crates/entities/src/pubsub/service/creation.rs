@@ -1,6 +1,6 @@
 //! Requests to create a node (XEP-0060 8.1), and the number of nodes of each creator.
 //!
-//! The service checks the creator's limit, and passes the request to the node, which answers. The check is part of a
+//! The service checks the creator's limit, and passes the request to the node, which responds. The check is part of a
 //! [`batch`](super::batch), so that no count changes between its reading and the decision.
 
 use super::NodeService;
@@ -18,7 +18,7 @@ use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// One record for each creator, with the number of the nodes.
 pub(crate) const NODE_COUNTS: Collection = Collection("created");
-/// Bytes of a name that is sure to fit into the address of a node. Names of small letters and digits can be longer.
+/// Bytes of a name that is sure to fit into a node's address. Names of lower-case letters and digits can be longer.
 const NAME_BYTES_MAX: usize = 341;
 /// Milliseconds that the service waits for a node that is being created.
 const CREATION_TIMEOUT: u64 = 60_000;
@@ -78,7 +78,7 @@ impl CreatorNodeCounts {
         unknown
     }
 
-    /// Takes records of [`NODE_COUNTS`].
+    /// Restores the counts from records of [`NODE_COUNTS`].
     pub(super) fn recover(&mut self, records: &[StoredRecord]) {
         for record in records {
             let nodes = stored::decode::<NodeCountRecord>(&record.value).map_or(0, |count| count.nodes);
@@ -112,7 +112,7 @@ impl CreatorNodeCounts {
 }
 
 impl NodeService {
-    /// Checks what needs no records, and keeps the request for the next batch.
+    /// Runs the checks that need no records, and queues the request for the next batch.
     pub(super) fn create(&mut self, now: Now, stanza: &Stanza, payload: &Element) -> Result<(), StanzaError> {
         let from = stanza.from().ok_or(StanzaCondition::BadRequest)?;
         let creator = from.to_bare();
@@ -152,8 +152,8 @@ impl NodeService {
     pub(super) fn next_creations(&mut self, effects: &mut Effects) -> Vec<CreateNodeRequest> {
         if !self.index.is_built() {
             if !self.index.is_building() {
-                for it in self.creations.take_all().iter() {
-                    self.reply_failed(&it.stanza, effects);
+                for creation in self.creations.take_all().iter() {
+                    self.reply_failed(&creation.stanza, effects);
                 }
             }
             return Vec::new();
@@ -164,7 +164,7 @@ impl NodeService {
     }
 
     /// Passes the request to the node, if the sender may have one more than the `created` ones. If the node is listed,
-    /// it may have been deleted a moment ago, so the node itself answers.
+    /// it may have been deleted a moment ago, so the node itself responds.
     pub(super) fn decide_creation(
         &mut self,
         now: Now,

@@ -2,7 +2,7 @@
 //!
 //! A node reports when it wants to be woken. The service has a record for that, ordered by time, and reads only the
 //! records that are due. A woken node reports its next time, and that report removes the record. If a node does not
-//! answer, the next run wakes it again.
+//! respond, the next run wakes it again.
 
 use super::{NodeService, ServiceQuery, timer};
 use crate::directory::{self, query_after, query_between};
@@ -13,9 +13,9 @@ use stentor_engine::{Collection, Effects, Now, QueryResult};
 
 /// An empty record for each node that wants to be woken. Its name is the time, a space, and the name of the node.
 const DUE: Collection = Collection("due");
-/// The number of nodes that are woken at once. The next ones follow when these have answered.
+/// The number of nodes that are woken at once. The next ones follow when these have responded.
 const BATCH_SIZE: usize = 64;
-/// Milliseconds that a portion has for its answers.
+/// Milliseconds that the nodes of a batch have to respond.
 const RESPONSE_TIMEOUT: u64 = 5_000;
 /// Milliseconds between the end of a run that has woken nodes, or has failed, and the next one.
 const RUN_INTERVAL: u64 = 60_000;
@@ -33,16 +33,16 @@ pub(super) struct ExpiryScheduler {
 
 #[derive(Debug, Default)]
 enum WakeRunPhase {
-    /// No run is under way.
+    /// No run is in progress.
     #[default]
     Idle,
-    /// The store is asked for the next portion.
+    /// The query for the next batch is in flight.
     Reading,
-    /// The nodes of a portion were woken.
+    /// The nodes of a batch were woken.
     Waking {
-        /// The name of the portion's last record.
+        /// The name of the batch's last record.
         last: Box<str>,
-        /// The names of the records whose nodes have not answered.
+        /// The names of the records whose nodes have not responded.
         open: BTreeSet<Box<str>>,
     },
 }
@@ -103,7 +103,7 @@ impl NodeService {
         }
     }
 
-    /// Begins a run, or goes on with it if a portion has had its time.
+    /// Begins a run, or continues it if a batch has timed out.
     pub(super) fn on_expiry_timer(&mut self, now: Now, number: u64, effects: &mut Effects) {
         match &self.expiry.stage {
             _ if number != timer::EXPIRY + self.expiry.timers => {}
@@ -113,7 +113,7 @@ impl NodeService {
         }
     }
 
-    /// Asks for the records that are due, after this one or from the start, and for the first one that is not.
+    /// Queries the records that are due, after this one or from the start, and the first one that is not.
     pub(super) fn query_due(&mut self, now: Now, after: Option<&str>, effects: &mut Effects) {
         if after.is_none() {
             self.expiry.next = None;
@@ -128,7 +128,7 @@ impl NodeService {
         self.requests.query_internal(ServiceQuery::Due, queries, effects);
     }
 
-    /// Wakes the nodes of a portion, or ends the run.
+    /// Wakes the nodes of a batch, or ends the run.
     pub(super) fn on_due_result(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
         let answers = directory::records(query_result);
         let (due, later) = match answers.as_deref() {
@@ -144,7 +144,8 @@ impl NodeService {
             let open = due.iter().map(|record| record.key.clone()).collect();
             self.expiry.stage = WakeRunPhase::Waking { last: last.key.clone(), open };
             self.expiry.schedule(now.unix + RUN_INTERVAL);
-            return self.expiry.set_timer(RESPONSE_TIMEOUT, effects);
+            self.expiry.set_timer(RESPONSE_TIMEOUT, effects);
+            return;
         }
         self.expiry.stage = WakeRunPhase::Idle;
         if let Some(at) = later {

@@ -1,6 +1,6 @@
 //! A publish-subscribe service (XEP-0060). It keeps the [`directory`] of nodes in the store, with the number of nodes
-//! of each creator, and the times at which items expire. Nodes report these by reliable mail ([`reports`]). Requests to
-//! a node go directly to that node ([`super::model::address`]), so publications never pass through the service.
+//! of each creator, and the times at which items expire. Nodes report these in reliable messages ([`reports`]).
+//! Requests to a node go directly to it ([`super::model::address`]), so publications never pass through the service.
 //!
 //! The affiliations and subscriptions of each person are spread over further entities of this type, the [`shards`].
 
@@ -36,7 +36,7 @@ use stentor_engine::{
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
 pub(crate) use user_relations::USER_RELATIONS;
 
-/// What the service reads for its own work.
+/// The store queries for the service's own work.
 #[derive(Debug)]
 enum ServiceQuery {
     /// The records that a batch replaces.
@@ -45,7 +45,7 @@ enum ServiceQuery {
     Counts,
     /// Nodes whose items expire.
     Due,
-    /// Removals that are under way.
+    /// Removals that are in progress.
     Removals,
 }
 
@@ -57,11 +57,11 @@ mod timer {
     pub(super) const EXPIRY: u64 = 2;
 }
 
-/// The entity of a PubSub service, or of one of its parts.
+/// The entity of a PubSub service, or of one of its shards.
 #[derive(Debug)]
 pub struct NodeService {
     service: BareJid,
-    /// The number of this part. `None` for the service itself.
+    /// The number of this shard. `None` for the service itself.
     shard: Option<u16>,
     hosts: Arc<Hosts>,
     index: DirectoryIndex,
@@ -112,7 +112,8 @@ impl Entity for NodeService {
             QueryResult::Tail(tail),
         ] = &query_result[..]
         else {
-            return self.is_unreadable = true;
+            self.is_unreadable = true;
+            return;
         };
         self.index = DirectoryIndex::recover(state, first);
         self.has_users = !users.is_empty();
@@ -126,7 +127,8 @@ impl Entity for NodeService {
 
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.reject_unavailable(event, effects);
+            self.hosts.reject_unavailable(event, effects);
+            return;
         }
         match event {
             EntityEvent::Forward(forward) => self.handle_forward(forward, effects),
@@ -195,11 +197,12 @@ impl Entity for NodeService {
 }
 
 impl NodeService {
-    /// Handles mail. Nodes report how they are listed, and people's affiliations and subscriptions. Accounts report
-    /// their removal. Messages from people are refused.
+    /// Handles a reliable message. Nodes report how they are listed, and people's affiliations and subscriptions.
+    /// Accounts report their removal. Messages from people are refused.
     fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
         if matches!(stanza.name.sender, EntityKey::Node(_)) || NodeUserRemoval::is_in(&stanza.stanza) {
-            return self.reports.push(stanza);
+            self.reports.push(stanza);
+            return;
         }
         let outcome = if stanza.stanza.is_error() {
             self.on_bounce(&stanza.stanza, effects);
@@ -217,7 +220,8 @@ impl NodeService {
         }
         erasure::handle_request(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
             effects.write(StoreWrite::Erase);
-            (*self, _) = Self::new(shards::key(&self.service, self.shard), Epoch(0), &self.hosts);
+            let (empty, _) = Self::new(shards::key(&self.service, self.shard), Epoch(0), &self.hosts);
+            *self = empty;
             self.index = DirectoryIndex::recover(&[], &[]);
             CommandReply::Done
         })

@@ -1,5 +1,5 @@
 //! Subscriptions that wait for an owner's approval (XEP-0060 8.7). With an ad-hoc command (XEP-0050), an owner first
-//! asks for the list of his nodes, and then chooses one. The chosen node sends him its open requests again. The
+//! asks for the list of their nodes, and then chooses one. The chosen node resends its pending requests. The
 //! server stores nothing between the two steps.
 
 use super::NodeService;
@@ -22,7 +22,7 @@ pub(crate) fn is_command(name: &str) -> bool {
     matches!(name, ns::COMMANDS | GET_PENDING)
 }
 
-/// The answer to service discovery about the service's commands (XEP-0050 2.2, 2.3).
+/// The response to service discovery about the service's commands (XEP-0050 2.2, 2.3).
 pub(super) fn command_disco(payload: &Element, service: &str) -> Option<Element> {
     let name = payload.attribute("node").filter(|name| is_command(name))?;
     let about = ElementBuilder::new("query", payload.namespace()).attr("node", name);

@@ -42,9 +42,12 @@ impl NodeUserRights {
         self.affiliation.is_some() || !self.subscriptions.is_empty()
     }
 
-    /// As stored.
+    /// Encodes the rights for the store.
     pub(super) fn to_json(&self) -> String {
-        let subscriptions = self.subscriptions.iter().map(|it| (it.jid.clone(), it.state.clone()));
+        let subscriptions = self
+            .subscriptions
+            .iter()
+            .map(|subscription| (subscription.jid.clone(), subscription.state.clone()));
         let record =
             RelationRecord { affiliation: self.affiliation.clone(), subscriptions: subscriptions.collect() };
         serde_json::json!(record).to_string()

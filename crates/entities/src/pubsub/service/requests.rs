@@ -1,5 +1,5 @@
-//! Requests that the service answers itself (XEP-0060 5.1, 5.2, 6.4, 8.3), and the way of
-//! those that need the store.
+//! Requests that the service handles itself (XEP-0060 5.1, 5.2, 6.4, 8.3), and the queueing of those that need the
+//! store.
 
 use super::NodeService;
 use super::account_removal::FanOutNotice;
@@ -20,7 +20,7 @@ use stentor_xmpp::{
     IqType, MessageType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, StanzaKind, ns,
 };
 
-/// Nodes in one answer.
+/// Nodes in one response.
 const PAGE_MAX: usize = 200;
 /// The features of the service, besides those of XEP-0060.
 const FEATURES: &[&str] =
@@ -92,18 +92,20 @@ impl NodeService {
         }
         let is_request =
             stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Get | IqType::Set);
-        let answer = match stanza.payload().filter(|_| is_request) {
+        let payload = if is_request { stanza.payload() } else { None };
+        let result = match payload {
             Some(payload) => self.handle_request(now, stanza, &payload, effects),
             None if stanza.kind() == StanzaKind::Presence => return,
             None if stanza.kind() == StanzaKind::Message && stanza.is_error() => {
-                return self.on_bounce(stanza, effects);
+                self.on_bounce(stanza, effects);
+                return;
             }
             None => Err(StanzaCondition::ServiceUnavailable.into()),
         };
-        self.hosts.respond(stanza, answer, effects);
+        self.hosts.respond(stanza, result, effects);
     }
 
-    /// Answers that the store could not be read.
+    /// Responds with the error for a store that could not be read.
     pub(super) fn reply_failed(&self, stanza: &Stanza, effects: &mut Effects) {
         let error = StanzaError::new(StanzaCondition::InternalServerError).with_type(StanzaErrorType::Wait);
         self.hosts.respond(stanza, Err(error), effects);
@@ -159,7 +161,7 @@ impl NodeService {
         }
     }
 
-    /// Keeps a request until its turn.
+    /// Queues a request until its turn.
     pub(super) fn enqueue(&mut self, request: NodeServiceRequest) -> IqResult {
         if self.requests.is_full() {
             return Err(PubSubError::Busy(QUEUED_MAX).into());
@@ -168,7 +170,7 @@ impl NodeService {
         Ok(IqResponse::Deferred)
     }
 
-    /// Asks the store for the next records that a request needs.
+    /// Queries the store for the next records that a request needs.
     pub(super) fn query_for(&mut self, request: NodeServiceRequest, effects: &mut Effects) {
         let query = match &request {
             NodeServiceRequest::Nodes(_, pager) => pager.query(),
@@ -178,7 +180,7 @@ impl NodeService {
         self.requests.query_for_request(request, vec![query], effects);
     }
 
-    /// Continues a request with the store's answer.
+    /// Continues a request with the result of its query.
     pub(super) fn on_query_result(
         &mut self,
         now: Now,
@@ -186,8 +188,11 @@ impl NodeService {
         query_result: Vec<QueryResult>,
         effects: &mut Effects,
     ) {
-        let Some(records) = directory::records(query_result).and_then(|mut answers| answers.pop()) else {
-            return request.into_stanza().iter().for_each(|stanza| self.reply_failed(stanza, effects));
+        let Some(records) = directory::records(query_result).and_then(|mut results| results.pop()) else {
+            if let Some(stanza) = request.into_stanza() {
+                self.reply_failed(&stanza, effects);
+            }
+            return;
         };
         match request {
             NodeServiceRequest::Nodes(stanza, mut pager) => match pager.add_records(&records) {
@@ -250,6 +255,6 @@ fn disco_info() -> Element {
 }
 
 fn default_response(namespace: &str, form: &Element) -> IqResponse {
-    let iq_response = ElementBuilder::new("pubsub", namespace).open("default", namespace);
-    IqResponse::Payload(iq_response.child(form.root()).build())
+    let payload = ElementBuilder::new("pubsub", namespace).open("default", namespace);
+    IqResponse::Payload(payload.child(form.root()).build())
 }

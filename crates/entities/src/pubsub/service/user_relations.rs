@@ -1,5 +1,5 @@
 //! The affiliations and subscriptions of one person at all nodes of a service (XEP-0060 5.6, 5.7). They are read from
-//! the store for each request, by the person's [part](super::shards).
+//! the store for each request, by the person's [shard](super::shards).
 
 use super::reports::RelationRecord;
 use super::requests::NodeServiceRequest;
@@ -18,7 +18,7 @@ use stentor_xmpp::{BareJid, Stanza, StanzaCondition, ns};
 
 /// One record for each pair of a person and a node.
 pub(crate) const USER_RELATIONS: Collection = Collection("people");
-/// Nodes in one answer.
+/// Nodes in one response.
 const PAGE_MAX: usize = 1_000;
 /// Separates person and node in a key. XML cannot contain this character, so no name does. It sorts before all
 /// others.
@@ -36,13 +36,13 @@ pub(super) struct RelationLookup {
 }
 
 impl RelationLookup {
-    /// One more than fits shows whether there are others.
+    /// The store query for the page. It reads one record more than fits, to find out whether there are others.
     pub(super) fn query(&self) -> StoreQuery {
         query(&self.who, self.page.after.as_deref().unwrap_or_default(), self.page.max + 1)
     }
 }
 
-/// The question for a person's records after the one of this node.
+/// The store query for a person's records after the one of this node.
 pub(super) fn query(user: &BareJid, after: &str, limit: usize) -> StoreQuery {
     // This is the character after the separator.
     query_between(USER_RELATIONS, &key(user, after), &format!("{user}\u{2}"), limit)
@@ -59,7 +59,7 @@ pub(super) fn split(key: &str) -> Option<(&str, &str)> {
 }
 
 impl NodeService {
-    /// Answers `<subscriptions/>` and `<affiliations/>` without a node.
+    /// Handles `<subscriptions/>` and `<affiliations/>` without a node.
     pub(super) fn look_up(&mut self, stanza: &Stanza, payload: &Element, effects: &mut Effects) -> IqResult {
         let who = stanza.from().ok_or(StanzaCondition::BadRequest)?.to_bare();
         let rsm_request =
@@ -78,12 +78,12 @@ impl NodeService {
         }))
     }
 
-    /// Sends an event to the part that stores a person's relations.
+    /// Sends an event to the shard that stores a person's relations.
     pub(super) fn forward_to_shard(&self, who: &BareJid, event: EntityEvent, effects: &mut Effects) {
         effects.send(shards::key(&self.service, Some(shards::for_user(who))), event);
     }
 
-    /// Goes on with the records that the store has read. The service adds its own to the request, and the part answers.
+    /// Continues with the records from the store. The service adds its own to the request, and the shard responds.
     pub(super) fn finish_lookup(&self, lookup: RelationLookup, records: &[Row], effects: &mut Effects) {
         let RelationLookup { mut stanza, who, page } = lookup;
         let relations = LegacyRelations::from_stanza(&stanza);
@@ -91,11 +91,14 @@ impl NodeService {
             .and_then(|relations| stored::decode(relations.relations.as_bytes()))
             .unwrap_or_default();
         own.extend(
-            records.iter().filter_map(|it| Some((split(&it.key)?.1.into(), stored::decode(&it.value)))),
+            records
+                .iter()
+                .filter_map(|record| Some((split(&record.key)?.1.into(), stored::decode(&record.value)))),
         );
         if self.shard.is_none() {
             stanza.push(&LegacyRelations { relations: serde_json::json!(own).to_string() }.to_element());
-            return self.forward_to_shard(&who, EntityEvent::Relay(stanza), effects);
+            self.forward_to_shard(&who, EntityEvent::Relay(stanza), effects);
+            return;
         }
         let payload = stanza.payload();
         let iq_response = match payload
@@ -110,7 +113,7 @@ impl NodeService {
     }
 }
 
-/// The names of the nodes that the person owns, out of all nodes with which he has a relation.
+/// The names of the nodes that the person owns, out of all nodes with which they have a relation.
 pub(super) fn owned_nodes(own: &UserRelations) -> impl Iterator<Item = &str> {
     let is_owned = |record: &RelationRecord| record.affiliation.as_deref() == Some("owner");
     own.iter().filter(move |(_, record)| record.as_ref().is_some_and(is_owned)).map(|(node, _)| &**node)
@@ -122,14 +125,14 @@ fn relations_element(verb: &str, own: &UserRelations, max: usize) -> Element {
     let name = if is_subscriptions { "subscriptions" } else { "affiliations" };
     let mut list = ElementBuilder::new("pubsub", ns::PUBSUB).open(name, ns::PUBSUB);
     for (node, record) in shown().filter_map(|(node, record)| Some((node, record.as_ref()?))) {
-        let affiliation = record.affiliation.as_deref().filter(|_| !is_subscriptions);
-        if let Some(affiliation) = affiliation {
-            let one = list.open("affiliation", ns::PUBSUB).attr("node", node);
-            list = one.attr("affiliation", affiliation).close();
-        }
-        for (jid, state) in record.subscriptions.iter().filter(|_| is_subscriptions) {
-            let one = list.open("subscription", ns::PUBSUB).attr("node", node);
-            list = one.attr("jid", jid).attr("subscription", state).close();
+        if is_subscriptions {
+            for (jid, state) in &record.subscriptions {
+                let entry = list.open("subscription", ns::PUBSUB).attr("node", node);
+                list = entry.attr("jid", jid).attr("subscription", state).close();
+            }
+        } else if let Some(affiliation) = record.affiliation.as_deref() {
+            let entry = list.open("affiliation", ns::PUBSUB).attr("node", node);
+            list = entry.attr("affiliation", affiliation).close();
         }
     }
     let list = list.close();

@@ -11,7 +11,7 @@ use stentor_xmpp::Stanza;
 const SHUTDOWN: u16 = 332;
 
 impl Room {
-    /// Removes all occupants if the room's host is closed. Each is told only of their own removal.
+    /// Removes all occupants if the room's host is closed. Each is notified only of their own removal.
     pub(crate) fn evict_if_closed(&mut self, now: Now, effects: &mut Effects) {
         if self.occupants.is_empty() || !self.hosts.is_closed(self.jid.domain()) {
             return;
@@ -30,7 +30,7 @@ impl Room {
         self.shut_down_if_abandoned(now, effects);
     }
 
-    /// Handles a request of [`erasure`]. The room ends when its mail has arrived.
+    /// Handles a request of [`erasure`]. The room ends when its reliable messages are delivered.
     pub(crate) fn erase_with_host(
         &mut self,
         now: Now,

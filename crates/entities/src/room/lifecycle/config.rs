@@ -47,7 +47,7 @@ impl PrivateMessagePolicy {
     }
 }
 
-/// A value that is not stored is as in a new room.
+/// A room's configuration. A value that is not stored has its default.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct RoomConfig {
@@ -366,7 +366,7 @@ impl RoomConfig {
             let options = field_accessor.options();
             // XEP-0004 3.3: the value of a list must be one of its options. But the command line can set any number
             // of occupants.
-            let is_listed = values.iter().all(|field_accessor| options.contains(&&**field_accessor));
+            let is_listed = values.iter().all(|value| options.contains(&value.as_str()));
             match field_accessor {
                 FieldAccessor::Limit(_) if !is_listed => {
                     RoomConfigField { name, kind: "text-single", label, values, options: &[] }
@@ -386,7 +386,7 @@ impl RoomConfig {
         let mut config = self.clone();
         // The password turns the protection on or off, unless the same form decides that. Other servers have no such field.
         if let Some(password) = form.values("muc#roomconfig_roomsecret") {
-            config.is_password_protected = password.first().is_some_and(|it| !it.is_empty());
+            config.is_password_protected = password.first().is_some_and(|text| !text.is_empty());
         }
         for (var, label, value) in FIELDS {
             let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));

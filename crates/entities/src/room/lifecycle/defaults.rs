@@ -1,5 +1,5 @@
-//! The settings with which an operator lets the new rooms of a host begin. They have the short names of the fields of a
-//! room's form, such as `membersonly`.
+//! The operator's default settings for the new rooms of a host. They have the short names of the fields of a room's
+//! form, such as `membersonly`.
 
 use super::config::{OWN_FIELDS, RoomConfig};
 use crate::room::Room;

@@ -18,7 +18,8 @@ pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
         ExportStage::Records(ROOM, export_room_record),
         ExportStage::Records(AFFILIATIONS, |record| {
             let AffiliationRecord { affiliation, nick, reason, .. } = stored::decode(&record.value)?;
-            let (jid, affiliation) = (record.key.to_string(), affiliation.name().to_owned());
+            let jid = record.key.to_string();
+            let affiliation = affiliation.name().to_owned();
             Some(vec![(
                 0,
                 TransferRecord::Affiliation { node: String::new(), jid, affiliation, nick, reason },
@@ -38,7 +39,7 @@ fn export_room_record(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)
             Some(TransferRecord::Settings { node: String::new(), fields })
         }
         "subject" => stored::decode::<Option<RoomSubject>>(&record.value)?
-            .map(|it| TransferRecord::Subject { at: it.at, xml: it.stanza }),
+            .map(|subject| TransferRecord::Subject { at: subject.at, xml: subject.stanza }),
         "founded" => {
             let founded: serde_json::Value = stored::decode(&record.value)?;
             Some(TransferRecord::OccupantKey(founded.get("secret")?.as_str()?.to_owned()))

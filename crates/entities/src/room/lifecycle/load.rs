@@ -31,7 +31,7 @@ use stentor_xmpp::{BareJid, Jid};
 /// Milliseconds that the creator has to configure a new room. After that, the default configuration applies (10.1.1).
 const LOCK_TIMEOUT: u64 = 120_000;
 
-/// The questions to the store before the first event.
+/// The store queries that run before the first event.
 pub(crate) fn queries() -> Vec<StoreQuery> {
     let all = |collection| StoreQuery::Records { collection, after: None, limit: ROWS_MAX };
     vec![
@@ -53,10 +53,11 @@ pub(crate) fn queries() -> Vec<StoreQuery> {
 }
 
 impl Room {
-    /// Restores the state from the store's answers, in the order of [`queries`].
+    /// Restores the state from the query results, in the order of [`queries`].
     pub(crate) fn load(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
         let Ok(query_result) = <[QueryResult; 14]>::try_from(query_result) else {
-            return self.is_unreadable = true;
+            self.is_unreadable = true;
+            return;
         };
         let [
             QueryResult::Records(room),
@@ -75,7 +76,8 @@ impl Room {
             QueryResult::Log(log),
         ] = query_result
         else {
-            return self.is_unreadable = true;
+            self.is_unreadable = true;
+            return;
         };
         self.mail.recover_tail(tail);
         self.mail.recover_unsettled(&about_log, !log.is_empty());
@@ -131,7 +133,7 @@ impl Room {
         }
         self.subject = read(records, "subject");
         self.non_anonymous_since =
-            LogId(read::<NonAnonymousSince>(records, "revealed").map_or(0, |it| it.after));
+            LogId(read::<NonAnonymousSince>(records, "revealed").map_or(0, |since| since.after));
         self.hats = read(records, HATS_RECORD).map(LazyBox::new).unwrap_or_default();
     }
 
@@ -141,8 +143,8 @@ impl Room {
         match direction {
             EntryDirection::Groupchat(_) => self.unreported.push(row.id),
             EntryDirection::Out(_) => {
-                let character = OutgoingMessage::internal(stanza);
-                self.mail.recover_sent(row.id, at, character, &self.hosts);
+                let message = OutgoingMessage::internal(stanza);
+                self.mail.recover_sent(row.id, at, message, &self.hosts);
             }
             EntryDirection::In(_) | EntryDirection::ToSelf(..) => {}
         }
@@ -210,21 +212,22 @@ impl Room {
         }
     }
 
-    /// Ends the room, and deletes everything but the mail that it still has to deliver. There must be no occupants left.
+    /// Ends the room, and deletes everything but its undelivered reliable messages. There must be no occupants left.
     pub(crate) fn shut_down(&mut self, now: Now, effects: &mut Effects) {
         self.erase(now, effects);
         self.enter_final_state(now, RoomLifecycle::Vacant, effects);
     }
 
-    /// Moves an erased room to its last stage, and tells the listeners.
+    /// Moves an erased room to its last stage, and notifies the listeners.
     fn enter_final_state(&mut self, now: Now, last: RoomLifecycle, effects: &mut Effects) {
-        if matches!(std::mem::replace(&mut self.lifecycle, last), RoomLifecycle::Open) {
+        let previous = std::mem::replace(&mut self.lifecycle, last);
+        if matches!(previous, RoomLifecycle::Open) {
             self.emit_fact(now, RoomFact::Ended, effects);
         }
         self.emit_fact(now, RoomFact::Changed, effects);
     }
 
-    /// The same. In addition, only the former owners may create the room again for a while.
+    /// Ends the room and leaves a tombstone, so that only the former owners may create it again for a while.
     pub(crate) fn shut_down_with_tombstone(
         &mut self,
         now: Now,
@@ -251,7 +254,8 @@ impl Room {
         self.log = RoomLogState::default();
         self.page_reads = CatchUpReads::default();
         self.remote_readers = RemoteReaders::default();
-        (self.last_message, self.non_anonymous_since) = Default::default();
+        self.last_message = LogId::default();
+        self.non_anonymous_since = LogId::default();
         self.mail.rewrite_after_erase(effects);
         self.mail.begin_at(now.unix);
         self.relayed_messages.store_all(effects);
@@ -271,13 +275,13 @@ impl Room {
     ) -> CommandReply {
         match command {
             EntityCommand::Flush => CommandReply::Done,
-            EntityCommand::Request(it) => match DirectRequest::decode(it.payload().as_ref()) {
-                Some(DirectRequest::EraseEntity(_)) => self.erase_with_host(now, &it, effects),
+            EntityCommand::Request(request) => match DirectRequest::decode(request.payload().as_ref()) {
+                Some(DirectRequest::EraseEntity(_)) => self.erase_with_host(now, &request, effects),
                 Some(DirectRequest::StanzaSubmission(submission)) => {
-                    self.handle_submission(now, &it, submission, effects)
+                    self.handle_submission(now, &request, submission, effects)
                 }
                 Some(DirectRequest::ImportBatch(batch)) => {
-                    transfer::handle_request(self, now, &it, &batch, effects)
+                    transfer::handle_request(self, now, &request, &batch, effects)
                 }
                 Some(DirectRequest::CreateRoom(_)) if self.lifecycle.exists() => CommandReply::Exists,
                 Some(DirectRequest::CreateRoom(CreateRoom { owner })) => {
@@ -286,7 +290,7 @@ impl Room {
                     CommandReply::Done
                 }
                 _ if !self.lifecycle.exists() => CommandReply::NotFound,
-                _ => self.reply_to(now, &it, effects).map_or(CommandReply::Done, CommandReply::Response),
+                _ => self.reply_to(now, &request, effects).map_or(CommandReply::Done, CommandReply::Response),
             },
             _ => CommandReply::NotFound,
         }

@@ -7,13 +7,13 @@ use stentor_engine::Now;
 #[derive(Serialize, Deserialize)]
 pub(super) struct RoomRecord {
     pub v: u8,
-    /// When, milliseconds since 1970 UTC.
+    /// When the room was created, in milliseconds since 1970 UTC.
     pub at: u64,
     pub secret: String,
     pub is_locked: bool,
 }
 
-/// The record of the end of the log when the room last began to show addresses to everybody.
+/// The last log id at the time when the room last became non-anonymous.
 #[derive(Serialize, Deserialize)]
 pub(super) struct NonAnonymousSince {
     pub v: u8,

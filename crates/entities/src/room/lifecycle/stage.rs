@@ -27,7 +27,7 @@ impl RoomLifecycle {
         matches!(self, Self::Locked | Self::Open)
     }
 
-    /// The element that tells an occupant that the room has ended (10.9), if it has.
+    /// The element that notifies an occupant that the room has ended (10.9), if it has.
     pub(crate) fn destroy_element(&self) -> Option<Element> {
         let mut destroy = ElementBuilder::new("destroy", ns::MUC_USER);
         if let Self::Destroyed(RoomTombstone { alternate, reason, .. }) = self {
@@ -46,7 +46,7 @@ impl RoomLifecycle {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RoomTombstone {
     pub(super) v: u8,
-    /// When, milliseconds since 1970 UTC.
+    /// When the room was destroyed, in milliseconds since 1970 UTC.
     pub(super) at: u64,
     /// The address of the room that replaces it.
     #[serde(rename = "venue")]

@@ -51,7 +51,7 @@ impl Importer for Room {
                 let affiliation =
                     RoomAffiliation::from_name(affiliation).ok_or("there is no such affiliation")?;
                 // A ban is never dropped for a limit.
-                notes.extend(self.affiliations.check_capacity_for(&user).err().and_then(|it| it.text));
+                notes.extend(self.affiliations.check_capacity_for(&user).err().and_then(|error| error.text));
                 let record = AffiliationRecord {
                     nick: nick.clone(),
                     reason: reason.clone(),

@@ -1,4 +1,4 @@
-//! The part of a room in the [chores](crate::admin_tasks) of operators: it traces and removes the messages of one person.
+//! A room's part in [admin tasks](crate::admin_tasks): it traces and removes the messages of one person.
 
 use super::moderation::ModerationRequest;
 use crate::admin_tasks::purge::{PurgeCommand, PurgeResult, next_position};
@@ -12,12 +12,12 @@ use stentor_engine::{CommandReply, Effects, LogId, LogRow, Now, QueryResult, Req
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
 
-/// Orders that wait for the store.
+/// The maximum number of admin tasks that wait for the store.
 const PENDING_MAX: usize = 16;
 /// XEP-0045 8.2: the status code for an occupant who is removed.
 const KICKED: u16 = 307;
 
-/// An order that waits for the store.
+/// An admin task that waits for the store.
 #[derive(Debug)]
 pub(crate) struct RoomAdminTask {
     ask: RequestId,
@@ -29,7 +29,7 @@ pub(crate) struct RoomAdminTask {
 #[derive(Debug)]
 enum RoomAdminAction {
     Trace(TraceCommand),
-    /// The position is set if the portion has all entries behind it, and not only the person's.
+    /// The position is set if the batch has all entries after it, and not only the person's.
     Purge(PurgeCommand, Option<LogId>),
 }
 
@@ -40,7 +40,7 @@ fn entry_by_author(user: &BareJid, row: &LogRow) -> Option<(LogId, LogEntry)> {
 }
 
 impl Room {
-    /// Begins to carry out the order in a request.
+    /// Starts the admin command in a request.
     pub(crate) fn handle_admin_command(
         &mut self,
         request_id: RequestId,
@@ -48,13 +48,19 @@ impl Room {
         effects: &mut Effects,
     ) {
         if !self.lifecycle.exists() {
-            return effects.reply(request_id, CommandReply::NotFound);
+            effects.reply(request_id, CommandReply::NotFound);
+            return;
         }
         let planned = AdminCommand::from_stanza(&request).and_then(|command| self.plan_admin_task(command));
         let has_room =
             self.queries.count(|room_query| matches!(room_query, RoomQuery::AdminTask(_))) < PENDING_MAX;
-        let Some((user, action, queries)) = planned.filter(|_| has_room) else {
-            return effects.reply(request_id, CommandReply::Failed);
+        if !has_room {
+            effects.reply(request_id, CommandReply::Failed);
+            return;
+        }
+        let Some((user, action, queries)) = planned else {
+            effects.reply(request_id, CommandReply::Failed);
+            return;
         };
         self.queries.query(
             RoomQuery::AdminTask(Box::new(RoomAdminTask { ask: request_id, request, user, action })),
@@ -78,15 +84,15 @@ impl Room {
                 let shown =
                     self.oldest_readable().map(|oldest| LogId(oldest.0.saturating_sub(1)).max(purge.start()));
                 let shown = shown.filter(|shown| shown.next() < purge.end());
-                let query =
-                    purge.query(Some(&user).filter(|_| shown.is_none()), shown.unwrap_or(purge.start()));
+                let author = shown.is_none().then_some(&user);
+                let query = purge.query(author, shown.unwrap_or(purge.start()));
                 Some((user, RoomAdminAction::Purge(purge, shown), vec![query]))
             }
             _ => None,
         }
     }
 
-    /// Continues an order with the store's answer.
+    /// Continues an admin task with the query results.
     pub(crate) fn resume_admin_task(
         &mut self,
         now: Now,
@@ -96,7 +102,10 @@ impl Room {
     ) {
         let RoomAdminTask { ask, request, user, action } = task;
         let payload = match (action, query_result) {
-            _ if !self.lifecycle.exists() => return effects.reply(ask, CommandReply::NotFound),
+            _ if !self.lifecycle.exists() => {
+                effects.reply(ask, CommandReply::NotFound);
+                return;
+            }
             (RoomAdminAction::Trace(trace), [QueryResult::Log(archived), QueryResult::Log(end)]) => {
                 self.trace_view(&trace, &user, archived, end)
             }
@@ -108,7 +117,10 @@ impl Room {
                     ..self.purge(now, &purge, &user, query_result, effects)
                 })
             }
-            _ => return effects.reply(ask, CommandReply::Failed),
+            _ => {
+                effects.reply(ask, CommandReply::Failed);
+                return;
+            }
         };
         effects.reply(ask, CommandReply::Response(request.result_reply(Some(&payload))));
     }
@@ -144,7 +156,7 @@ impl Room {
         self.occupants.clients().of_user(user).collect()
     }
 
-    /// Replaces the person's messages in a portion by tombstones, and removes him from the room.
+    /// Replaces the person's messages in a batch by tombstones, and removes the person from the room.
     fn purge(
         &mut self,
         now: Now,

@@ -15,7 +15,7 @@ fn replaced_id(stanza: &Stanza) -> Option<String> {
     stanza.child("replace", NS)?.attribute("id").map(Into::into)
 }
 
-/// The questions for the later messages, and for the earlier ones if this is a correction. Only archived messages can
+/// The queries for the later messages, and for the earlier ones if this is a correction. Only archived messages can
 /// be found by their author.
 pub(super) fn queries(id: LogId, said: &LogEntry) -> impl Iterator<Item = StoreQuery> {
     let contact = match &said.direction {
@@ -28,7 +28,7 @@ pub(super) fn queries(id: LogId, said: &LogEntry) -> impl Iterator<Item = StoreQ
     })
 }
 
-/// The other versions, in the answers to [`queries`]. Some clients name the last correction instead of the original,
+/// The other versions, in the results of [`queries`]. Some clients name the last correction instead of the original,
 /// and some use an id again for a new message.
 pub(super) fn versions(said: &LogEntry, results: &[QueryResult]) -> Vec<(LogId, LogEntry)> {
     let of_author = |side| {
@@ -49,7 +49,9 @@ pub(super) fn versions(said: &LogEntry, results: &[QueryResult]) -> Vec<(LogId, 
             let is_original = ids[1].is_none();
             let is_earlier = side == 1;
             if ids.iter().flatten().any(|id| names.contains(id)) {
-                found.extend((is_earlier || !is_original).then_some((id, entry)));
+                if is_earlier || !is_original {
+                    found.push((id, entry));
+                }
                 if is_original {
                     break;
                 }

@@ -20,7 +20,7 @@ pub(crate) fn is_subject(stanza: &Stanza) -> bool {
 }
 
 impl Room {
-    /// Decides a message. An accepted one is stored, if it has to be.
+    /// Accepts or rejects a message. An accepted one is stored, if it has to be.
     pub(crate) fn handle_message(
         &mut self,
         now: Now,
@@ -58,7 +58,7 @@ impl Room {
         })
     }
 
-    /// The occupant who sent it. A subscriber counts as one.
+    /// The occupant who sent the stanza. A subscriber counts as an occupant.
     pub(crate) fn sending_occupant(&self, stanza: &Stanza) -> Result<Cow<'_, Occupant>, StanzaCondition> {
         let occupant = stanza.from().and_then(Jid::to_full).and_then(|from| {
             self.occupants.by_client(&from).map(Cow::Borrowed).or_else(|| {
@@ -159,25 +159,29 @@ impl Room {
             return Err(StanzaCondition::Forbidden.into());
         }
         let is_lasting = xep_0334_hints::is_storable(&stanza);
-        clients.first().filter(|_| is_lasting).map_or(Ok(()), |other| self.check_outbox(other))?;
+        if is_lasting && let Some(other) = clients.first() {
+            self.check_outbox(other)?;
+        }
         let Some(stanza) = self.filter_message(now, stanza, effects)? else { return Ok(()) };
         let original = stanza.from().and_then(Jid::to_full).zip(stanza.to().cloned());
-        let mut handle_private_message = self.reflect(&*self.sending_occupant(&stanza)?, stanza);
-        handle_private_message.push(&ElementBuilder::new("x", ns::MUC_USER).build());
-        for (place, client) in clients.into_iter().enumerate() {
-            let mut stanza = handle_private_message.clone();
-            if place > 0 {
+        let mut reflected = self.reflect(&*self.sending_occupant(&stanza)?, stanza);
+        reflected.push(&ElementBuilder::new("x", ns::MUC_USER).build());
+        for (index, client) in clients.into_iter().enumerate() {
+            let mut stanza = reflected.clone();
+            if index > 0 {
                 // The account gets one copy for each of its clients, and should archive only one.
                 stanza.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
             }
             stanza.set_to(Some(client));
             // An anonymous room keeps the author secret. Otherwise, people could guess him by blocking addresses.
-            if let Some((from, _)) = original.as_ref().filter(|_| self.config.is_non_anonymous) {
+            if self.config.is_non_anonymous
+                && let Some((from, _)) = &original
+            {
                 protocol::rooms::add_author(&mut stanza, from, &self.hosts);
             }
             match &original {
                 Some((from, to)) if is_lasting => {
-                    self.relay_message(now, (from, to, handle_private_message.id()), stanza, effects);
+                    self.relay_message(now, (from, to, reflected.id()), stanza, effects);
                 }
                 _ => self.hosts.send(stanza, effects),
             }

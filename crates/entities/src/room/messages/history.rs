@@ -19,7 +19,7 @@ use stentor_xmpp::{BareJid, Stanza, ns};
 /// empty the history.
 const BYTES_MAX: usize = 96 * 1024;
 
-/// A message that was said in the room.
+/// A groupchat message in the room's log.
 #[derive(Clone, Debug)]
 pub(crate) struct RoomMessage {
     pub id: LogId,
@@ -73,7 +73,7 @@ impl RoomMessage {
         self.stanza.has_child("retracted", ns::RETRACT)
     }
 
-    /// The message as the room repeats it, with the time at which it was said.
+    /// The message as the room replays it, stamped with the time at which it was sent.
     pub(crate) fn with_delay(&self, room: &BareJid) -> Stanza {
         let mut stanza = self.stanza.clone();
         xep_0203_delay::stamp(&mut stanza, room.as_str(), self.at);
@@ -81,12 +81,12 @@ impl RoomMessage {
     }
 }
 
-/// Oldest first.
+/// The last messages of a room, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct RoomHistory {
     messages: VecDeque<RoomMessage>,
     bytes: usize,
-    /// True if an older message has found no room.
+    /// True if an older message did not fit.
     is_full: bool,
 }
 
@@ -123,7 +123,7 @@ impl Default for HistoryRequest {
 }
 
 impl RoomHistory {
-    /// Adds a message. Returns those that had to make room for it.
+    /// Adds a message. Returns the ids of the messages that it evicted.
     pub(crate) fn push(&mut self, room_message: RoomMessage) -> Vec<LogId> {
         self.bytes += room_message.stanza.size();
         self.messages.push_back(room_message);
@@ -139,13 +139,13 @@ impl RoomHistory {
 
     /// True if the messages stay within [`BYTES_MAX`] together with a further one of this size.
     fn has_capacity_for(&self, size: usize) -> bool {
-        let largest = || self.messages.iter().map(|messages| messages.stanza.size()).fold(size, usize::max);
+        let largest = || self.messages.iter().map(|message| message.stanza.size()).fold(size, usize::max);
         self.bytes + size <= BYTES_MAX || self.bytes + size - largest() <= BYTES_MAX
     }
 
     /// The oldest message that is kept in memory.
     pub(crate) fn oldest(&self) -> Option<LogId> {
-        self.messages.front().map(|messages| messages.id)
+        self.messages.front().map(|message| message.id)
     }
 
     /// Adds a message before all others, if there is room.
@@ -158,22 +158,22 @@ impl RoomHistory {
         }
     }
 
-    /// True if it has so many messages, or no room for more.
+    /// True if the history has `count` messages, or is full.
     pub(crate) fn has_enough(&self, count: usize) -> bool {
         self.is_full || self.messages.len() >= count
     }
 
     /// True if it has the message with this id in the log.
     pub(crate) fn contains(&self, id: LogId) -> bool {
-        self.messages.binary_search_by_key(&id, |messages| messages.id).is_ok()
+        self.messages.binary_search_by_key(&id, |message| message.id).is_ok()
     }
 
     /// Removes a message that was retracted, or has left the log.
     pub(crate) fn remove(&mut self, id: LogId) {
-        if let Some(place) = self.messages.iter().position(|messages| messages.id == id)
-            && let Some(messages) = self.messages.remove(place)
+        if let Some(index) = self.messages.iter().position(|message| message.id == id)
+            && let Some(message) = self.messages.remove(index)
         {
-            self.bytes -= messages.stanza.size();
+            self.bytes -= message.stanza.size();
         }
     }
 
@@ -186,13 +186,14 @@ impl RoomHistory {
     ) -> Vec<(LogId, Stanza)> {
         let mut left = request.characters;
         let mut chosen = Vec::new();
-        for messages in self.messages.iter().rev().take(most.min(request.stanzas)) {
-            let stanza = messages.with_delay(room);
-            let Some(rest) = left.checked_sub(stanza.size()).filter(|_| messages.at >= request.since) else {
+        for message in self.messages.iter().rev().take(most.min(request.stanzas)) {
+            let stanza = message.with_delay(room);
+            if message.at < request.since {
                 break;
-            };
+            }
+            let Some(rest) = left.checked_sub(stanza.size()) else { break };
             left = rest;
-            chosen.push((messages.id, stanza));
+            chosen.push((message.id, stanza));
         }
         chosen.reverse();
         chosen
@@ -232,7 +233,8 @@ mod tests {
             let join = format!("<x xmlns='http://jabber.org/protocol/muc'>{history}</x>");
             let join = Element::parse(&join, "").expect("XML");
             let got = recent().select(HistoryRequest::parse(join.root(), NOW), 8, &room());
-            let bodies: Vec<String> = got.iter().filter_map(|(_, it)| it.child_text("body")).collect();
+            let bodies: Vec<String> =
+                got.iter().filter_map(|(_, stanza)| stanza.child_text("body")).collect();
             let expected: Vec<String> = (first..=10).map(|number| number.to_string()).collect();
             assert_eq!(bodies, expected, "{history}");
         };
@@ -261,11 +263,11 @@ mod tests {
             };
             let mut live = RoomHistory::default();
             let mut loaded = RoomHistory::default();
-            for it in kibibytes.iter().enumerate() {
-                drop(live.push(room_message(it)));
+            for indexed_size in kibibytes.iter().enumerate() {
+                drop(live.push(room_message(indexed_size)));
             }
-            for it in kibibytes.iter().enumerate().rev() {
-                loaded.push_older(room_message(it));
+            for indexed_size in kibibytes.iter().enumerate().rev() {
+                loaded.push_older(room_message(indexed_size));
             }
             assert_eq!((live.messages.len(), loaded.messages.len()), (kept, kept), "{kibibytes:?}");
         }

@@ -1,4 +1,4 @@
-//! Mediated invitations and their answers (XEP-0045 7.8.2).
+//! Mediated invitations and declines (XEP-0045 7.8.2).
 
 use crate::room::Room;
 use crate::room::rights::{AffiliationRecord, RoomAffiliation};
@@ -48,7 +48,10 @@ impl Room {
         if invites.is_empty() {
             return Err(StanzaCondition::BadRequest.into());
         }
-        invites.into_iter().try_for_each(|invite| self.handle_invite(now, invite, stanza, effects))
+        for invite in invites {
+            self.handle_invite(now, invite, stanza, effects)?;
+        }
+        Ok(())
     }
 
     fn handle_invite(
@@ -128,7 +131,7 @@ impl Room {
             self.set_affiliation(now, user, AffiliationRecord::new(RoomAffiliation::None), effects);
             self.notify_occupants(user, RoomAffiliation::None, effects);
         }
-        // 7.8.2. For an address without an account, servers answer with `service-unavailable`.
+        // 7.8.2. For an address without an account, servers respond with `service-unavailable`.
         let is_unknown = error.condition == StanzaCondition::ServiceUnavailable;
         if is_unknown { StanzaCondition::ItemNotFound.into() } else { error }
     }
@@ -162,14 +165,17 @@ impl Room {
         let from = &full_sender(stanza)?;
         let to = decline.attribute("to").ok_or(StanzaCondition::BadRequest)?;
         let to = Jid::parse(to).map_err(|_| StanzaCondition::JidMalformed)?;
-        // Invitations contain the inviter's own address only if the room does not keep addresses secret. Otherwise, a
-        // stranger could find out by this error who is in the room.
+        // Invitations contain the inviter's own address only if the room does not keep addresses secret. Otherwise, an
+        // outsider could find out by this error who is in the room.
         let is_known = self.config.is_non_anonymous
             && (!self.config.is_members_only
                 || self.affiliations.effective(&from.to_bare()) >= RoomAffiliation::Member);
-        let occupant = match to.resource().filter(|_| to.bare() == self.jid.as_str()) {
+        let nick = if to.bare() == self.jid.as_str() { to.resource() } else { None };
+        let occupant = match nick {
             Some(nick) => self.occupants.get(nick),
-            None if is_known => self.occupants.iter().find(|it| it.bare_jid().as_str() == to.bare()),
+            None if is_known => {
+                self.occupants.iter().find(|occupant| occupant.bare_jid().as_str() == to.bare())
+            }
             None => None,
         };
         let inviter =

@@ -16,12 +16,13 @@ use stentor_xmpp::{BareJid, Stanza, ns};
 
 /// Log entries that are read at once when the room is loaded.
 pub(crate) const LOAD_BATCH_SIZE: u32 = 300;
-/// The same in all. Read markers, subjects and mail lie between the messages of the history.
+/// Log entries that are read in total when the room is loaded. Read markers, subjects and reliable messages lie between
+/// the messages of the history.
 const LOAD_ENTRIES_MAX: u32 = 20 * LOAD_BATCH_SIZE;
 /// The last messages of any kind and size that stay in the log of a room without an archive.
 const RETAINED_MAX: usize = 1_000;
 
-/// What the room knows about the end of its log.
+/// The in-memory state of the end of the room's log.
 #[derive(Debug, Default)]
 pub(crate) struct RoomLogState {
     /// The last messages, oldest first.
@@ -80,7 +81,7 @@ impl Room {
         self.broadcast_message(&room_message, effects);
         self.emit_fact(now, RoomFact::Logged { by, said: &room_message }, effects);
         if room_message.is_history() {
-            let archive_id = Some(&*name).filter(|_| entry.is_archived);
+            let archive_id = entry.is_archived.then_some(&*name);
             self.emit_fact(now, RoomFact::Stored { by, message: &room_message.stanza, archive_id }, effects);
         }
         let stanza = room_message.stanza.clone();
@@ -97,7 +98,8 @@ impl Room {
             id: Some(&self.ids.encode(room_message.id)),
         }
         .add_to(&mut stanza);
-        for clients in self.occupants.clients().by_domain().filter(|it| self.remote_domain_key(it).is_none())
+        for clients in
+            self.occupants.clients().by_domain().filter(|clients| self.remote_domain_key(clients).is_none())
         {
             self.hosts.broadcast(&stanza, clients, &[], effects);
         }
@@ -111,7 +113,7 @@ impl Room {
     fn add_to_history(&mut self, room_message: RoomMessage, effects: &mut Effects) {
         self.log.retained.push_back(room_message.id);
         let passed =
-            (self.log.retained.len() > RETAINED_MAX).then(|| self.log.retained.pop_front()).flatten();
+            if self.log.retained.len() > RETAINED_MAX { self.log.retained.pop_front() } else { None };
         let shown = if room_message.is_history() { self.history.push(room_message) } else { Vec::new() };
         if self.archive_retention() == ArchiveRetention::Off {
             let is_kept = |id: &LogId| self.log.retained.front().is_some_and(|oldest| oldest <= id);
@@ -126,7 +128,7 @@ impl Room {
 
     /// The oldest entry that a room without an archive needs.
     pub(crate) fn oldest_needed(&self) -> Option<LogId> {
-        self.oldest_readable().filter(|_| !self.log.is_loading())
+        if self.log.is_loading() { None } else { self.oldest_readable() }
     }
 
     /// The oldest entry that readers can get without the archive. While the room reads older ones, that may be any.
@@ -140,7 +142,7 @@ impl Room {
         RoomMessage::from_row(row, &self.jid, &self.ids).map(|(room_message, _)| room_message)
     }
 
-    /// Restores the end of the log from its entries, newest first. Asks for older ones as long as they are needed.
+    /// Restores the end of the log from its entries, newest first. Queries older ones as long as they are needed.
     pub(crate) fn load_log(&mut self, rows: &[LogRow], effects: &mut Effects) {
         for row in rows {
             let Some(said) = self.parse_message(row) else { continue };
@@ -157,7 +159,10 @@ impl Room {
             || !self.history.has_enough(self.config.history_max)
             || self.archive_retention() == ArchiveRetention::Off && self.log.retained.len() < RETAINED_MAX;
         let may_read_more = rows.len() >= LOAD_BATCH_SIZE as usize && read < LOAD_ENTRIES_MAX;
-        if let Some(oldest) = rows.last().filter(|_| needs_more && may_read_more) {
+        if needs_more
+            && may_read_more
+            && let Some(oldest) = rows.last()
+        {
             let query = StoreQuery::LogBefore { before: Some(oldest.id), limit: LOAD_BATCH_SIZE };
             self.queries.query(RoomQuery::OlderHistory, vec![query], effects);
             self.log.loading = Some(read);
@@ -172,7 +177,7 @@ impl Room {
         }
         match query_result {
             [QueryResult::Log(query_result)] => {
-                // An answer to an earlier entity of this room can have entries that are known already.
+                // The result of a query by an earlier entity of this room can have entries that are known already.
                 let known = self.log.retained.front().copied().into_iter().chain(self.history.oldest()).min();
                 if query_result.first().zip(known).is_some_and(|(row, known)| row.id >= known) {
                     return;

@@ -1,5 +1,5 @@
-//! Private messages and invitations, which the room passes from one person to another by its own mail. If the
-//! recipient refuses one, its sender gets the error, once. The sender is stored for as long as the mail is under way.
+//! Private messages and invitations, which the room passes from one person to another by reliable delivery. If the
+//! recipient rejects one, its sender gets the error, once. The sender is stored while the message is in flight.
 
 use crate::room::Room;
 use crate::room::collection::RELAYED_MESSAGES;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use stentor_engine::{Effects, LogId, Now, StoredRecord};
 use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCondition, StanzaError, ns};
 
-/// The original message behind a mail of the room.
+/// The original of a message that the room relays.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct RelayedMessage {
     v: u8,
@@ -20,7 +20,7 @@ struct RelayedMessage {
     id: Option<String>,
 }
 
-/// The original messages, by the log ids of the room's mail.
+/// The original messages, by the log ids of the relayed ones.
 #[derive(Debug, Default)]
 pub(crate) struct RelayedMessages(BTreeMap<LogId, RelayedMessage>);
 
@@ -52,8 +52,8 @@ fn name(id: LogId) -> String {
 }
 
 impl Room {
-    /// Checks that the room's outbox has room for a message to this address. Otherwise one sender could fill the memory
-    /// with messages for a server that is away.
+    /// Checks that the room's outbox has capacity for a message to this address. Otherwise one sender could fill the memory
+    /// with messages for an unreachable server.
     pub(crate) fn check_outbox(&self, to: &Jid) -> Result<(), StanzaError> {
         let limits = &self.hosts.limits;
         if self.hosts.entity_of(to).is_some_and(|target| self.mail.is_full(limits, &target)) {
@@ -68,7 +68,7 @@ impl Room {
         Ok(())
     }
 
-    /// Sends a message on behalf of the client that sent `original`, with its id. Returns whether an entity answers
+    /// Sends a message on behalf of the client that sent `original`, with its id. Returns whether an entity is responsible
     /// for the recipient's address.
     pub(crate) fn relay_message(
         &mut self,
@@ -93,13 +93,13 @@ impl Room {
         true
     }
 
-    /// Removes delivered and refused mail from the log. The original sender of a refused one gets the error.
+    /// Removes delivered and rejected messages from the log. The original sender of a rejected one gets the error.
     pub(crate) fn clear_settled_relays(&mut self, now: Now, effects: &mut Effects) {
         while let Some((id, refused, error)) = self.mail.first_rejected() {
             let mut error = error.clone();
             let is_invitation =
                 refused.child("x", ns::MUC_USER).is_some_and(|x| x.child("invite", ns::MUC_USER).is_some());
-            let invited = refused.to().filter(|_| is_invitation).map(Jid::to_bare);
+            let invited = if is_invitation { refused.to().map(Jid::to_bare) } else { None };
             self.mail.remove_rejected(id);
             effects.remove(id);
             let Some(relayed) = self.relayed_messages.take(id, effects) else { continue };

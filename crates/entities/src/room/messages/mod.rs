@@ -1,4 +1,4 @@
-//! What is said in the room: its log, history and archive, private messages, invitations and moderation.
+//! The messages of a room: its log, history and archive, private messages, invitations and moderation.
 
 mod admin_tasks;
 mod corrections;

@@ -56,7 +56,7 @@ pub(crate) struct PendingRetraction {
 }
 
 impl Room {
-    /// Checks that a further retraction can wait.
+    /// Checks the limit of pending retractions.
     pub(crate) fn check_retractions(&self) -> Result<(), StanzaError> {
         let is_retraction = |room_query: &RoomQuery| matches!(room_query, RoomQuery::Retraction(_));
         self.queries.check_limit(is_retraction, "retractions that wait in a room", PENDING_MAX)
@@ -69,8 +69,9 @@ impl Room {
         if occupant.is_none_or(|occupant| occupant.role != OccupantRole::Moderator) {
             return Err(StanzaCondition::Forbidden.into());
         }
-        let retracts =
-            |it: ElementRef<'_>| it.is("retract", ns::RETRACT) || it.is("retract", LEGACY_RETRACT_NS);
+        let retracts = |child: ElementRef<'_>| {
+            child.is("retract", ns::RETRACT) || child.is("retract", LEGACY_RETRACT_NS)
+        };
         if !moderation(payload).children().any(retracts) {
             return Err(StanzaCondition::FeatureNotImplemented.into());
         }
@@ -80,14 +81,17 @@ impl Room {
         Ok(IqResponse::Deferred)
     }
 
-    /// An operator asks for the same.
+    /// An operator requests the retraction of a message.
     pub(crate) fn moderate_as_operator(
         &mut self,
         request_id: RequestId,
         request: Stanza,
         effects: &mut Effects,
     ) {
-        let id = request.payload().and_then(|it| it.attribute("id").map(str::to_owned)).unwrap_or_default();
+        let id = request
+            .payload()
+            .and_then(|payload| payload.attribute("id").map(str::to_owned))
+            .unwrap_or_default();
         if self.check_retractions().is_err() {
             effects.reply(request_id, CommandReply::Failed);
         } else if self
@@ -127,7 +131,7 @@ impl Room {
         );
     }
 
-    /// Finds the message that clients know by this id. That of an imported message is looked up first.
+    /// Retracts the message that clients know by this id. The id of an imported message is looked up first.
     fn retract_by_id(
         &mut self,
         name: &str,
@@ -154,14 +158,16 @@ impl Room {
         self.queries.query(RoomQuery::Retraction(retraction), queries, effects);
     }
 
-    /// Asks the store for the message. The caller has checked that there is room to wait.
+    /// Queries the store for the message. The caller has checked the limit of pending retractions.
     fn retract(
         &mut self,
         id: LogId,
         actor: RetractionActor,
         effects: &mut Effects,
     ) -> Result<(), StanzaCondition> {
-        id.0.checked_sub(1).ok_or(StanzaCondition::ItemNotFound)?;
+        if id.0 == 0 {
+            return Err(StanzaCondition::ItemNotFound);
+        }
         self.query_for_retraction(vec![query(id)], id, actor, effects);
         Ok(())
     }
@@ -178,7 +184,8 @@ impl Room {
         if let [QueryResult::Records(aliases)] = query_result
             && let Some(id) = aliases.first().and_then(aliases::parse_entry_id)
         {
-            return self.query_for_retraction(vec![query(id)], id, actor, effects);
+            self.query_for_retraction(vec![query(id)], id, actor, effects);
+            return;
         }
         let row = match query_result {
             [QueryResult::Log(query_result), ..] => query_result.first().filter(|row| row.id == id),
@@ -188,7 +195,8 @@ impl Room {
         let said = entry.filter(|entry| matches!(entry.direction, EntryDirection::Groupchat(_)));
         if said.as_ref().is_some_and(|said| is_late || said.stanza.has_child("retracted", ns::RETRACT)) {
             // The tombstone keeps the first retraction, with its reason.
-            return self.respond_to_moderator(&actor, Ok(()), effects);
+            self.respond_to_moderator(&actor, Ok(()), effects);
+            return;
         }
         // XEP-0424 5: people can only retract their own messages.
         let said = said
@@ -196,7 +204,8 @@ impl Room {
         let versions = match (&said, query_result) {
             (Some(said), [_]) => {
                 let queries = [query(id)].into_iter().chain(corrections::queries(id, said));
-                return self.query_for_retraction(queries.collect(), id, actor, effects);
+                self.query_for_retraction(queries.collect(), id, actor, effects);
+                return;
             }
             (Some(said), [_, around @ ..]) => corrections::versions(said, around),
             _ => Vec::new(),
@@ -215,12 +224,16 @@ impl Room {
             RetractionActor::Moderator(ref request, ask) => {
                 let done = said.ok_or(StanzaCondition::ItemNotFound);
                 let done = done.and_then(|said| Ok((said, self.parse_moderation(request, ask.is_some())?)));
-                let done = done.map(|(said, moderation)| {
-                    let retracted = self.apply_moderation(now, id, said, &moderation, effects);
-                    for (id, said) in versions {
-                        self.replace_with_tombstone(id, said, &retracted, effects);
+                let done = match done {
+                    Ok((said, moderation)) => {
+                        let retracted = self.apply_moderation(now, id, said, &moderation, effects);
+                        for (id, said) in versions {
+                            self.replace_with_tombstone(id, said, &retracted, effects);
+                        }
+                        Ok(())
                     }
-                });
+                    Err(condition) => Err(condition),
+                };
                 self.respond_to_moderator(&actor, done, effects);
             }
         }
@@ -235,12 +248,14 @@ impl Room {
         let payload = request.payload().ok_or(StanzaCondition::BadRequest)?;
         let moderator = request.from().and_then(Jid::to_full);
         let moderator = moderator.and_then(|from| self.occupants.by_client(&from));
-        (moderator.is_some() || is_operator).then_some(()).ok_or(StanzaCondition::Forbidden)?;
+        if moderator.is_none() && !is_operator {
+            return Err(StanzaCondition::Forbidden);
+        }
         let reason = moderation(&payload).children().find(|child| child.name() == "reason");
         Ok(ModerationRequest {
             message_id: payload.attribute("id").unwrap_or_default().to_owned(),
-            user: moderator.map_or_else(|| self.jid.clone(), |it| it.bare_jid()),
-            by: moderator.map(|it| (it.address.to_string(), it.id.to_string())),
+            user: moderator.map_or_else(|| self.jid.clone(), |occupant| occupant.bare_jid()),
+            by: moderator.map(|occupant| (occupant.address.to_string(), occupant.id.to_string())),
             reason: reason.map(|reason| reason.text()),
         })
     }
@@ -258,10 +273,11 @@ impl Room {
         let address = by.as_ref().map_or(user.as_str(), |(address, _)| address).to_owned();
         let about = |element: ElementBuilder| {
             let element = element.open("moderated", ns::MODERATE).attr("by", &address);
-            let occupant = |element: ElementBuilder, (_, id): &(String, String)| {
-                element.open("occupant-id", ns::OCCUPANT_ID).attr("id", id).close()
+            let element = match by {
+                Some((_, id)) => element.open("occupant-id", ns::OCCUPANT_ID).attr("id", id).close(),
+                None => element,
             };
-            let element = by.iter().fold(element, occupant).close();
+            let element = element.close();
             match reason {
                 Some(reason) => element.open("reason", ns::RETRACT).text(reason).close().build(),
                 None => element.build(),
@@ -309,7 +325,8 @@ impl Room {
             stanza.push(&said.stanza.element(child));
         }
         self.history.remove(id);
-        if is_subject(&said.stanza) && self.subject.take_if(|subject| subject.at == said.at).is_some() {
+        if is_subject(&said.stanza) && self.subject.as_ref().is_some_and(|subject| subject.at == said.at) {
+            self.subject = None;
             self.put_subject(effects);
         }
         for room_query in self.queries.iter_mut() {
@@ -322,7 +339,7 @@ impl Room {
     }
 }
 
-/// The question for the message with this id.
+/// The query for the message with this id.
 fn query(id: LogId) -> StoreQuery {
     StoreQuery::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 }
 }

@@ -23,9 +23,14 @@ impl RemoteInvitations {
 
     /// Removes and returns the invitation that this error refuses, with the reason.
     pub(super) fn take_rejected(&mut self, error: &Stanza) -> Option<((BareJid, Stanza), StanzaError)> {
-        let from = error.from().filter(|_| error.to().is_some_and(|to| to.is_bare()))?;
-        let place =
-            self.0.iter().position(|(user, it)| user.as_str() == from.bare() && it.id() == error.id())?;
+        if !error.to().is_some_and(|to| to.is_bare()) {
+            return None;
+        }
+        let from = error.from()?;
+        let place = self
+            .0
+            .iter()
+            .position(|(user, header)| user.as_str() == from.bare() && header.id() == error.id())?;
         let why = StanzaError::parse(error.child("error", ns::CLIENT)?.root())?;
         Some((self.0.remove(place)?, why))
     }

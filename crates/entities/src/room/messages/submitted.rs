@@ -10,7 +10,7 @@ use stentor_engine::{CommandReply, Effects, Now};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 impl Room {
-    /// Stores a submitted message, and sends it to all occupants. The room itself counts as its author. The answer has
+    /// Stores a submitted message, and sends it to all occupants. The room itself counts as its author. The response has
     /// its id in the archive.
     pub(crate) fn handle_submission(
         &mut self,
@@ -40,6 +40,6 @@ impl Room {
             this.emit_fact(now, RoomFact::MessageHandled(&message), effects);
             Ok(this.ids.encode(id).to_string())
         };
-        submission.process(self, |it| &mut it.receipts, now, request, effects, accept)
+        submission.process(self, |room| &mut room.receipts, now, request, effects, accept)
     }
 }

@@ -23,7 +23,7 @@ const QUEUED_MAX: usize = 5_000;
 /// The archive as one person may see it.
 struct RoomArchiveView<'a> {
     room: &'a Room,
-    /// The person sees the authors of the messages behind this position. `None` if of no message.
+    /// The person sees the authors of the messages after this position. `None` if the person sees no authors.
     with_addresses: Option<LogId>,
 }
 
@@ -82,8 +82,10 @@ impl Room {
     /// How long messages are kept. The host's limit applies too.
     pub(crate) fn archive_retention(&self) -> ArchiveRetention {
         let host = self.hosts.room_service_host(self.jid.domain()).filter(|host| host.has_archive());
-        let host =
-            host.filter(|_| self.config.is_archived).map_or(ArchiveRetention::Off, |host| host.archive);
+        let host = match host {
+            Some(host) if self.config.is_archived => host.archive,
+            _ => ArchiveRetention::Off,
+        };
         match (host, u32::try_from(self.config.archive_days).unwrap_or(u32::MAX)) {
             (ArchiveRetention::Days(days), own) if own > 0 => ArchiveRetention::Days(days.min(own)),
             (ArchiveRetention::Forever, own) if own > 0 => ArchiveRetention::Days(own),
@@ -145,17 +147,17 @@ impl Room {
     ) {
         let iq_response = match step {
             Ok(ArchiveStep::Query(query, queries)) => {
-                return self.queries.query(RoomQuery::Archive(Box::new((stanza, query))), queries, effects);
+                self.queries.query(RoomQuery::Archive(Box::new((stanza, query))), queries, effects);
+                return;
             }
             Ok(ArchiveStep::Respond(found, payload)) => {
                 let room = self.jid.to_jid();
-                let requester = stanza.from().and_then(Jid::to_full);
-                for result in requester
-                    .iter()
-                    .flat_map(|requester| found.iter().map(|f| f.to_message(&room, requester)))
-                {
-                    let Some(result) = Stanza::from_bytes(&result) else { continue };
-                    self.hosts.send(result, effects);
+                if let Some(requester) = stanza.from().and_then(Jid::to_full) {
+                    for archived in &found {
+                        let result = archived.to_message(&room, &requester);
+                        let Some(result) = Stanza::from_bytes(&result) else { continue };
+                        self.hosts.send(result, effects);
+                    }
                 }
                 Ok(IqResponse::Payload(payload))
             }
@@ -192,24 +194,22 @@ impl Room {
             ArchiveRetention::Off => self.oldest_needed(),
             archive => archive.oldest_retained(now),
         };
-        match oldest.filter(|_| self.lifecycle.exists()) {
-            Some(oldest) => self.expiry.begin(oldest, None, (&mut self.queries, RoomQuery::Expired), effects),
-            None => self.expiry.cancel(effects),
+        match oldest {
+            Some(oldest) if self.lifecycle.exists() => {
+                self.expiry.begin(oldest, None, (&mut self.queries, RoomQuery::Expired), effects);
+            }
+            _ => self.expiry.cancel(effects),
         }
     }
 
-    /// Removes old entries because the store lists the room as due, and answers when that is done.
+    /// Removes old entries because the store lists the room as due, and responds when that is done.
     pub(crate) fn expire_and_respond(&mut self, now: Now, request_id: RequestId, effects: &mut Effects) {
-        if let Some(oldest) =
-            self.archive_retention().oldest_retained(now).filter(|_| self.lifecycle.exists())
+        if self.lifecycle.exists()
+            && let Some(oldest) = self.archive_retention().oldest_retained(now)
         {
             self.mail.begin_retention_check(oldest);
-            return self.expiry.begin(
-                oldest,
-                Some(request_id),
-                (&mut self.queries, RoomQuery::Expired),
-                effects,
-            );
+            self.expiry.begin(oldest, Some(request_id), (&mut self.queries, RoomQuery::Expired), effects);
+            return;
         }
         if self.lifecycle.exists() && !self.config.is_archived {
             // The age of the history does not matter. Loading the room has begun to remove all else.

@@ -25,21 +25,22 @@ fn text(value: &Value) -> String {
 }
 
 impl JoinTerms {
-    /// The terms that a script has returned. The error names what no room would take.
+    /// The terms that a script has returned. The error describes a value that no room would accept.
     pub(crate) fn from_hook_result(hook_result: &HookResult) -> Result<Self, String> {
         let named = |name: &str| {
-            let affiliation = RoomAffiliation::from_name(name).filter(|it| *it != RoomAffiliation::Outcast);
+            let affiliation = RoomAffiliation::from_name(name)
+                .filter(|affiliation| *affiliation != RoomAffiliation::Outcast);
             affiliation
                 .ok_or_else(|| format!("the affiliation is {name}; allowed: none, member, admin, owner"))
         };
         let affiliation = hook_result.affiliation.as_deref().map(named).transpose()?;
-        let settings = hook_result
+        let settings: Option<BTreeMap<String, String>> = hook_result
             .settings
             .as_ref()
-            .map(|all| all.iter().map(|(name, it)| (name.clone(), text(it))).collect());
-        settings
-            .iter()
-            .try_for_each(|settings| apply_changes(RoomConfig::default(), settings, &[]).map(drop))?;
+            .map(|all| all.iter().map(|(name, value)| (name.clone(), text(value))).collect());
+        if let Some(settings) = &settings {
+            apply_changes(RoomConfig::default(), settings, &[])?;
+        }
         Ok(Self { affiliation, settings })
     }
 }

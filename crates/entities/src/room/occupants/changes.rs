@@ -33,7 +33,7 @@ impl Room {
         self.presence_changes.at = changed.map(|nick| (nick, now.monotonic)).collect();
     }
 
-    /// Called after each event. Notes who has changed. The nickname of somebody who has left is stored, since the room has
+    /// Called after each event. Records the changed nicknames. That of somebody who has left is stored, since the room has
     /// no other record of it.
     pub(crate) fn record_changes(&mut self, now: Now, changed: Vec<Box<str>>, effects: &mut Effects) {
         if self.hosts.is_clustered {
@@ -44,9 +44,8 @@ impl Room {
                 self.presence_changes.at.insert(nick, now.monotonic);
             }
         }
-        if !self.presence_changes.at.is_empty()
-            && !std::mem::replace(&mut self.presence_changes.is_timer_set, true)
-        {
+        if !self.presence_changes.at.is_empty() && !self.presence_changes.is_timer_set {
+            self.presence_changes.is_timer_set = true;
             RoomTimer::Changes.set(CHANGE_TTL, effects);
         }
     }

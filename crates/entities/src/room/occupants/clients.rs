@@ -8,11 +8,11 @@ use stentor_xmpp::{BareJid, FullJid, Jid};
 struct DomainClients {
     /// Sorted. A change copies the list if a broadcast still uses it.
     clients: Arc<Vec<Jid>>,
-    /// The address of each in the room.
+    /// The address of each client in the room.
     addresses: Vec<FullJid>,
 }
 
-/// Sorted by domain.
+/// The clients in a room, grouped and sorted by domain.
 #[derive(Debug, Default)]
 pub(crate) struct ClientsByDomain(Vec<DomainClients>);
 
@@ -24,7 +24,7 @@ impl DomainClients {
 
 impl ClientsByDomain {
     fn position(&self, domain: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|it| it.clients.first().map(Jid::domain).cmp(&Some(domain)))
+        self.0.binary_search_by(|group| group.clients.first().map(Jid::domain).cmp(&Some(domain)))
     }
 
     fn domain(&self, domain: &str) -> Option<&DomainClients> {
@@ -39,15 +39,18 @@ impl ClientsByDomain {
 
     /// Adds a client, or changes its address in the room.
     pub(super) fn insert(&mut self, client: &FullJid, address: &FullJid) {
-        let at = self.position(client.domain()).unwrap_or_else(|at| {
-            insert_tightly(&mut self.0, at, DomainClients::default());
-            at
-        });
+        let at = match self.position(client.domain()) {
+            Ok(at) => at,
+            Err(at) => {
+                insert_tightly(&mut self.0, at, DomainClients::default());
+                at
+            }
+        };
         let Some(domain) = self.0.get_mut(at) else { return };
         match domain.position(client.as_str()) {
             Ok(at) => {
-                if let Some(it) = domain.addresses.get_mut(at) {
-                    it.clone_from(address);
+                if let Some(current) = domain.addresses.get_mut(at) {
+                    current.clone_from(address);
                 }
             }
             Err(at) => {
@@ -75,7 +78,7 @@ impl ClientsByDomain {
 
     /// The clients of this domain.
     pub(crate) fn at_domain(&self, domain: &str) -> impl Iterator<Item = FullJid> {
-        self.domain(domain).into_iter().flat_map(|it| it.clients.iter()).filter_map(Jid::to_full)
+        self.domain(domain).into_iter().flat_map(|group| group.clients.iter()).filter_map(Jid::to_full)
     }
 
     /// The clients of a person.
@@ -84,11 +87,15 @@ impl ClientsByDomain {
             let (Ok(at) | Err(at)) = domain.position(&format!("{user}/"));
             domain.clients.get(at..)
         });
-        later.into_iter().flatten().take_while(|it| it.bare() == user.as_str()).filter_map(Jid::to_full)
+        later
+            .into_iter()
+            .flatten()
+            .take_while(|client| client.bare() == user.as_str())
+            .filter_map(Jid::to_full)
     }
 }
 
-/// A full vector grows by an eighth, because doubling would leave much room unused.
+/// Inserts a value. A full vector grows by an eighth, because doubling would leave much capacity unused.
 pub(super) fn insert_tightly<T>(values: &mut Vec<T>, at: usize, value: T) {
     if values.len() == values.capacity() {
         values.reserve_exact(1.max(values.len() / 8));

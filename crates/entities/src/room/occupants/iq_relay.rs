@@ -1,6 +1,6 @@
 //! Requests from one occupant to another, by the address in the room (XEP-0045 17.4). They go to a client of the
-//! other occupant, with an id that the room makes, and the answer goes back. Requests about the person, for a vCard
-//! or an avatar, go to the bare JID. It also answers if no client would.
+//! other occupant, with an id that the room makes, and the response goes back. Requests about the person, for a vCard
+//! or an avatar, go to the bare JID, which responds even if no client would.
 
 use crate::lazy_box::ConstEmpty;
 use crate::limit;
@@ -10,7 +10,7 @@ use stentor_engine::Effects;
 use stentor_xml::Element;
 use stentor_xmpp::{FullJid, IqType, Jid, Stanza, StanzaCondition, ns};
 
-/// Requests under way in one room. When there are more, the oldest ends, and its sender gets an error.
+/// Requests in flight in one room. When there are more, the oldest ends, and its sender gets an error.
 const IN_FLIGHT_MAX: usize = 1_000;
 /// The prefix of ids of passed requests.
 const ID_PREFIX: &str = "room-";
@@ -19,13 +19,13 @@ const ID_PREFIX: &str = "room-";
 #[derive(Debug)]
 struct RelayedIq {
     number: u64,
-    /// The original request without its payload. The answer is made from it.
+    /// The original request without its payload. The response is built from it.
     request: Stanza,
-    /// The address that has to answer.
+    /// The address that has to respond.
     target: Jid,
 }
 
-/// Requests without an answer, oldest first.
+/// Requests without a response, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct RelayedIqs {
     last: u64,
@@ -66,7 +66,7 @@ impl Room {
         }
     }
 
-    /// The address that gets a request to an occupant. The person answers about vCards and PEP, a client all else.
+    /// The target of a request to an occupant: the bare JID for vCards and PEP, and a client for everything else.
     pub(crate) fn relay_target(&self, address: &FullJid, payload: &Element) -> Result<Jid, StanzaCondition> {
         let other = self.occupants.get(address.resource()).ok_or(StanzaCondition::ItemNotFound)?;
         match payload.namespace() {
@@ -75,7 +75,7 @@ impl Room {
         }
     }
 
-    /// Passes an answer back to the sender of the request. It comes from the address that was asked.
+    /// Passes a response back to the sender of the request. It comes from the address to which the request was sent.
     pub(crate) fn relay_response(&mut self, stanza: &Stanza, effects: &mut Effects) {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u64>().ok());
         let predicate = |relayed_iq: &RelayedIq| {
@@ -101,7 +101,7 @@ impl Room {
     }
 }
 
-/// True if a stanza answers a request.
+/// True if a stanza is the response to a request.
 pub(crate) fn is_response(stanza: &Stanza) -> bool {
     matches!(stanza.iq_type(), IqType::Result | IqType::Error)
 }

@@ -23,7 +23,7 @@ use stentor_xmpp::{
 
 /// Bytes of one client's presence, which every occupant gets.
 const PRESENCE_BYTES_MAX: usize = 8 * 1024;
-/// If a nickname is taken, the room tries it with a number behind it, up to this one.
+/// If a nickname is taken, the room tries it with a numeric suffix, up to this number.
 const NICK_SUFFIX_MAX: u32 = 100;
 /// Nicknames above the room's limit that are reserved for owners and admins (7.2.9).
 const ADMIN_RESERVE: usize = 20;
@@ -48,7 +48,8 @@ impl Room {
         let join = stanza.child("x", ns::MUC);
         let Some(address) = stanza.to().and_then(Jid::to_full) else {
             // 7.2.1: the address has no nickname.
-            return self.reject_join(stanza, StanzaCondition::JidMalformed.into(), effects);
+            self.reject_join(stanza, StanzaCondition::JidMalformed.into(), effects);
+            return;
         };
         let claims = stanza.child_in(LoginClaims::NAMESPACE).map_or(0, |(_, claims)| claims.bytes.len());
         if without_signals(stanza).size() > PRESENCE_BYTES_MAX + claims {
@@ -57,7 +58,8 @@ impl Room {
                 "bytes of presence in a room",
                 PRESENCE_BYTES_MAX,
             );
-            return self.reject_join(stanza, error, effects);
+            self.reject_join(stanza, error, effects);
+            return;
         }
         let current = self.occupants.by_client(from).map(|occupant| occupant.address.clone());
         match (current, join) {
@@ -66,7 +68,9 @@ impl Room {
                 Some(request) => {
                     let join = request.child("x", ns::MUC);
                     *request = stanza.clone();
-                    join.iter().for_each(|join| request.push(join));
+                    if let Some(join) = &join {
+                        request.push(join);
+                    }
                 }
                 // The client waits to enter. Its presence waits behind its request.
                 None if self.probes.has_deferred(from) && self.probes.defer(stanza) => {}
@@ -165,7 +169,7 @@ impl Room {
         }
     }
 
-    /// Sends the first portion of a list, and finishes the list if that is all.
+    /// Sends the first batch of a list, and finishes the list if that is all.
     fn begin_list(&mut self, now: Now, list: OccupantListTransfer, effects: &mut Effects) {
         if let Some(list) = self.send_list(list, effects) {
             self.finish_list(now, list, effects);
@@ -184,8 +188,13 @@ impl Room {
             return self.occupants.by_client(&list.client).is_some();
         };
         let Some(join) = request.child("x", ns::MUC) else { return false };
-        let admitted = self.check_join(now, &list.client, &list.address, &join);
-        admitted.map_err(|error| self.reject_join(request, error, effects)).is_ok()
+        match self.check_join(now, &list.client, &list.address, &join) {
+            Ok(()) => true,
+            Err(error) => {
+                self.reject_join(request, error, effects);
+                false
+            }
+        }
     }
 
     /// A client has received the whole list of occupants.
@@ -350,7 +359,7 @@ impl Room {
         } else if !self.config.accepts_password(password.as_deref()) {
             Err(StanzaCondition::NotAuthorized.into())
         } else if self.occupants.len() >= most && self.occupants.get(address.resource()).is_none() {
-            // A further client of a person who is in the room already needs no place of its own.
+            // A further client of a person who is in the room already does not count for the limit.
             Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_type(StanzaErrorType::Wait))
         } else {
             Ok(())
@@ -386,7 +395,9 @@ impl Room {
         for (id, mut said) in
             self.history.select(wanted.unwrap_or_default(), self.config.history_max, &self.jid)
         {
-            start.iter().for_each(|after| OccupantSignal::Message { after, id: None }.add_to(&mut said));
+            if let Some(after) = &start {
+                OccupantSignal::Message { after, id: None }.add_to(&mut said);
+            }
             self.mark_if_in_flight(client, id, &mut said);
             self.send_to(&said, client, effects);
         }

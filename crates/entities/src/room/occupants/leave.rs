@@ -6,7 +6,7 @@ use crate::room::lifecycle::RoomLifecycle;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCondition, StanzaKind};
 
-/// Errors which show that a client does not exist any more: the list of 16.1.2, and the usual answers of servers for
+/// Errors which show that a client does not exist any more: the list of 16.1.2, and the usual errors of servers for
 /// a client that is offline.
 const UNREACHABLE_CONDITIONS: &[StanzaCondition] = &[
     StanzaCondition::Gone,
@@ -71,7 +71,8 @@ impl Room {
         // 10.1.3: if the creator leaves a room that he has not configured, the room ends, and he is notified.
         let is_destroyed = matches!(self.lifecycle, RoomLifecycle::Locked) && self.occupants.is_empty();
         self.send_self_presence(&gone, &PresenceDetails { is_destroyed, ..*details }, effects);
-        match self.occupants.get(gone.nick()).filter(|_| others_stay) {
+        let remaining = if others_stay { self.occupants.get(gone.nick()) } else { None };
+        match remaining {
             Some(occupant) => self.send_presence_to_others(occupant, &PresenceDetails::default(), effects),
             None => self.send_presence_to_others(&gone, details, effects),
         }

@@ -1,7 +1,7 @@
-//! The list of occupants that an entering client gets. A long list is sent in portions, because the client and the
-//! connections on the way accept only a limited amount at a time. After each portion, the room sends the client a
-//! ping (XEP-0199), to find out when the portion has arrived. For clients of this server, their user answers the
-//! ping.
+//! The list of occupants that an entering client gets. A long list is sent in batches, because the client and the
+//! connections on the way accept only a limited amount at a time. After each batch, the room sends the client a
+//! ping (XEP-0199), to find out when the batch has arrived. For clients of this server, their user entity responds to
+//! the ping.
 //!
 //! The client is in the room when it has the whole list. Until then it is notified of changes to the occupants that
 //! it has already been shown. So the list is correct at its end.
@@ -15,14 +15,14 @@ use stentor_engine::{Effects, EntityEvent, Now, StoredRecord};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{FullJid, IqType, Jid, Stanza, StanzaCondition, ns};
 
-/// The number of stanzas in a portion.
+/// The number of stanzas in a batch.
 const BATCH_SIZE: usize = 100;
-/// A portion ends when it has this many bytes.
+/// A batch ends when it has this many bytes.
 const BATCH_BYTES: usize = 64 * 1024;
-/// The prefix of the ids of the pings. The number of the portion follows.
+/// The prefix of the ids of the pings. The number of the batch follows.
 const ID_PREFIX: &str = "list-";
-/// The milliseconds after which the room repeats a ping. A client of another server gets the next portion instead,
-/// because some clients never answer.
+/// The milliseconds after which the room retries a ping. A client of another server gets the next batch instead,
+/// because some clients never respond.
 const PING_TIMEOUT: u64 = 10_000;
 
 /// The step after a client has the whole list.
@@ -45,7 +45,7 @@ pub(crate) struct OccupantListTransfer {
     pub then: AfterListAction,
     /// The last nickname that the client was shown.
     last: Option<Box<str>>,
-    /// The number of the portion after which the last ping was sent.
+    /// The number of the batch after which the last ping was sent.
     number: u64,
     /// The ping was sent before the timer last expired.
     has_waited: bool,
@@ -124,7 +124,7 @@ impl Room {
         }
     }
 
-    /// The room's process died while clients were entering. Repeats their requests.
+    /// Retries the join requests of clients that were entering when the room's process died.
     pub(crate) fn retry_joins(&mut self, now: Now, entering: &[StoredRecord], effects: &mut Effects) {
         for record in entering {
             effects.delete(ENTERING, record.key.clone());
@@ -139,7 +139,7 @@ impl Room {
         self.probes.has_deferred(client) || self.occupant_lists.is_admitted(client)
     }
 
-    /// Sends the next portion of a list. Returns the list if this was its last portion.
+    /// Sends the next batch of a list. Returns the list if this was its last batch.
     pub(crate) fn send_list(
         &mut self,
         mut list: OccupantListTransfer,
@@ -158,7 +158,8 @@ impl Room {
         list.has_waited = false;
         self.send_list_ping(&list, effects);
         self.occupant_lists.in_flight.insert(list.client.clone(), list);
-        if !std::mem::replace(&mut self.occupant_lists.is_timer_set, true) {
+        if !self.occupant_lists.is_timer_set {
+            self.occupant_lists.is_timer_set = true;
             RoomTimer::Lists.set(PING_TIMEOUT, effects);
         }
         None
@@ -175,7 +176,7 @@ impl Room {
         }
     }
 
-    /// Sends a portion. Returns whether there is more.
+    /// Sends a batch. Returns whether there is more.
     fn send_list_batch(&self, list: &mut OccupantListTransfer, effects: &mut Effects) -> bool {
         let sees_addresses = self.sees_addresses(self.role_of(&list.client, &list.address));
         let mut count = 0;
@@ -189,8 +190,8 @@ impl Room {
                 return true;
             }
             let presence = self.presence_of(other, &PresenceDetails::default(), sees_addresses, false);
-            count = count + 1;
-            bytes = bytes + presence.size();
+            count += 1;
+            bytes += presence.size();
             last = Some(other.nick());
             self.send_to(&presence, &list.client, effects);
         }
@@ -203,9 +204,9 @@ impl Room {
         self.send_to(&ping, &list.client, effects);
     }
 
-    /// Handles the answer to a ping after a portion. Returns whether the stanza is such an answer. An error is also
-    /// an answer: it shows that the portion has arrived. Only `resource-constraint` does not. With this error, the
-    /// server refuses a stanza for which a link between members has no room. The timer then repeats the ping.
+    /// Handles the response to a ping after a batch. Returns whether the stanza is such a response. An error also shows
+    /// that the batch has arrived, except for `resource-constraint`. With this error, the server rejects a stanza because
+    /// a link between members is full. The timer then retries the ping.
     pub(crate) fn on_list_pong(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u64>().ok());
         let Some((number, client)) = number.zip(stanza.from().and_then(Jid::to_full)) else { return false };
@@ -229,14 +230,15 @@ impl Room {
         }
     }
 
-    /// The timer has expired: repeats the pings that were not answered.
+    /// The timer has expired: retries the pings that have no response.
     pub(crate) fn on_list_timer(&mut self, now: Now, effects: &mut Effects) {
         self.occupant_lists.is_timer_set = false;
         let mut late = Vec::new();
         for list in self.occupant_lists.in_flight.values_mut() {
-            if std::mem::replace(&mut list.has_waited, true) {
+            if list.has_waited {
                 late.push(list.client.clone());
             }
+            list.has_waited = true;
         }
         for client in late {
             if self.is_remote(&client) {
@@ -245,8 +247,8 @@ impl Room {
                 self.send_list_ping(list, effects);
             }
         }
-        if !self.occupant_lists.is_empty() && !std::mem::replace(&mut self.occupant_lists.is_timer_set, true)
-        {
+        if !self.occupant_lists.is_empty() && !self.occupant_lists.is_timer_set {
+            self.occupant_lists.is_timer_set = true;
             RoomTimer::Lists.set(PING_TIMEOUT, effects);
         }
     }

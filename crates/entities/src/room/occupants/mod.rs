@@ -1,4 +1,4 @@
-//! Who is in the room: entering and leaving, presence, and the list of occupants.
+//! The occupants of a room: entering and leaving, presence, and the list of occupants.
 
 mod admission;
 mod changes;

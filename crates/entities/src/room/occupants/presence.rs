@@ -27,9 +27,9 @@ pub(crate) struct PresenceDetails<'a> {
     /// Status codes for everybody, and those for the occupant alone, besides 110.
     pub codes: &'a [u16],
     pub own_codes: &'a [u16],
-    /// The id of the stanza to which this presence answers, for the occupant alone.
+    /// The id of the stanza to which this presence responds, for the occupant alone.
     pub id: Option<&'a str>,
-    /// The client whose stay begins with this presence.
+    /// The client whose occupant session begins with this presence.
     pub joining_client: Option<&'a FullJid>,
 }
 
@@ -54,11 +54,11 @@ impl Room {
             None => shown.map_or_else(|| Stanza::presence(PresenceType::Available), OccupantClient::presence),
         };
         stanza.set_from(Some(occupant.address.clone().into()));
-        stanza.set_id(details.id.filter(|_| is_own));
-        let address = shown.map(|client| &client.jid).filter(|_| sees_address || is_own);
+        stanza.set_id(if is_own { details.id } else { None });
+        let address = if sees_address || is_own { shown.map(|client| &client.jid) } else { None };
         stanza.push(&self.user_element(occupant, details, address, is_own));
-        if let Some(hats) =
-            self.hats.presence_element(&occupant.bare_jid()).filter(|_| !details.is_unavailable)
+        if !details.is_unavailable
+            && let Some(hats) = self.hats.presence_element(&occupant.bare_jid())
         {
             stanza.push(&hats);
         }
@@ -127,7 +127,7 @@ impl Room {
         }
     }
 
-    /// Sends a client its own presence. For the account of a local client, it names the stay.
+    /// Sends a client its own presence. For the account of a local client, it names the occupant session.
     pub(crate) fn send_self_presence_to(
         &self,
         own: &Stanza,

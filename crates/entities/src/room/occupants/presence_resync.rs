@@ -1,4 +1,4 @@
-//! Repeats presence that an occupant did not get, because his slot was about to move, or because a link between
+//! Resends presence that an occupant did not get, because his slot was about to move, or because a link between
 //! members was full. Presence is not in a log, so his list would stay wrong. A moment later, the room sends him the
 //! current state instead.
 
@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use stentor_engine::Effects;
 use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza};
 
-/// The milliseconds until an entry is sent again. By then, a full link usually has room. If not, the stanza is refused
-/// and repeated again.
+/// The milliseconds until an entry is sent again. By then, a full link usually has capacity. If not, the stanza is
+/// rejected and retried again.
 const RETRY_DELAY: u64 = 2_000;
 /// The entries that are remembered one by one. It is also the number of further stanzas that are sent at a time.
 const PENDING_MAX: usize = 4_096;
@@ -36,7 +36,7 @@ impl ConstEmpty for PendingOccupantPresence {
 }
 
 impl PendingOccupantPresence {
-    /// True if nothing has to be repeated.
+    /// True if nothing has to be resent.
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.nicks.is_empty()
     }
@@ -61,7 +61,7 @@ impl PendingOccupantPresence {
 
 impl Room {
     /// Notes that this client did not get the presence of this address. The client must be in the room, or entering.
-    /// Otherwise, a stranger could fill the list.
+    /// Otherwise, an outsider could fill the list.
     pub(crate) fn queue_presence_resend(
         &mut self,
         client: FullJid,
@@ -79,7 +79,7 @@ impl Room {
         self.pending_presence.add(client, nick, effects);
     }
 
-    /// Sends the current state to these clients, or the next portion of it.
+    /// Sends the current state to the clients with pending presence, or the next batch of it.
     pub(crate) fn resend_pending_presence(&mut self, effects: &mut Effects) {
         for (client, nick) in std::mem::take(&mut self.pending_presence.entries) {
             self.send_current_presence(&client, &nick, effects);
@@ -120,7 +120,7 @@ impl Room {
                 let is_own = own == Some(&other.address);
                 let mut presence =
                     self.presence_of(other, &PresenceDetails::default(), sees_addresses, is_own);
-                if let Some(session) = self.occupants.session_of(client).filter(|_| is_own) {
+                if is_own && let Some(session) = self.occupants.session_of(client) {
                     session.add_to(&mut presence);
                 }
                 presence

@@ -1,8 +1,8 @@
-//! Occupants of a room that was loaded again. The room asks each of them by a presence probe from the occupant's own
-//! address in the room. The user entity answers it (RFC 6121 4.3.2). Clients that want to enter wait for the answers, at
-//! most for a moment, so they see nobody who has left.
+//! Occupants of a room that was loaded again. The room sends each of them a presence probe from the occupant's own
+//! address in the room. The user entity responds (RFC 6121 4.3.2). Clients that want to enter wait for the responses,
+//! at most for a moment, so they see nobody who has left.
 //!
-//! The room then tells the account where its log ends, since the client may have missed messages
+//! The room then reports the end of its log to the account, since the client may have missed messages
 //! ([`catch_up`](crate::room::readers::catch_up)).
 //!
 //! So a room does not remove its occupants when the server stops, and never sends the status code 332 of XEP-0045 11.2.
@@ -17,38 +17,38 @@ use stentor_xmpp::{FullJid, PresenceType, Stanza};
 
 /// The prefix of the ids of these probes.
 const ID_PREFIX: &str = "still-here-";
-/// Milliseconds for which clients that want to enter wait for the answers.
+/// Milliseconds for which clients that want to enter wait for the responses.
 const PROBE_WAIT_TIMEOUT: u64 = 1_000;
-/// Milliseconds after which a client that has not answered is asked again.
+/// Milliseconds after which a client that has not responded is probed again.
 const RETRY_INTERVAL: u64 = 30_000;
-/// The same in a cluster, where the question can be lost with a member.
+/// Milliseconds until a probe is retried in a cluster, where it can be lost with a member.
 const CLUSTER_RETRY_INTERVAL: u64 = 5_000;
-/// Clients that are asked at first. Each answer lets one more be asked, so the answers fit into the room's mailbox.
+/// Clients that are probed at first. Each response allows one more probe, so the responses fit into the room's mailbox.
 const PROBE_WINDOW: u32 = 1_000;
 /// Stanzas of clients that wait to enter. Further ones do not wait.
 const DEFERRED_MAX: usize = 1_000;
 
-/// Clients that have not answered, by the number in the id of the probe.
+/// Clients that have not responded, by the number in the id of the probe.
 #[derive(Debug, Default)]
 pub(crate) struct OccupantProbes {
     clients: BTreeMap<u32, FullJid>,
-    /// The number of each.
+    /// The probe number of each client.
     numbers: HashMap<FullJid, u32>,
-    /// The lowest number that was not asked in this round.
+    /// The lowest number that was not probed in this round.
     next: u32,
-    /// True while clients that want to enter wait for the answers.
+    /// True while clients that want to enter wait for the responses.
     is_awaited: bool,
     /// Presence of clients that wait to enter.
     deferred: Option<Vec<Stanza>>,
 }
 
 impl OccupantProbes {
-    /// True if answers are missing, or clients wait to enter.
+    /// True if responses are missing, or clients wait to enter.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.clients.is_empty() || self.deferred.is_some()
     }
 
-    /// A client need not answer any more.
+    /// Stops waiting for this client's response.
     pub(crate) fn remove(&mut self, client: &FullJid) {
         if let Some(number) = self.numbers.remove(client) {
             self.clients.remove(&number);
@@ -60,7 +60,7 @@ impl OccupantProbes {
         self.deferred.get_or_insert_default();
     }
 
-    /// Keeps a stanza until the occupants are known. Returns false if there is no need to wait, or no room.
+    /// Keeps a stanza until the occupants are known. Returns false if there is no need to wait, or the queue is full.
     pub(crate) fn defer(&mut self, stanza: &Stanza) -> bool {
         let Some(deferred) = self.deferred.as_mut().filter(|deferred| deferred.len() < DEFERRED_MAX) else {
             return false;
@@ -90,12 +90,12 @@ impl OccupantProbes {
 }
 
 impl Room {
-    /// Asks the occupants that were stored.
+    /// Probes the occupants that were stored.
     pub(crate) fn probe_occupants(&mut self, restored: Vec<FullJid>, effects: &mut Effects) {
         let (foreign, restored): (Vec<_>, Vec<_>) =
             restored.into_iter().partition(|client| self.is_remote(client));
         if !foreign.is_empty() {
-            // Other servers do not answer a room's probe. They only report that a client does not exist, so the
+            // Other servers do not respond to a room's probe. They only report that a client does not exist, so the
             // clients get a message instead.
             for client in foreign.iter() {
                 self.probe_remote_client(client, effects);
@@ -113,7 +113,7 @@ impl Room {
         self.retry_probes(effects);
     }
 
-    /// Asks clients that have not answered, and sets the timer to ask again.
+    /// Probes clients that have not responded, and sets the timer for the next retry.
     pub(crate) fn retry_probes(&mut self, effects: &mut Effects) {
         self.probes.next = 0;
         for _ in 0..PROBE_WINDOW {
@@ -134,7 +134,7 @@ impl Room {
         self.send_to(&probe, client, effects);
     }
 
-    /// Handles the answer to such a probe. Returns false if this presence is none. A client that is offline leaves
+    /// Handles the response to a probe of the room. Returns false for other presence. A client that is offline leaves
     /// the room.
     pub(crate) fn on_probe_response(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u32>().ok());
@@ -143,7 +143,7 @@ impl Room {
         let is_his = |client: &&FullJid| stanza.from().is_some_and(|from| from.bare() == client.bare());
         let Some(client) = client.filter(is_his).cloned() else { return true };
         self.probe_next(effects);
-        // After an error, the client is asked again later.
+        // After an error, the client is probed again later.
         if stanza.presence_type() == PresenceType::Error {
             return true;
         }
@@ -160,7 +160,7 @@ impl Room {
         true
     }
 
-    /// The occupants are known, or the time is over.
+    /// Ends the wait for responses, because the occupants are known or the timeout has expired.
     pub(crate) fn end_probe_wait(&mut self, now: Now, effects: &mut Effects) {
         self.probes.is_awaited = false;
         self.admit_deferred_if_ready(now, effects);

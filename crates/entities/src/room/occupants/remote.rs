@@ -44,7 +44,8 @@ impl Room {
 
     /// Starts the timer for the next check, unless it runs.
     pub(crate) fn schedule_remote_check(&mut self, effects: &mut Effects) {
-        if !std::mem::replace(&mut self.remote_activity.is_timer_set, true) {
+        if !self.remote_activity.is_timer_set {
+            self.remote_activity.is_timer_set = true;
             RoomTimer::RemoteCheck.set(IDLE_TIMEOUT, effects);
         }
     }
@@ -53,14 +54,13 @@ impl Room {
     pub(crate) fn check_remote_clients(&mut self, effects: &mut Effects) {
         self.remote_activity.is_timer_set = false;
         let active = std::mem::take(&mut self.remote_activity.active);
-        let remote_activity = self.remote_domains();
-        let clients = remote_activity
-            .iter()
-            .flat_map(|domain| self.occupants.clients().at_domain(domain.jid().domain()));
-        for it in clients.filter(|client| !active.contains(client)) {
-            self.probe_remote_client(&it, effects);
+        let domains = self.remote_domains();
+        let clients =
+            domains.iter().flat_map(|domain| self.occupants.clients().at_domain(domain.jid().domain()));
+        for client in clients.filter(|client| !active.contains(client)) {
+            self.probe_remote_client(&client, effects);
         }
-        if !remote_activity.is_empty() {
+        if !domains.is_empty() {
             self.schedule_remote_check(effects);
         }
     }

@@ -44,12 +44,12 @@ pub(crate) struct OccupantClient {
 pub(crate) struct OccupantSession {
     /// The number that the client's account gave it. Zero for a client of another server.
     pub id: u64,
-    /// The last message before the stay.
+    /// The last message before the session.
     pub start: LogId,
 }
 
 impl OccupantSession {
-    /// The stay that a client's presence names, if it began behind this message.
+    /// The occupant session that a client's presence names, beginning after the message `start`.
     pub(crate) fn from_presence(presence: &Stanza, start: LogId) -> Self {
         Self {
             id: if let Some(OccupantSignal::Session(id)) = OccupantSignal::parse(presence) { id } else { 0 },
@@ -57,7 +57,7 @@ impl OccupantSession {
         }
     }
 
-    /// Names the stay in a presence for its client, if the client's account knows it.
+    /// Adds the session id to a presence for its client, if the client's account knows it.
     pub(crate) fn add_to(self, presence: &mut Stanza) {
         if self.id != 0 {
             OccupantSignal::Session(self.id).add_to(presence);
@@ -102,9 +102,9 @@ impl Occupant {
 
 #[derive(Debug, Default)]
 pub(crate) struct OccupantTable {
-    /// Moderators, and those who are shown. Presence concerns only them, and a large room has few.
+    /// Moderators and visible occupants. Presence concerns only them, and a large room has few.
     visible: OccupantsByNick,
-    /// All others.
+    /// All other occupants.
     hidden: OccupantsByNick,
     /// Nicknames that differ from the form in which nicknames are compared, by that form.
     by_normalized_nick: HashMap<Box<str>, Vec<Box<str>>>,
@@ -152,15 +152,18 @@ fn is_zero(at: &u64) -> bool {
 }
 
 impl OccupantTable {
-    /// The nicknames of the people who are meant.
+    /// The nicknames of the people whom `predicate` selects.
     pub(crate) fn nicks(&self, predicate: impl Fn(&BareJid) -> bool) -> Vec<String> {
-        self.iter().filter(|it| predicate(&it.bare_jid())).map(|it| it.nick().to_owned()).collect()
+        self.iter()
+            .filter(|occupant| predicate(&occupant.bare_jid()))
+            .map(|occupant| occupant.nick().to_owned())
+            .collect()
     }
 
     /// The nicknames of one person.
     pub(crate) fn nicks_of(&self, user: &BareJid) -> Vec<String> {
         let own = self.clients.of_user(user).filter_map(|client| self.by_client(&client));
-        own.map(|it| it.nick().to_owned()).collect::<BTreeSet<_>>().into_iter().collect()
+        own.map(|occupant| occupant.nick().to_owned()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Restores a client of a room from its record, which was written at the time returned with it. `None` if the record
@@ -187,8 +190,10 @@ impl OccupantTable {
 
     /// Takes an occupant out of the indexes of nicknames.
     fn take(&mut self, nick: &str) -> Option<Box<Occupant>> {
-        let mut lists = [&mut self.visible, &mut self.hidden].into_iter();
-        let occupant = lists.find_map(|list| Some(list.remove(search_nick(list, nick).ok()?)))?;
+        let list =
+            if search_nick(&self.visible, nick).is_ok() { &mut self.visible } else { &mut self.hidden };
+        let index = search_nick(list, nick).ok()?;
+        let occupant = list.remove(index);
         if let Cow::Owned(compared) = nickname_comparison_key(nick)
             && let Entry::Occupied(mut nicks) = self.by_normalized_nick.entry(compared.into())
         {
@@ -228,7 +233,7 @@ impl OccupantTable {
     }
 
     /// Adds a client to the room, with this address and presence. If another client has the same nickname already,
-    /// the role and `is_shown` stay as they are for that nickname. `id` is the person's occupant id (XEP-0421).
+    /// the role and `is_visible` stay as they are for that nickname. `id` is the person's occupant id (XEP-0421).
     pub(crate) fn put(
         &mut self,
         address: &FullJid,
@@ -264,9 +269,9 @@ impl OccupantTable {
         effects.delete(OCCUPANTS, jid.as_str());
         self.clients.remove(jid);
         let mut occupant = self.take(address.resource())?;
-        let (left, session) =
+        let (left, remaining) =
             std::mem::take(&mut occupant.clients).into_iter().partition(|client| client.jid == *jid);
-        occupant.clients = session;
+        occupant.clients = remaining;
         let others_stay = !occupant.clients.is_empty();
         let gone = Occupant { clients: left, ..(*occupant).clone() };
         if others_stay {
@@ -323,12 +328,12 @@ impl OccupantTable {
         self.get(self.clients.address_of(client)?.resource())
     }
 
-    /// The stay of a client that is in the room.
+    /// The occupant session of a client that is in the room.
     pub(crate) fn session_of(&self, client: &FullJid) -> Option<OccupantSession> {
         self.with_client(client).map(|(_, client)| client.session)
     }
 
-    /// A client that is in the room begins a new stay. Returns the client.
+    /// Begins a new occupant session for a client that is in the room. Returns the client.
     pub(crate) fn renew_session(
         &mut self,
         jid: &FullJid,
@@ -340,7 +345,7 @@ impl OccupantTable {
             if search_nick(&self.visible, nick).is_ok() { &mut self.visible } else { &mut self.hidden };
         let occupant = search_nick(list, nick).ok().and_then(|at| list.get_mut(at))?;
         let client = occupant.clients.iter_mut().find(|client| client.jid == *jid)?;
-        // Another server repeats requests after a broken connection. Its client still needs the messages under way.
+        // Another server retransmits requests after a broken connection. Its client still needs the messages in flight.
         if session.id != 0 || client.session.id != 0 {
             client.session = session;
         }
@@ -349,7 +354,7 @@ impl OccupantTable {
         Some(client)
     }
 
-    /// All of them.
+    /// All occupants.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Occupant> {
         self.visible.iter().chain(&self.hidden).map(Box::as_ref)
     }
@@ -375,12 +380,12 @@ impl OccupantTable {
         std::mem::take(&mut self.has_left)
     }
 
-    /// An event begins, in a cluster.
+    /// Sets the time for the records that the current event writes. Only called in a cluster.
     pub(crate) fn begin_event(&mut self, now: u64) {
         self.now = now;
     }
 
-    /// Somebody is about to change. The others must not learn of one whom they neither saw nor will see.
+    /// Records a nickname that is about to change. The others must not learn of one that they neither saw nor will see.
     fn record_change(&mut self, nick: &str, will_be_visible: bool) {
         if will_be_visible || self.get(nick).is_some_and(|occupant| occupant.is_visible) {
             self.changed.push(nick.into());
@@ -439,7 +444,11 @@ mod tests {
                 occupant_table.put(&address, role, client, OccupantId::Own([0; _]), effects);
             }
             assert!(
-                occupant_table.clients().at_domain("b").map(|it| it.to_string()).eq(nicks.keys().cloned())
+                occupant_table
+                    .clients()
+                    .at_domain("b")
+                    .map(|client| client.to_string())
+                    .eq(nicks.keys().cloned())
             );
             for (client, nick) in &nicks {
                 assert_eq!(occupant_table.by_client(&jid(client)).map(Occupant::nick), Some(&**nick));

@@ -2,7 +2,7 @@
 //! the room stores the nicknames that have changed, until each domain confirms them (`remote/receipts.rs`). If that
 //! entity or the room is lost before, the clients there are shown the current state of these nicknames.
 //!
-//! A client's own presence is not repeated. The client would take it for the end of a list that it may never have got.
+//! A client's own presence is not resent. The client would take it for the end of a list that it may never have got.
 
 use super::presence_resync::NICKS_MAX;
 use crate::lazy_box::ConstEmpty;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now, StoredRecord};
 use stentor_xmpp::Stanza;
 
-/// Milliseconds after which a domain is asked, and asked again.
+/// Milliseconds between requests for a domain's receipt.
 const POLL_INTERVAL: u64 = 2_000;
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ struct DomainAckState {
 }
 
 impl Room {
-    /// The room was loaded. Nobody knows which of the stored changes have arrived, so all are repeated.
+    /// The room was loaded. Nobody knows which of the stored changes have arrived, so all are resent.
     pub(crate) fn recover_unconfirmed(&mut self, records: &[StoredRecord], effects: &mut Effects) {
         if records.is_empty() {
             return;
@@ -62,17 +62,20 @@ impl Room {
         if domains.is_empty() {
             return;
         }
-        let it = &mut *self.unconfirmed;
+        let unconfirmed = &mut *self.unconfirmed;
         for domain in domains {
-            it.domains.entry(domain).or_insert(DomainAckState { confirmed: it.last, round: None });
+            unconfirmed
+                .domains
+                .entry(domain)
+                .or_insert(DomainAckState { confirmed: unconfirmed.last, round: None });
         }
-        it.last += 1;
+        unconfirmed.last += 1;
         for nick in changed {
-            if it.nicks.len() >= NICKS_MAX && !it.nicks.contains_key(nick) {
+            if unconfirmed.nicks.len() >= NICKS_MAX && !unconfirmed.nicks.contains_key(nick) {
                 effects.limit_reached(format!(
                     "The limit of nicknames whose presence a room keeps for other servers is {NICKS_MAX}."
                 ));
-            } else if it.nicks.insert(nick.clone(), it.last).is_none() {
+            } else if unconfirmed.nicks.insert(nick.clone(), unconfirmed.last).is_none() {
                 effects.put(UNCONFIRMED, nick.as_ref(), "");
             }
         }
@@ -82,14 +85,16 @@ impl Room {
 
     /// Begins a round for each domain that has none. Call it in the event that sends presence.
     pub(crate) fn begin_rounds(&mut self, now: Now, effects: &mut Effects) {
-        let it = &mut *self.unconfirmed;
-        for (key, domain) in it.domains.iter_mut().filter(|(_, domain)| domain.round.is_none()) {
+        let unconfirmed = &mut *self.unconfirmed;
+        for (key, domain) in unconfirmed.domains.iter_mut().filter(|(_, domain)| domain.round.is_none()) {
             // The time makes it differ from the rounds of the room before this one.
-            it.round = now.unix.max(it.round + 1);
-            domain.round = Some(it.round);
+            unconfirmed.round = now.unix.max(unconfirmed.round + 1);
+            domain.round = Some(unconfirmed.round);
             effects.send(
                 key.clone(),
-                EntityEvent::Relay(PresenceReceipt::Begin(it.round).to_message(&self.jid, key.jid())),
+                EntityEvent::Relay(
+                    PresenceReceipt::Begin(unconfirmed.round).to_message(&self.jid, key.jid()),
+                ),
             );
         }
     }
@@ -97,31 +102,35 @@ impl Room {
     /// The timer has run out. Forgets the changes that no domain lacks, and asks the domains about the others.
     pub(crate) fn request_receipts(&mut self, effects: &mut Effects) {
         let present = self.remote_domains();
-        let it = &mut *self.unconfirmed;
-        it.is_timer_set = false;
-        it.domains.retain(|key, _| present.contains(key));
-        let confirmed = it.domains.values().map(|domain| domain.confirmed).min().unwrap_or(it.last);
-        for (nick, _) in it.nicks.extract_if(.., |_, change| *change <= confirmed) {
+        let unconfirmed = &mut *self.unconfirmed;
+        unconfirmed.is_timer_set = false;
+        unconfirmed.domains.retain(|key, _| present.contains(key));
+        let confirmed =
+            unconfirmed.domains.values().map(|domain| domain.confirmed).min().unwrap_or(unconfirmed.last);
+        for (nick, _) in unconfirmed.nicks.extract_if(.., |_, change| *change <= confirmed) {
             effects.delete(UNCONFIRMED, nick);
         }
-        // Presence that the room still has to repeat is not in the queue of its domain.
-        for (key, domain) in it.domains.iter().filter(|_| self.pending_presence.is_empty()) {
-            if let Some(round) = domain.round {
-                let ask = PresenceReceipt::Request { round, change: it.last };
-                effects.send(key.clone(), EntityEvent::Relay(ask.to_message(&self.jid, key.jid())));
+        // Presence that the room still has to resend is not in the queue of its domain.
+        if self.pending_presence.is_empty() {
+            for (key, domain) in &unconfirmed.domains {
+                if let Some(round) = domain.round {
+                    let request = PresenceReceipt::Request { round, change: unconfirmed.last };
+                    effects.send(key.clone(), EntityEvent::Relay(request.to_message(&self.jid, key.jid())));
+                }
             }
         }
         self.schedule_receipt_request(effects);
     }
 
     fn schedule_receipt_request(&mut self, effects: &mut Effects) {
-        let it = &mut *self.unconfirmed;
-        if !it.nicks.is_empty() && !std::mem::replace(&mut it.is_timer_set, true) {
+        let unconfirmed = &mut *self.unconfirmed;
+        if !unconfirmed.nicks.is_empty() && !unconfirmed.is_timer_set {
+            unconfirmed.is_timer_set = true;
             RoomTimer::Receipts.set(POLL_INTERVAL, effects);
         }
     }
 
-    /// Handles the answer of a domain. Returns false for other messages.
+    /// Handles the response of a domain. Returns false for other messages.
     pub(crate) fn handle_receipt(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
         let Some(receipt) = PresenceReceipt::parse(stanza) else { return false };
         let Some(key) = stanza.from().and_then(|from| self.hosts.entity_of(from)) else { return true };
@@ -145,7 +154,7 @@ impl Room {
         true
     }
 
-    /// Owes the clients of a domain the changes behind this one.
+    /// Queues the changes after `confirmed` as pending presence for the clients of a domain.
     fn resend_unconfirmed(&mut self, domain: EntityKey, confirmed: u64, effects: &mut Effects) {
         let nicks = self.unconfirmed.nicks.iter().filter(|(_, change)| **change > confirmed);
         let nicks: Vec<&str> = nicks.map(|(nick, _)| nick.as_ref()).collect();

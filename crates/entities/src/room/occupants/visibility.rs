@@ -12,10 +12,10 @@ use stentor_engine::Effects;
 /// The number of stanzas that are sent at once if many occupants have to be shown or hidden, for example after a
 /// change of the configuration.
 const BATCH_SIZE: usize = 20_000;
-/// The milliseconds until the next ones are sent.
+/// The milliseconds until the next batch is sent.
 const BATCH_INTERVAL: u64 = 200;
 
-/// The work that is left.
+/// The state of the pending work to show and hide occupants.
 #[derive(Debug, Default)]
 pub(crate) struct VisibilityUpdate {
     /// There may be occupants who have to be shown or hidden, or to whom the room has to give voice.
@@ -51,8 +51,8 @@ impl Room {
         self.update_visibility(effects);
     }
 
-    /// Called after each event. Gives voice to visitors if the room is no longer moderated. Shows occupants for whom there is room now, and hides those who are no longer to be
-    /// shown.
+    /// Called after each event. Gives voice to visitors if the room is no longer moderated. Shows occupants who now fit
+    /// within the limit, and hides those who are no longer to be shown.
     pub(crate) fn update_visibility(&mut self, effects: &mut Effects) {
         self.visibility.is_dirty |= self.occupants.take_left();
         if !self.visibility.is_dirty || self.visibility.is_timer_set {
@@ -60,7 +60,8 @@ impl Room {
         }
         if !self.grant_pending_voice(BATCH_SIZE, effects) {
             self.visibility.is_timer_set = true;
-            return RoomTimer::Visibility.set(BATCH_INTERVAL, effects);
+            RoomTimer::Visibility.set(BATCH_INTERVAL, effects);
+            return;
         }
         for _ in 0..(BATCH_SIZE / self.occupants.len().max(1)).max(1) {
             let has_visible_capacity = self.has_visible_capacity();
@@ -70,7 +71,8 @@ impl Room {
                 (is_visible != occupant.is_visible).then(|| (occupant.clone(), is_visible))
             });
             let Some((before, is_visible)) = wrong else {
-                return self.visibility.is_dirty = false;
+                self.visibility.is_dirty = false;
+                return;
             };
             self.occupants.change(before.nick(), before.role, is_visible, effects);
             if !is_visible {

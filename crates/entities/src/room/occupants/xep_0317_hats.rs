@@ -75,7 +75,10 @@ impl RoomHats {
         let hats = worn.iter().filter_map(|uri| Some((uri, self.hats.get(uri)?)));
         let element = hats.fold(ElementBuilder::new("hats", NS), |hats, (uri, hat)| {
             let element = hats.open("hat", NS).attr("title", hat.title.as_str()).attr("uri", uri.as_str());
-            hat.hue.iter().fold(element, |hat, hue| hat.attr("hue", hue.as_str())).close()
+            match &hat.hue {
+                Some(hue) => element.attr("hue", hue.as_str()).close(),
+                None => element.close(),
+            }
         });
         Some(element.build())
     }
@@ -205,12 +208,14 @@ impl Room {
     /// The commands that this person may use (XEP-0050 2.2).
     pub(crate) fn commands(&self, from: &Jid) -> Element {
         let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
-        let names = COMMANDS.iter().filter(|_| self.affiliation_of(from) >= RoomAffiliation::Admin);
+        if self.affiliation_of(from) < RoomAffiliation::Admin {
+            return query.build();
+        }
         let item = |query: ElementBuilder, (node, name, _): &(&str, &str, &[&str])| {
             let item = query.open("item", ns::DISCO_ITEMS).attr("jid", self.jid.as_str());
             item.attr("node", format!("{FORM}:{node}")).attr("name", *name).close()
         };
-        names.fold(query, item).build()
+        COMMANDS.iter().fold(query, item).build()
     }
 
     /// Runs a command of an admin.
@@ -247,10 +252,11 @@ impl Room {
         let session = self.hosts.command_session_id(Some(payload));
         let iq_response =
             ElementBuilder::new("command", ns::COMMANDS).attr("node", node).attr("sessionid", session);
-        let iq_response = iq_response.attr("status", status);
-        Ok(IqResponse::Payload(
-            content.iter().fold(iq_response, |iq_response, form| iq_response.child(form.root())).build(),
-        ))
+        let mut iq_response = iq_response.attr("status", status);
+        if let Some(form) = &content {
+            iq_response = iq_response.child(form.root());
+        }
+        Ok(IqResponse::Payload(iq_response.build()))
     }
 
     /// An account was removed. Deletes its hats, because another person may take the name later.
@@ -262,7 +268,9 @@ impl Room {
 
     /// Shows the changed hats to the occupants.
     fn broadcast_hats(&self, changed: &BTreeSet<String>, effects: &mut Effects) {
-        for occupant in self.occupants.iter().filter(|it| changed.contains(it.bare_jid().as_str())) {
+        for occupant in
+            self.occupants.iter().filter(|occupant| changed.contains(occupant.bare_jid().as_str()))
+        {
             self.broadcast_presence(occupant, &PresenceDetails::default(), effects);
         }
         self.broadcast_status(&[RoomConfig::CHANGED], effects);

@@ -43,7 +43,7 @@ impl OccupantIdKey {
         Self(to_hex(&hash(seed, &format!("{room} {created}"))).into())
     }
 
-    /// As it is stored.
+    /// The key as it is stored.
     pub(crate) fn as_str(&self) -> &str {
         &self.0
     }

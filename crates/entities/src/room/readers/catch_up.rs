@@ -1,5 +1,6 @@
-//! Sends a reader the messages behind its position, from the log, a page at a time. A reader is the account of a local
-//! client, or the entity of another server ([`domains`](crate::room::readers::domains)). Readers at the same position share one read.
+//! Sends a reader the messages after its position, from the log, a page at a time. A reader is the account of a local
+//! client, or the entity of another server ([`domains`](crate::room::readers::domains)). Readers at the same position
+//! share one read.
 
 use crate::protocol::occupant_session::OccupantSignal;
 use crate::room::messages::RoomMessage;
@@ -16,10 +17,10 @@ const PAGE_BYTES: usize = 128 * 1024;
 /// Reads that the store has at once. Others wait, at most one for each reader.
 const CONCURRENT_READS_MAX: usize = 16;
 
-/// Somebody who has asked for a page.
+/// A reader that has requested a page.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CatchUpReader {
-    /// A client with this stay.
+    /// A client with the id of its occupant session.
     Client(FullJid, u64),
     Domain(EntityKey),
 }
@@ -27,12 +28,12 @@ pub(crate) enum CatchUpReader {
 /// The readers that wait at one position, each with the name by which it knows the position.
 type WaitingReaders = BTreeMap<CatchUpReader, String>;
 
-/// The pages that were asked for, by the position behind which they begin.
+/// The requested pages, by the position after which they begin.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUpReads {
     waiting: BTreeMap<LogId, WaitingReaders>,
-    /// For each page that the store reads: the messages that were said since. With them, a page can end exactly where
-    /// live messages go on.
+    /// For each page that the store reads: the messages that were published since. With them, a page can end exactly where
+    /// live messages continue.
     in_flight: BTreeMap<LogId, Vec<RoomMessage>>,
 }
 
@@ -42,7 +43,7 @@ impl CatchUpReads {
         self.waiting.is_empty()
     }
 
-    /// A message was said.
+    /// Adds a newly published message to the reads in flight.
     pub(crate) fn record_message(&mut self, room_message: &RoomMessage) {
         let has_room = |since: &&mut Vec<RoomMessage>| since.len() < PAGE_SIZE;
         for since in self.in_flight.values_mut().filter(has_room) {
@@ -54,9 +55,9 @@ impl CatchUpReads {
 /// Consecutive messages of the log.
 #[derive(Debug)]
 pub(crate) struct CatchUpPage {
-    /// Without those that were retracted.
+    /// The messages, except retracted ones.
     pub messages: Vec<RoomMessage>,
-    /// The position behind the page.
+    /// The position at the end of the page.
     pub end: LogId,
     pub has_more: bool,
     /// Messages up to here have left the log, and the reader has not got all of them.
@@ -64,7 +65,7 @@ pub(crate) struct CatchUpPage {
 }
 
 impl Room {
-    /// Handles an account's question about a client's stay. Returns false for other messages.
+    /// Handles an account's catch-up request for a client's occupant session. Returns false for other messages.
     pub(crate) fn handle_catch_up_request(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
         let Some(OccupantSignal::CatchUp { session_id: id, after, wants_changes }) =
             OccupantSignal::parse(stanza)
@@ -124,7 +125,7 @@ impl Room {
         self.send_to(&stanza, client, effects);
     }
 
-    /// Reads the page behind a position for a reader, who knows the position by this name.
+    /// Reads the page after a position for a reader, who knows the position by this name.
     pub(crate) fn read_page(
         &mut self,
         position: LogId,
@@ -147,7 +148,7 @@ impl Room {
         }
     }
 
-    /// The store has read a page. If it has failed, the readers ask again.
+    /// Handles a page that the store has read. If the read has failed, the readers retry.
     pub(crate) fn on_page_result(
         &mut self,
         now: Now,
@@ -161,9 +162,9 @@ impl Room {
             let is_end = query_result.len() < PAGE_SIZE;
             let has_more = !is_end || since.len() >= PAGE_SIZE;
             let read = query_result.last().map_or(position, |row| row.id);
-            let since = since.into_iter().filter(|said| is_end && said.id > read);
-            let said = query_result.iter().filter_map(|row| self.parse_message(row)).chain(since);
-            let page = self.build_page(position, read, said, has_more);
+            let since = since.into_iter().filter(|message| is_end && message.id > read);
+            let messages = query_result.iter().filter_map(|row| self.parse_message(row)).chain(since);
+            let page = self.build_page(position, read, messages, has_more);
             for (reader, name) in waiting {
                 match reader {
                     CatchUpReader::Client(client, session) => {
@@ -178,7 +179,7 @@ impl Room {
         self.start_reads(effects);
     }
 
-    /// Makes a page of the messages behind a position. The log was read up to the entry `read`.
+    /// Builds a page of the messages after a position. The log was read up to the entry `read`.
     fn build_page(
         &self,
         position: LogId,
@@ -202,7 +203,7 @@ impl Room {
             }
         }
         if has_more {
-            // The last entries were mail.
+            // The last entries belong to reliable delivery.
             page.end = page.end.max(read);
         } else if page.end < self.last_message {
             page.lost = Some(self.last_message);
@@ -226,11 +227,12 @@ impl Room {
         }
         if page.lost.is_some() {
             // The client must not believe that it has seen everything.
-            return self.drop_client(now, client, &[333], effects);
+            self.drop_client(now, client, &[333], effects);
+            return;
         }
-        for messages in &page.messages {
-            let mut stanza = messages.with_delay(&self.jid);
-            let id = self.ids.encode(messages.id);
+        for message in &page.messages {
+            let mut stanza = message.with_delay(&self.jid);
+            let id = self.ids.encode(message.id);
             OccupantSignal::Message { after: &after, id: Some(&id) }.add_to(&mut stanza);
             self.send_to(&stanza, client, effects);
             after = id;

@@ -1,6 +1,6 @@
 //! Other servers as readers of the log. The entity of a domain gets each message once, with the clients there that are to
 //! get it, and reports how far the other server has acknowledged them (`remote/readers.rs`). That entity stores nothing.
-//! So while messages are under way to a domain, the room has a record of its position.
+//! So while messages are in flight to a domain, the room has a record of its position.
 
 use super::catch_up::{CatchUpPage, CatchUpReader};
 use crate::protocol::InternalElement;
@@ -67,7 +67,7 @@ impl Room {
         );
     }
 
-    /// Marks a message of the history that is also under way to the client, which has asked to enter once more.
+    /// Marks a history message that is also in flight to the client, which has sent another join request.
     pub(crate) fn mark_if_in_flight(&self, client: &FullJid, id: LogId, message: &mut Stanza) {
         let settled = self.remote_readers.settled.get(&EntityKey::Domain(client.to_bare().to_domain()));
         if settled.is_some_and(|at| {
@@ -97,7 +97,7 @@ impl Room {
         true
     }
 
-    /// Sends a domain the page behind its position. Each client gets only the messages of its own stay.
+    /// Sends a domain the page after its position. Each client gets only the messages of its own occupant session.
     pub(crate) fn send_domain_page(
         &mut self,
         now: Now,
@@ -112,23 +112,23 @@ impl Room {
         let mut copies = 0;
         let mut end = page.end;
         let mut has_more = page.has_more;
-        for messages in &page.messages {
+        for message in &page.messages {
             if copies >= COPIES_MAX {
                 end = after;
                 has_more = true;
                 break;
             }
-            let clients = self.clients_at(domain, messages.id);
+            let clients = self.clients_at(domain, message.id);
             if !clients.is_empty() {
                 copies += clients.len();
                 self.advance_domain(
                     domain,
-                    (after, messages.id),
+                    (after, message.id),
                     clients,
-                    messages.with_delay(&self.jid),
+                    message.with_delay(&self.jid),
                     effects,
                 );
-                after = messages.id;
+                after = message.id;
             }
         }
         let step = RoomLogAdvance { has_more, ..self.build_advance(domain, (after, end)) };
@@ -138,7 +138,7 @@ impl Room {
         }
     }
 
-    /// The timer has run out. Tells the domains where the log ends. Each answers once nothing waits for its server.
+    /// The timer has expired. Reports the end of the log to the domains. Each responds once nothing waits for its server.
     pub(crate) fn poll_domains(&mut self, effects: &mut Effects) {
         self.remote_readers.is_timer_set = false;
         for domain in self.remote_readers.settled.keys() {
@@ -149,14 +149,13 @@ impl Room {
     }
 
     fn schedule_domain_poll(&mut self, effects: &mut Effects) {
-        if !self.remote_readers.settled.is_empty()
-            && !std::mem::replace(&mut self.remote_readers.is_timer_set, true)
-        {
+        if !self.remote_readers.settled.is_empty() && !self.remote_readers.is_timer_set {
+            self.remote_readers.is_timer_set = true;
             RoomTimer::Domains.set(POLL_INTERVAL, effects);
         }
     }
 
-    /// The clients of a domain that were in the room when this message was said, and still are.
+    /// The clients of a domain that were in the room when this message was published, and still are.
     fn clients_at(&self, domain: &EntityKey, id: LogId) -> Vec<FullJid> {
         let was_there =
             |client: &FullJid| self.occupants.session_of(client).is_some_and(|session| session.start < id);
@@ -175,8 +174,11 @@ impl Room {
                     stored::encode_sorted(&RemoteReaderRecord { v: 1, settled: settled.0 }),
                 );
             }
-            None if self.remote_readers.settled.remove(domain).is_some() => effects.delete(READERS, name),
-            None => {}
+            None => {
+                if self.remote_readers.settled.remove(domain).is_some() {
+                    effects.delete(READERS, name);
+                }
+            }
         }
     }
 

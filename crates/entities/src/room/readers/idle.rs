@@ -1,6 +1,6 @@
-//! Tells the store which parts of a room's log are settled, so that the room can be unloaded. A message that was
+//! Reports to the store which parts of a room's log are settled, so that the room can be unloaded. A message that was
 //! published is settled, and is not loaded again as an open entry. A room without occupants, and with nothing to send
-//! to subscribers or by mail, need not be loaded at start.
+//! to subscribers or by reliable delivery, need not be loaded at start.
 
 use crate::room::Room;
 use crate::room::lifecycle::RoomLifecycle;

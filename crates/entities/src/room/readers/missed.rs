@@ -1,6 +1,6 @@
 //! Local clients that did not get a stanza, because a link between members or the queue of their account was full. The
-//! account would notice the gap at the next message, but there may be none. So a moment later, the room tells the account
-//! where its log ends, and the account asks for what it lacks ([`catch_up`](crate::room::readers::catch_up)).
+//! account would notice the gap at the next message, but there may be none. So a moment later, the room reports the end
+//! of its log to the account, which requests the missing messages ([`catch_up`](crate::room::readers::catch_up)).
 
 use crate::protocol::occupant_session::OccupantSignal;
 use crate::room::{Room, RoomTimer};
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use stentor_engine::Effects;
 use stentor_xmpp::FullJid;
 
-/// Milliseconds until the account is told. By then, a full link usually has room. If not, this is repeated.
+/// Milliseconds until the account is notified. By then, a full link usually has capacity. If not, this is retried.
 const RETRY_DELAY: u64 = 1_000;
 /// Clients that are remembered although they are not in the room. They may have missed their removal.
 const NON_OCCUPANTS_MAX: usize = 10_000;
@@ -27,14 +27,14 @@ impl Room {
         }
     }
 
-    /// Tells the accounts of these clients.
+    /// Notifies the accounts of the clients that missed a stanza.
     pub(crate) fn notify_missed(&mut self, effects: &mut Effects) {
         for client in std::mem::take(&mut self.missed.0) {
             self.send_log_end(&client, effects);
         }
     }
 
-    /// Tells a client's account where the log ends, or that the client is not in the room.
+    /// Reports to a client's account where the log ends, or that the client is not in the room.
     pub(crate) fn send_log_end(&self, client: &FullJid, effects: &mut Effects) {
         let last = self.occupants.by_client(client).map(|_| self.ids.encode(self.last_message));
         self.send_signal(client, OccupantSignal::LastPosition(last.as_deref()), effects);

@@ -12,7 +12,7 @@ pub(crate) struct RoomSubscriber {
     pub nick: String,
     /// The wanted nodes, with a bit for each.
     pub nodes: u16,
-    /// The last message that the account is known to have heard of.
+    /// The last message of which the account is known to have been notified.
     #[serde(skip)]
     pub confirmed: LogId,
 }
@@ -21,7 +21,7 @@ pub(crate) struct RoomSubscriber {
 #[derive(Debug, Default)]
 pub(crate) struct RoomSubscribers {
     by_jid: BTreeMap<BareJid, RoomSubscriber>,
-    /// The same, by the form in which nicknames are compared.
+    /// The subscribers' addresses, by the form in which nicknames are compared.
     by_nick: BTreeMap<Box<str>, BareJid>,
 }
 
@@ -50,7 +50,7 @@ impl RoomSubscribers {
         Some(subscriber)
     }
 
-    /// Notes that an account has heard of the messages up to this one.
+    /// Records that an account was notified of the messages up to this one.
     pub(crate) fn confirm(&mut self, user: &BareJid, id: LogId) {
         if let Some(subscriber) = self.by_jid.get_mut(user) {
             subscriber.confirmed = subscriber.confirmed.max(id);

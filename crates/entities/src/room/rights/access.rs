@@ -1,4 +1,4 @@
-//! What a room shows to people who need not be in it: its archive, its subject and its picture (XEP-0045 14.4,
+//! Read access for people who need not be in the room: to its archive, its subject and its picture (XEP-0045 14.4,
 //! XEP-0313 6.1.2).
 
 use super::privileges::RoomAffiliation;
@@ -7,7 +7,8 @@ use crate::room::lifecycle::RoomLifecycle;
 use stentor_xmpp::Jid;
 
 impl Room {
-    /// True if somebody may read what is said here: he is in the room, subscribes to it, or could enter it without a password.
+    /// True if `reader` may read the room's messages: as an occupant, as a subscriber, or as somebody who could enter
+    /// without a password.
     pub(crate) fn is_readable_by(&self, reader: &Jid) -> bool {
         // Some apps query the archive right after their request to enter, which had the password.
         let is_in =

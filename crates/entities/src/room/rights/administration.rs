@@ -44,14 +44,16 @@ impl Room {
         let items = payload.children().filter(|item| item.is("item", ns::MUC_ADMIN));
         let asked: BTreeSet<_> =
             items.map(|item| (item.attribute("role"), item.attribute("affiliation"))).collect();
-        asked.first().ok_or(StanzaCondition::BadRequest)?;
+        if asked.is_empty() {
+            return Err(StanzaCondition::BadRequest.into());
+        }
         let query = ElementBuilder::new("query", ns::MUC_ADMIN);
         let query =
             asked.into_iter().try_fold(query, |query, list| self.append_admin_list(from, list, query))?;
         Ok(IqResponse::Payload(query.build()))
     }
 
-    /// Adds the list of one role or one affiliation to an answer.
+    /// Adds the list of one role or one affiliation to a response.
     fn append_admin_list(
         &self,
         from: &Jid,
@@ -137,7 +139,7 @@ impl Room {
             Err(error) if error.condition == StanzaCondition::NotAllowed => {
                 let is_wrong = |item: &ElementRef<'_>| {
                     self.parse_change(actor, from, *item)
-                        .is_err_and(|it| it.condition == StanzaCondition::NotAllowed)
+                        .is_err_and(|error| error.condition == StanzaCondition::NotAllowed)
                 };
                 self.reject_items(stanza, items.into_iter().filter(is_wrong).collect(), effects);
                 return Ok(IqResponse::Deferred);
@@ -169,8 +171,9 @@ impl Room {
                 MucAdminChange::Role { nick, role, reason } => {
                     let details = PresenceDetails { reason: reason.as_deref(), ..PresenceDetails::default() };
                     self.set_role(&nick, role, &details, effects);
-                    let user = self.occupants.get(&nick).map(Occupant::bare_jid);
-                    user.iter().for_each(|user| self.record_voice_decision(now, user, role, effects));
+                    if let Some(user) = self.occupants.get(&nick).map(Occupant::bare_jid) {
+                        self.record_voice_decision(now, &user, role, effects);
+                    }
                 }
                 MucAdminChange::Affiliation { user, to } => self.affiliate(now, &user, to, actor, effects),
             }
@@ -230,7 +233,8 @@ impl Room {
                 check_affiliation_change(actor.affiliation, self.affiliations.effective(&user), affiliation)?;
                 self.affiliations.check_capacity_for(&user)?;
                 // 9.5: without `nick`, the reserved nickname stays. An empty one removes it. 9.1: outcasts have none.
-                let reserved = match nick.filter(|_| item.attribute("jid").is_some()) {
+                let requested_nick = if item.attribute("jid").is_some() { nick } else { None };
+                let reserved = match requested_nick {
                     None => before.and_then(|before| before.nick.clone()),
                     Some("") => None,
                     Some(nick) if self.affiliations.is_reserved(nick, &user) => {
@@ -238,7 +242,7 @@ impl Room {
                     }
                     Some(nick) => Some(nick.to_owned()),
                 };
-                let reserved = reserved.filter(|_| affiliation > RoomAffiliation::None);
+                let reserved = if affiliation > RoomAffiliation::None { reserved } else { None };
                 let to = AffiliationRecord { nick: reserved, reason, ..AffiliationRecord::new(affiliation) };
                 Ok(MucAdminChange::Affiliation { user, to })
             }
@@ -318,7 +322,7 @@ impl Room {
         }
     }
 
-    /// The same for a change that nobody has requested. Listeners do not hear of it.
+    /// Gives somebody another affiliation without a request. Unlike `affiliate`, it does not emit `Unaffiliated`.
     pub(crate) fn change_affiliation(
         &mut self,
         now: Now,
@@ -389,7 +393,8 @@ impl Room {
         {
             // 9.5: a person who may enter a members-only room for the first time is invited.
             let invitation = self.invitation(&self.jid.to_jid(), None).with_to(user.to_jid());
-            return self.mail.post(now, target, invitation, effects);
+            self.mail.post(now, target, invitation, effects);
+            return;
         }
         let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         let x = x.attr("affiliation", affiliation.name()).close();

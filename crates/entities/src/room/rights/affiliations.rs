@@ -36,7 +36,7 @@ impl AffiliationRecord {
 
 #[derive(Debug, Default)]
 pub(crate) struct AffiliationTable {
-    /// Boxed, because the map has room for eleven, and most rooms have only their owner.
+    /// Boxed, because a node of the map has capacity for eleven records, and most rooms have only their owner.
     by_jid: BTreeMap<BareJid, Box<AffiliationRecord>>,
     /// The people who have reserved nicknames, by the form in which nicknames are compared.
     reserved: HashMap<Box<str>, Vec<BareJid>>,
@@ -56,7 +56,7 @@ impl AffiliationTable {
         affiliations
     }
 
-    /// Replaces what is known about a person.
+    /// Replaces or removes a person's record in memory.
     fn insert(&mut self, user: &BareJid, record: Option<AffiliationRecord>) {
         let nick = record.as_ref().and_then(|record| record.nick.as_deref());
         if let Some(nick) = nick {
@@ -69,8 +69,9 @@ impl AffiliationTable {
         if let Some(nick) = before.and_then(|before| before.nick)
             && let Entry::Occupied(mut users) = self.reserved.entry(nickname_comparison_key(&nick).into())
         {
-            let place = users.get().iter().position(|other| other == user);
-            place.map(|place| users.get_mut().remove(place));
+            if let Some(index) = users.get().iter().position(|other| other == user) {
+                users.get_mut().remove(index);
+            }
             if users.get().is_empty() {
                 users.remove();
             }
@@ -90,7 +91,9 @@ impl AffiliationTable {
 
     /// A person's own affiliation. An invitation does not count before the person has entered.
     pub(crate) fn accepted(&self, user: &BareJid) -> RoomAffiliation {
-        self.get(user).filter(|it| !it.is_invited).map_or(RoomAffiliation::None, |it| it.affiliation)
+        self.get(user)
+            .filter(|record| !record.is_invited)
+            .map_or(RoomAffiliation::None, |record| record.affiliation)
     }
 
     /// Another affiliation for a person, who keeps the reserved nickname.
@@ -116,7 +119,8 @@ impl AffiliationTable {
     /// The person for whom this nickname is reserved, or one that looks like it.
     pub(crate) fn nick_owner(&self, nick: &str) -> Option<&BareJid> {
         let users = self.reserved.get(&*nickname_comparison_key(nick))?;
-        let has_exactly = |user: &&BareJid| self.get(user).is_some_and(|it| it.nick.as_deref() == Some(nick));
+        let has_exactly =
+            |user: &&BareJid| self.get(user).is_some_and(|record| record.nick.as_deref() == Some(nick));
         users.iter().find(has_exactly).or_else(|| users.first())
     }
 
@@ -137,7 +141,8 @@ impl AffiliationTable {
     pub(crate) fn set(&mut self, user: &BareJid, record: AffiliationRecord, effects: &mut Effects) {
         if record.affiliation == RoomAffiliation::None {
             self.insert(user, None);
-            return effects.delete(AFFILIATIONS, user.as_str());
+            effects.delete(AFFILIATIONS, user.as_str());
+            return;
         }
         effects.put(AFFILIATIONS, user.as_str(), stored::encode_sorted(&record));
         self.insert(user, Some(record));

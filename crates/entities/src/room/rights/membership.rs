@@ -28,7 +28,7 @@ impl Room {
         self.affiliations.get(user).is_some() || self.hats.has_hats(user) || self.voices.has_decision(user)
     }
 
-    /// Tells an account of this server whether something is stored about it, if that has changed. `did_belong` says
+    /// Reports to an account of this server whether something is stored about it, if that has changed. `had_data` says
     /// whether something was stored before.
     pub(crate) fn notify_membership(
         &mut self,
@@ -39,7 +39,9 @@ impl Room {
     ) {
         let notice = self.has_data_about(user);
         let account = self.hosts.entity_of(&user.to_jid());
-        if let Some(account @ EntityKey::User(_)) = account.filter(|_| did_belong != notice) {
+        if did_belong != notice
+            && let Some(account @ EntityKey::User(_)) = account
+        {
             self.mail.post(
                 now,
                 account,

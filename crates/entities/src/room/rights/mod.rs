@@ -1,4 +1,4 @@
-//! Who may do what: affiliations, roles, voice and registration.
+//! Permissions in a room: affiliations, roles, voice and registration.
 
 mod access;
 mod administration;

@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaCondition, StanzaError, 
 
 /// The number of people about whose voice a room remembers a decision.
 const DECISIONS_MAX: usize = 10_000;
-/// Milliseconds after which a request may be repeated. Moderators who ignore it send no answer.
+/// Milliseconds after which a request may be repeated. Moderators who ignore it send no response.
 const REQUEST_INTERVAL: u64 = 60_000;
 
 /// The stored decision about a person.
@@ -27,10 +27,9 @@ struct VoiceDecision {
 
 #[derive(Debug, Default)]
 pub(crate) struct VoiceTable {
-    /// People for whom a moderator has decided otherwise than the room does for their affiliation: whether they have
-    /// voice.
+    /// Whether a person has voice, if a moderator's decision differs from the default for the person's affiliation.
     decisions: BTreeMap<BareJid, bool>,
-    /// The people who have asked for voice and have no answer yet, and when they asked, on the monotonic clock.
+    /// The people with a pending request for voice, and the time of the request, on the monotonic clock.
     requests: BTreeMap<BareJid, u64>,
 }
 
@@ -94,7 +93,8 @@ impl Room {
         let has_voice = role >= OccupantRole::Participant;
         let would_have = first >= OccupantRole::Participant;
         if has_voice == would_have {
-            return self.clear_voice(now, user, effects);
+            self.clear_voice(now, user, effects);
+            return;
         }
         let did_belong = self.has_data_about(user);
         self.voices.requests.remove(user);
@@ -113,7 +113,7 @@ impl Room {
         }
     }
 
-    /// A visitor asks for voice, or a moderator answers such a request.
+    /// A visitor requests voice, or a moderator responds to such a request.
     pub(crate) fn handle_voice_form(
         &mut self,
         now: Now,
@@ -150,14 +150,15 @@ impl Room {
             self.voices.requests.remove(&user);
             return Ok(());
         }
-        let his = self.occupants.iter().filter(|occupant| occupant.bare_jid() == user);
-        let his: Vec<(String, OccupantRole)> = his.map(|his| (his.nick().to_owned(), his.role)).collect();
-        if his.is_empty() {
+        let occupants = self.occupants.iter().filter(|occupant| occupant.bare_jid() == user);
+        let nicks: Vec<(String, OccupantRole)> =
+            occupants.map(|occupant| (occupant.nick().to_owned(), occupant.role)).collect();
+        if nicks.is_empty() {
             return Err(StanzaCondition::ItemNotFound.into());
         }
         self.voices.check_capacity_for(&user)?;
         // 9.7: this only gives voice. It takes nothing from somebody who has become a moderator since.
-        for (nick, _) in his.iter().filter(|(_, role)| *role == OccupantRole::Visitor) {
+        for (nick, _) in nicks.iter().filter(|(_, role)| *role == OccupantRole::Visitor) {
             self.set_role(nick, OccupantRole::Participant, &PresenceDetails::default(), effects);
             self.record_voice_decision(now, &user, OccupantRole::Participant, effects);
         }
@@ -180,7 +181,7 @@ impl Room {
         let visitors = self.occupants.iter().filter(|occupant| occupant.role == OccupantRole::Visitor);
         let visitors: BTreeSet<BareJid> = visitors.map(Occupant::bare_jid).collect();
         self.voices.requests.retain(|user, _| visitors.contains(user));
-        let Some(visitor) = self.occupants.iter().find(|it| it.bare_jid() == user) else {
+        let Some(visitor) = self.occupants.iter().find(|occupant| occupant.bare_jid() == user) else {
             return;
         };
         let request = self.voice_request(visitor);
@@ -197,8 +198,8 @@ impl Room {
         if !is_moderator || self.voices.requests.is_empty() {
             return;
         }
-        let has_asked = |it: &&Occupant| {
-            it.role == OccupantRole::Visitor && self.voices.requests.contains_key(&it.bare_jid())
+        let has_asked = |occupant: &&Occupant| {
+            occupant.role == OccupantRole::Visitor && self.voices.requests.contains_key(&occupant.bare_jid())
         };
         for visitor in self.occupants.iter().filter(has_asked) {
             self.send_to(&self.voice_request(visitor), client, effects);
@@ -218,14 +219,15 @@ impl Room {
         self.room_message(&forms::write("form", ns::MUC_REQUEST, fields))
     }
 
-    /// Gives voice to visitors who are still in the room since it was moderated, but to at most so many that `most`
-    /// stanzas show it. Returns false if there are more.
+    /// Gives voice to visitors who remain from the time when the room was moderated. Stops once that has cost
+    /// `max_stanzas` stanzas. Returns false if more visitors remain.
     pub(crate) fn grant_pending_voice(&mut self, most: usize, effects: &mut Effects) -> bool {
         if self.config.is_moderated {
             return true;
         }
-        let is_due =
-            |it: &&Occupant| it.role == OccupantRole::Visitor && !self.voices.is_revoked(&it.bare_jid());
+        let is_due = |occupant: &&Occupant| {
+            occupant.role == OccupantRole::Visitor && !self.voices.is_revoked(&occupant.bare_jid())
+        };
         let mut due = Vec::new();
         let mut stanzas = 0;
         let mut are_all = true;

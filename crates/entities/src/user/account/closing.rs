@@ -1,11 +1,11 @@
 //! The accounts of a domain that is closed, or is being removed.
 //!
-//! A closed account has no sessions, and refuses messages and requests from other hosts. It still sends what is in its
+//! A closed account has no sessions, and refuses messages and requests from other hosts. It still sends the rest of its
 //! outbox. Its erasure has three stages, and each waits until the outbox is empty:
 //!
 //! 1. Senders at other hosts get an error for each message that no client has received. Subscriptions end.
-//! 2. The account is removed, which tells its rooms and nodes.
-//! 3. What that mail has left is erased.
+//! 2. The account is removed, which notifies its rooms and nodes.
+//! 3. The data that these notifications have left is erased.
 
 use crate::domains::closed_error;
 use crate::erasure;
@@ -30,7 +30,7 @@ impl User {
         }
     }
 
-    /// Refuses a message or a request to a closed account. What the same host had under way still arrives, since its
+    /// Refuses a message or a request to a closed account. Stanzas in flight from the same host still arrive, since their
     /// sender could not read an error.
     pub(crate) fn reject_if_closed(&mut self, received: ReceivedStanza<'_>, _: &mut Effects) -> FilterStep {
         let stanza = received.stanza;
@@ -79,7 +79,7 @@ impl User {
         CommandReply::Done
     }
 
-    /// Tells the contacts by mail, so that the next owner of the domain inherits no subscription.
+    /// Notifies the contacts by reliable delivery, so that the next owner of the domain inherits no subscription.
     fn end_subscriptions(&mut self, now: Now, effects: &mut Effects) {
         let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
         for contact in contacts {

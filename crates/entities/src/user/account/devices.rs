@@ -1,5 +1,5 @@
 //! The commands (XEP-0050) with which a person lists the devices that have access to the account, and removes them. A
-//! device is an installation of a client that has told the server its id. A connected client without such an id also
+//! device is an installation of a client that has sent the server its id. A connected client without such an id also
 //! counts as one.
 
 use super::xep_0484_clients::{belongs_to, remove_client, removed_error, with_clients};
@@ -45,7 +45,8 @@ fn devices(user: &User, request: &IqRequest<'_>, records: &[StoredRecord]) -> Ve
     let known =
         records.iter().filter_map(|record| Some((&record.key, KnownClient::from_json(&record.value)?)));
     let known: Vec<_> = known.collect();
-    let asking = request.from.resource().filter(|_| request.origin.client().is_some()).unwrap_or_default();
+    let asking =
+        if request.origin.client().is_some() { request.from.resource().unwrap_or_default() } else { "" };
     let mut devices: Vec<(bool, DeviceSummary)> = Vec::new();
     for (id, client) in &known {
         let name = match (&client.software, &client.device) {
@@ -105,7 +106,7 @@ fn remove(
     let id = chosen.map(|device| device.id.clone()).ok_or_else(|| command_error("bad-payload"))?;
     let text = "The device has no access any more. Whoever knows the password can log in again: change it if the device is lost.";
     let payload = completed(user, request, &note("info", text));
-    // Answers first, because the device that asks may be the one that is removed.
+    // Responds first, because the requesting device may be the one that is removed.
     if let Some(index) = request.origin.client() {
         user.reply(index, &request.stanza.result_reply(Some(&payload)), effects);
     }

@@ -1,6 +1,6 @@
-//! Accounts that an operator or a login provider has disabled (RFC 6120 6.5.2). Their sessions and tokens end, and no login succeeds,
-//! with any mechanism. All data stays, and messages wait. A record stores this state, so it survives restarts and is
-//! part of backups.
+//! Accounts that an operator or a login provider has disabled (RFC 6120 6.5.2). Their sessions and tokens end, and no
+//! login succeeds, with any mechanism. All data stays, and messages are kept as offline messages. A record stores this
+//! state, so it survives restarts and is part of backups.
 
 use super::external::ExternalIdentity;
 use crate::account_status::{AccountGeneration, AccountStatus, GENERATION};
@@ -31,7 +31,7 @@ pub(crate) struct DisabledRecord {
     pub(super) by: Option<DisabledBy>,
 }
 
-/// Who has disabled an account, if no operator has.
+/// The reason for which a login provider has disabled an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum DisabledBy {
@@ -69,7 +69,8 @@ impl User {
         }
         let generation = AccountGeneration { v: 1, since: now.unix };
         effects.put(STATE, GENERATION, stored::encode(&generation));
-        let ids: Vec<String> = self.list_preauth_tokens(now).entries.into_iter().map(|it| it.id).collect();
+        let ids: Vec<String> =
+            self.list_preauth_tokens(now).entries.into_iter().map(|entry| entry.id).collect();
         self.revoke_preauth_tokens(now, &ids, effects);
         let host = self.jid.to_domain();
         let report = GenerationEndNotice {}.to_message(&self.jid, &host);
@@ -108,7 +109,9 @@ pub(super) fn disable_by(
     let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
     let disabled = DisabledRecord { v: 1, since, reason: reason.map(Into::into), by };
     effects.put(STATE, DISABLED, stored::encode(&disabled));
-    if user.disabled.replace(Box::new(disabled)).is_none() {
+    let was_enabled = user.disabled.is_none();
+    user.disabled = Some(Box::new(disabled));
+    if was_enabled {
         user.emit(now, AccountFact::StatusChanged { is_disabled: true }, effects);
     }
     let text =
@@ -133,8 +136,9 @@ pub(super) fn clear_disabled(user: &mut User, now: Now, effects: &mut Effects) {
     }
 }
 
-/// The answer that says whether the account is disabled.
+/// The response that says whether the account is disabled.
 pub(crate) fn state(user: &User) -> AccountState {
-    let (disabled, reason) = user.disabled.as_ref().map(|it| (it.since, it.reason.clone())).unzip();
+    let (disabled, reason) =
+        user.disabled.as_ref().map(|record| (record.since, record.reason.clone())).unzip();
     AccountState { disabled, reason: reason.flatten() }
 }

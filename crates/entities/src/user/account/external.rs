@@ -1,8 +1,8 @@
 //! Accounts whose logins a provider checks, such as a directory. A record marks them. It is read when it is needed, so it
 //! takes no memory.
 //!
-//! The keys of an earlier password stay, and nothing uses them while the domain has a provider. A provider never lifts
-//! what an operator has disabled.
+//! The keys of an earlier password stay, and nothing uses them while the domain has a provider. A provider never
+//! enables an account that an operator has disabled.
 
 use super::disabled::{self, DisabledBy, disable_by, log_out};
 use super::xep_0484_clients::with_clients;
@@ -22,7 +22,7 @@ use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError, i
 /// The key of the record, in the collection `state`.
 pub const EXTERNAL: &str = "external";
 
-/// What is known of the person behind such an account.
+/// The provider's data about the person behind an external account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExternalIdentity {
     v: u8,
@@ -56,10 +56,10 @@ impl ExternalIdentity {
         differ(self.id.as_deref(), id) && !differ(self.issuer.as_deref(), issuer)
     }
 
-    /// This record, with what a provider has just said.
+    /// This record, updated with the latest data from a provider.
     fn updated(self, id: Option<String>, issuer: Option<String>, is_confirmed: bool, now: Now) -> Self {
-        let password_changed =
-            self.password_changed.filter(|_| !differ(self.issuer.as_deref(), issuer.as_deref()));
+        let has_other_issuer = differ(self.issuer.as_deref(), issuer.as_deref());
+        let password_changed = if has_other_issuer { None } else { self.password_changed };
         let (id, issuer) = if id.is_some() { (id, issuer) } else { (self.id, self.issuer) };
         Self {
             v: 1,
@@ -87,7 +87,7 @@ pub(super) fn create(
     create: CreateExternalAccount,
     effects: &mut Effects,
 ) -> engine::CommandReply {
-    // A new account would discard what an import has brought so far. Only an operator may decide that.
+    // A new account would discard the data that an import has stored so far. Only an operator may decide that.
     let is_imported = user.imported.as_ref().is_some_and(|imported| !imported.is_finished);
     if user.hosts.level < FormatLevel::V2 || is_imported && !create.is_by_operator {
         return engine::CommandReply::Failed;
@@ -104,15 +104,15 @@ pub(super) fn create(
     reply
 }
 
-/// Answers a provider. Each request reads records first, so they are handled in turn.
+/// Handles a provider's request. Each request reads records first, so they are handled in turn.
 pub(super) fn handle_request(user: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
     if user.account.is_none() || user.hosts.level < FormatLevel::V2 {
         return Err(StanzaCondition::ItemNotFound.into());
     }
-    let said = request.decode()?;
-    exclusive(|_, _, _| match said {
-        ProviderRequest::AdmitLogin(said) => {
-            with_record(|user, now, known, effects| admit(user, now, said, known, effects))
+    let provider_request = request.decode()?;
+    exclusive(|_, _, _| match provider_request {
+        ProviderRequest::AdmitLogin(login) => {
+            with_record(|user, now, known, effects| admit(user, now, login, known, effects))
         }
         ProviderRequest::SuspendAccount(SuspendAccount { reason }) => {
             with_clients(move |user, request, records, effects| {
@@ -166,21 +166,22 @@ fn with_record(
     ))
 }
 
-/// The provider knows the person.
+/// Handles a login that the provider has admitted.
 fn admit(
     user: &mut User,
     now: Now,
-    said: AdmitLogin,
+    login: AdmitLogin,
     known: Option<ExternalIdentity>,
     effects: &mut Effects,
 ) -> HandlerResult {
-    let id = said.id.as_deref();
-    let issuer = said.issuer.as_deref();
+    let id = login.id.as_deref();
+    let issuer = login.issuer.as_deref();
     // A new issuer cannot tell which of two people has the name now.
-    let is_disputed = user.disabled.as_ref().is_some_and(|it| it.by == Some(DisabledBy::OtherPerson));
-    let is_different_user =
-        |known: &ExternalIdentity| known.is_different_user(id, issuer.filter(|_| !is_disputed));
-    if known.as_ref().is_some_and(is_different_user) && !said.relinks {
+    let is_disputed =
+        user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(DisabledBy::OtherPerson));
+    let compared_issuer = if is_disputed { None } else { issuer };
+    let is_different_user = |known: &ExternalIdentity| known.is_different_user(id, compared_issuer);
+    if known.as_ref().is_some_and(is_different_user) && !login.relinks {
         return with_clients(|user, request, records, effects| {
             if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(DisabledBy::Provider)) {
                 let reason = Some("the login provider has given its name to another person");
@@ -189,11 +190,12 @@ fn admit(
             respond_with(&IdentityMismatch {})
         });
     }
-    let mut updated = known.clone().unwrap_or_default().updated(said.id, said.issuer, said.is_confirmed, now);
-    let is_changed = is_later(said.password_changed.as_deref(), updated.password_changed.as_deref());
-    let ends_generation = said.relinks || is_changed && updated.password_changed.is_some();
-    if is_changed || said.relinks {
-        updated.password_changed = said.password_changed;
+    let mut updated =
+        known.clone().unwrap_or_default().updated(login.id, login.issuer, login.is_confirmed, now);
+    let is_changed = is_later(login.password_changed.as_deref(), updated.password_changed.as_deref());
+    let ends_generation = login.relinks || is_changed && updated.password_changed.is_some();
+    if is_changed || login.relinks {
+        updated.password_changed = login.password_changed;
     }
     if ends_generation && user.hosts.level >= FormatLevel::V3 {
         return with_clients(|user, request, records, effects| {

@@ -7,7 +7,7 @@ use crate::user::admin_tasks::json_response;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation};
 use stentor_engine::QueryResult;
 
-/// The most invitations in a page, and in an order to revoke them.
+/// The most invitations in a page, and in a command to revoke them.
 const PAGE_MAX: u32 = 1_000;
 
 impl StoredInvitation {
@@ -40,10 +40,10 @@ pub(crate) fn list_invitations(
         let mut found = index.read(rows.first());
         let has_more = found.len() > limit as usize;
         found.truncate(limit as usize);
-        let continuation = found.last().filter(|_| has_more).map(|last| index.position(last));
+        let next = if has_more { found.last().map(|last| index.position(last)) } else { None };
         json_response(&InvitationPage {
             entries: found.iter().map(StoredInvitation::summary).collect(),
-            next: continuation,
+            next,
         })
     });
     Ok(HandlerResponse::Query(queries, continuation))

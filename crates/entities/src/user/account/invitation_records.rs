@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use stentor_engine::{Collection, Effects, QueryResult, StoreQuery, StoredRecord};
 
-/// All these records. A key is a sequence of parts, and its first part names the list.
+/// The collection of all invitation records. A key is a sequence of parts, and its first part names the list.
 const INVITED: Collection = Collection("invited");
 /// The records of earlier versions, each under its token.
 const BY_TOKEN: Collection = Collection("invitations");
 /// Ends each part of a key. XML cannot contain this character, so no name does.
 const KEY_SEPARATOR: char = '\u{1}';
-/// Invitations that are moved or removed at a time.
+/// The number of invitations that are migrated or removed in one batch.
 pub(super) const BATCH_SIZE: usize = 200;
 /// Bytes of a hash that are in an id. They fill whole digits of Base64.
 const ID_BYTES: usize = 9;
@@ -36,7 +36,7 @@ pub(super) struct StoredInvitation {
     /// The groups that the account joins, as [`crate::protocol::invitations::InvitationDetails`] has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Box<str>>,
-    /// When it ends, milliseconds since 1970 UTC.
+    /// The expiry time, in milliseconds since 1970 UTC.
     pub ends: u64,
     /// When a session last claimed it. The copies in lists do not have this.
     pub claimed: Option<u64>,
@@ -45,11 +45,11 @@ pub(super) struct StoredInvitation {
 /// A list of invitations.
 #[derive(Clone, Copy)]
 pub(super) enum InvitationIndex<'a> {
-    /// Those that reserve this name. The one that ends last comes first.
+    /// The invitations that reserve this name, latest expiry first.
     Name(&'a str),
-    /// Those with this contact, in the same order.
+    /// The invitations with this contact, latest expiry first.
     Contact(&'a str),
-    /// All. The one that ends first comes first.
+    /// All invitations, earliest expiry first.
     Expiry,
 }
 
@@ -75,7 +75,7 @@ impl InvitationIndex<'_> {
         format!("{:020}.{}", self.sort_key(invitation.ends), invitation.hash)
     }
 
-    /// Asks for the invitations behind a position that end after `now`.
+    /// The query for the invitations after `position` that are still valid at `now`.
     pub(super) fn query_valid(self, now: u64, position: Option<&str>, limit: u32) -> StoreQuery {
         let key = |ends: u64| format!("{}{:020}", self.prefix(), self.sort_key(ends));
         let (first, end) = match self {
@@ -89,12 +89,12 @@ impl InvitationIndex<'_> {
         StoreQuery::RecordsBetween { collection: INVITED, after, before, is_backward: false, limit }
     }
 
-    /// Asks for the beginning of the list.
+    /// The query for the first `count` entries of the list.
     pub(super) fn query(self, count: usize) -> StoreQuery {
         StoreQuery::Records { collection: INVITED, after: Some(self.prefix().into()), limit: count as u32 }
     }
 
-    /// The invitations in the answer to [`Self::query`]. It may also have records of the next list.
+    /// The invitations in the result of [`Self::query`]. Records of the next list in that result are ignored.
     pub(super) fn read(self, query_result: Option<&QueryResult>) -> Vec<StoredInvitation> {
         let prefix = self.prefix();
         let own = records(query_result).iter().take_while(|record| record.key.starts_with(&prefix));
@@ -110,18 +110,18 @@ impl StoredInvitation {
         Self { v: 1, hash: token_hash(token), name, contact, groups: None, ends, claimed: None }
     }
 
-    /// Asks for the invitation with this token.
+    /// The query for the invitation with this token.
     pub(super) fn query(token: &str) -> StoreQuery {
         StoreQuery::Record { collection: INVITED, key: record_key(&token_hash(token)).into() }
     }
 
-    /// See [`invitation_id`].
+    /// The id by which operators refer to the invitation ([`invitation_id`]).
     pub(super) fn id(&self) -> String {
         let hash = URL_SAFE_NO_PAD.decode(&*self.hash).unwrap_or_default();
         HEXLOWER.encode(hash.get(..ID_BYTES).unwrap_or_default())
     }
 
-    /// Asks for a list that has only the invitation with this id. `None` if the text is no id.
+    /// The query for a list that has only the invitation with this id. `None` if `id` is malformed.
     pub(super) fn query_id(id: &str) -> Option<StoreQuery> {
         let start = HEXLOWER.decode(id.as_bytes()).ok().filter(|start| start.len() == ID_BYTES)?;
         let start = record_key(&URL_SAFE_NO_PAD.encode(start));
@@ -130,7 +130,7 @@ impl StoredInvitation {
         Some(StoreQuery::RecordsBetween { collection: INVITED, after, before, is_backward: false, limit: 1 })
     }
 
-    /// The answer to [`Self::query`].
+    /// Decodes the result of [`Self::query`].
     pub(super) fn read(query_result: Option<&QueryResult>) -> Option<Self> {
         let QueryResult::Record(record) = query_result? else { return None };
         stored::decode(&record.as_ref()?.value)
@@ -152,13 +152,13 @@ impl StoredInvitation {
         }
     }
 
-    /// Stores when it was claimed, or that it is free again.
+    /// Stores when the invitation was claimed, or that it is free again.
     pub(super) fn set_claimed(&mut self, claimed: Option<u64>, effects: &mut Effects) {
         self.claimed = claimed;
         self.put(record_key(&self.hash), effects);
     }
 
-    /// Removes it, also from its lists.
+    /// Removes the invitation and its index entries.
     pub(super) fn remove(&self, effects: &mut Effects) {
         for key in self.keys() {
             effects.delete(INVITED, key);
@@ -170,12 +170,12 @@ impl StoredInvitation {
     }
 }
 
-/// Asks for a portion of the invitations that earlier versions have stored.
+/// The query for a batch of the invitations that earlier versions have stored.
 pub(super) fn query_legacy() -> StoreQuery {
     StoreQuery::Records { collection: BY_TOKEN, after: None, limit: BATCH_SIZE as u32 }
 }
 
-/// Stores the invitations in the answer to [`query_legacy`] in today's form. Returns whether there were any.
+/// Stores the invitations in the result of [`query_legacy`] in the current format. Returns whether there were any.
 pub(super) fn migrate(query_result: Option<&QueryResult>, effects: &mut Effects) -> bool {
     for record in records(query_result) {
         if let Some(old) = stored::decode::<StoredInvitation>(&record.value) {
@@ -198,7 +198,7 @@ pub fn invitation_id(token: &str) -> String {
     StoredInvitation::new(token, None, None, 0).id()
 }
 
-/// Questions to the store that find no row at a host without invitations.
+/// Store queries that find no row at a host without invitations.
 pub fn invitation_probe() -> Vec<StoreQuery> {
     [INVITED, BY_TOKEN].map(|collection| StoreQuery::Records { collection, after: None, limit: 1 }).into()
 }

@@ -16,7 +16,7 @@ use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 pub(crate) struct AccountMetadata {
     /// When it was created here, in milliseconds since 1970 UTC.
     pub created: u64,
-    /// False for an account of a version in which nodes did not tell it of its rights at other hosts' services.
+    /// False for an account from a version in which nodes did not notify it of its rights at other hosts' services.
     pub knows_services: bool,
 }
 
@@ -24,7 +24,7 @@ pub(crate) struct AccountMetadata {
 pub const CREDENTIALS: &str = "credentials";
 
 impl User {
-    /// Handles a command of an operator. The answer leaves after the writes of the command.
+    /// Handles a command of an operator. The reply is sent after the writes of the command.
     pub(crate) fn on_command(
         &mut self,
         now: Now,
@@ -33,10 +33,10 @@ impl User {
         effects: &mut Effects,
     ) {
         let reply = match command {
-            EntityCommand::Request(it) => match DirectRequest::decode(it.payload().as_ref()) {
-                Some(DirectRequest::EraseEntity(_)) => self.erase(now, it, effects),
+            EntityCommand::Request(request) => match DirectRequest::decode(request.payload().as_ref()) {
+                Some(DirectRequest::EraseEntity(_)) => self.erase(now, request, effects),
                 Some(DirectRequest::ImportBatch(batch)) => {
-                    transfer::handle_request(self, now, &it, &batch, effects)
+                    transfer::handle_request(self, now, &request, &batch, effects)
                 }
                 Some(DirectRequest::CreateExternalAccount(create)) => {
                     external::create(self, now, create, effects)
@@ -44,12 +44,12 @@ impl User {
                 // The entity of a host has no account, but handles requests about its invitations.
                 _ if self.is_vacant() => CommandReply::NotFound,
                 Some(DirectRequest::StanzaSubmission(submission)) => {
-                    self.handle_submission(now, &it, submission, effects)
+                    self.handle_submission(now, &request, submission, effects)
                 }
-                Some(DirectRequest::OnBehalfRequest(it)) => {
-                    return self.request_on_behalf(now, request_id, &it.xml, effects);
+                Some(DirectRequest::OnBehalfRequest(on_behalf)) => {
+                    return self.request_on_behalf(now, request_id, &on_behalf.xml, effects);
                 }
-                _ => return self.handle_operator_iq(now, request_id, it, effects),
+                _ => return self.handle_operator_iq(now, request_id, request, effects),
             },
             // XEP-0175 2: a guest's name is valid for one login only.
             EntityCommand::CreateAccount(_) if stentor_xmpp::is_guest(&self.jid) => CommandReply::Exists,
@@ -106,7 +106,7 @@ impl User {
         CommandReply::Done
     }
 
-    /// Replaces the credentials. Sessions that logged in with the old ones end, except the one that asked.
+    /// Replaces the credentials. Ends the sessions that logged in with the old ones, except the requesting one.
     pub(crate) fn set_credentials(
         &mut self,
         now: Now,
@@ -143,7 +143,7 @@ impl User {
             priority: resource.priority(),
             is_managed: resource.management.is_some(),
             since: resource.since,
-            peer: resource.peer.filter(|_| resource.session.is_some()),
+            peer: if resource.session.is_some() { resource.peer } else { None },
         };
         self.resources.iter().map(info).collect()
     }

@@ -1,4 +1,4 @@
-//! The account itself: its life, its devices and their tokens, guests, and invitations.
+//! The account itself: its lifecycle, its devices and their tokens, guests, and invitations.
 
 mod closing;
 mod devices;

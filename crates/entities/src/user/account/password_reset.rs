@@ -1,8 +1,9 @@
-//! The link with which a person chooses a new password. An operator creates it, and its web page uses it. An account has
-//! at most one link, so a new one ends the last.
+//! The link with which a person chooses a new password. An operator creates it, and its web page uses it. An account
+//! has
+//! at most one link, so a new one invalidates the previous one.
 //!
 //! The record has a hash of the token and of the account's credentials. So a backup does not reveal the token, and any
-//! change of the password ends the link.
+//! change of the password invalidates the link.
 
 use super::CREDENTIALS;
 use crate::protocol::accounts::{CheckReset, CreateReset, PasswordResetRequest, UseReset};
@@ -25,13 +26,13 @@ const RESET: &str = "reset";
 struct StoredResetLink {
     v: u8,
     hash: String,
-    /// When it ends, milliseconds since 1970 UTC.
+    /// The expiry time, in milliseconds since 1970 UTC.
     ends: u64,
 }
 
-/// Answers a request about the link. Each reads the records first, so they are handled in turn.
+/// Handles a request about the link. Each request reads the records first, so they run one at a time.
 pub(super) fn handle_request(user: &mut User, _: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
-    // A link from the time before the provider has ended.
+    // A link that was created before the provider was configured is no longer valid.
     user.ensure_no_provider().map_err(|_| StanzaCondition::ItemNotFound)?;
     exclusive(|_, _, _| {
         let credentials = StoreQuery::Record { collection: ACCOUNT, key: CREDENTIALS.into() };
@@ -49,15 +50,15 @@ fn decide(
     let [QueryResult::Record(Some(credentials)), QueryResult::Record(link)] = query_result.as_slice() else {
         return Err(StanzaCondition::ItemNotFound.into());
     };
-    let asked = request.decode()?;
+    let reset_request = request.decode()?;
     let (PasswordResetRequest::CreateReset(CreateReset { token, .. })
     | PasswordResetRequest::CheckReset(CheckReset { token })
-    | PasswordResetRequest::UseReset(UseReset { token, .. })) = &asked;
+    | PasswordResetRequest::UseReset(UseReset { token, .. })) = &reset_request;
     let hash = Sha256::new().chain_update(token).chain_update([0]).chain_update(&credentials.value);
     let hash = URL_SAFE_NO_PAD.encode(hash.finalize());
     let link: Option<StoredResetLink> = link.as_ref().and_then(|link| stored::decode(&link.value));
     let is_valid = link.is_some_and(|link| link.hash == hash && request.now.unix < link.ends);
-    match asked {
+    match reset_request {
         PasswordResetRequest::CreateReset(_) if user.disabled.is_some() => {
             let text = format!("{} is disabled; enable it first", user.jid);
             return Err(StanzaError::from(StanzaCondition::NotAllowed).with_text(text));

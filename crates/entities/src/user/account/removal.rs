@@ -1,5 +1,5 @@
-//! The removal of an account. It loses no message: those that wait for the account go back to their senders as errors,
-//! and those in its outbox are still sent.
+//! The removal of an account. It loses no message: offline messages bounce to their senders as errors, and the
+//! messages in the outbox are still sent.
 
 use crate::delivery::entry::LogEntry;
 use crate::stored::ROWS_MAX;
@@ -15,11 +15,11 @@ use stentor_xmpp::{
     BareJid, IqType, MessageType, Stanza, StanzaCondition, StanzaError, StreamCondition, StreamError, ns,
 };
 
-/// The last step of a request, which runs once no message waits.
+/// The last step of a removal request, which runs once no offline message is left.
 type RemovalContinuation = Box<dyn FnOnce(&mut User, &IqRequest<'_>, &mut Effects) + Send>;
 
 impl User {
-    /// Removes the account for an operator, who gets the answer under `request_id`, or for the server itself.
+    /// Removes the account for an operator, who gets the reply under `request_id`, or for the server itself.
     pub(super) fn remove_for(&mut self, now: Now, request_id: Option<RequestId>, effects: &mut Effects) {
         let finish = move |user: &mut Self, now, effects: &mut Effects| {
             let reply = user.remove(now, effects);
@@ -71,8 +71,8 @@ impl User {
         self.inbox.undelivered().next().is_some()
     }
 
-    /// The question for the waiting messages, and the step that returns them. Messages that arrive meanwhile cause
-    /// another question.
+    /// The query for the offline messages, and the continuation that bounces them. Messages that arrive meanwhile
+    /// cause another query.
     pub(super) fn bounce_query(
         &self,
         continuation: RemovalContinuation,
@@ -88,7 +88,7 @@ impl User {
         (vec![StoreQuery::LogOpen { limit: ROWS_MAX }], next)
     }
 
-    /// Settles these waiting messages. The same write stores the errors for their senders.
+    /// Settles these offline messages. The same write stores the errors for their senders.
     fn bounce_messages(&mut self, now: Now, waiting: &[LogId], rows: &[LogRow], effects: &mut Effects) {
         let open: Vec<LogId> =
             self.inbox.undelivered().filter(|id| waiting.binary_search(id).is_ok()).collect();
@@ -103,7 +103,7 @@ impl User {
         self.write_settled(now, effects);
     }
 
-    /// The error for a waiting message. `None` if its sender is removed too, or expects none.
+    /// The error for an offline message. `None` if its sender is removed too, or expects none.
     fn error_for(&self, message: &Stanza) -> Option<(EntityKey, Stanza)> {
         let (is_removed_too, condition, text) = match self.is_closed {
             true => (

@@ -15,20 +15,21 @@ use stentor_xmpp::is_guest;
 /// One record for each localpart.
 pub(crate) const REMOVED: Collection = Collection("removed");
 
-/// Asks for the record that exists if an account with this localpart was removed.
+/// The query for the record that exists if an account with this localpart was removed.
 pub fn query(name: &str) -> StoreQuery {
     StoreQuery::Record { collection: REMOVED, key: name.into() }
 }
 
-/// True if the answer to [`query`] reserves the name at the time `unix`.
+/// True if the result of [`query`] reserves the name at the time `unix`.
 pub fn is_name_reserved(result: Option<&QueryResult>, host: Option<&HostProfile>, unix: u64) -> bool {
     let Some(QueryResult::Record(Some(record))) = result else { return false };
-    let removed = stored::decode::<serde_json::Value>(&record.value).and_then(|it| it.get("at")?.as_u64());
+    let removed =
+        stored::decode::<serde_json::Value>(&record.value).and_then(|value| value.get("at")?.as_u64());
     removed.zip(host).is_none_or(|(at, host)| unix.saturating_sub(at) / 86_400_000 < host.removed_name_days)
 }
 
 impl User {
-    /// Tells the host that this account was removed. A guest's name is never used again anyway.
+    /// Notifies the host that this account was removed. A guest's name is never used again anyway.
     pub(super) fn report_removal(&mut self, now: Now, effects: &mut Effects) {
         if is_guest(&self.jid) {
             return;
@@ -38,8 +39,8 @@ impl User {
         self.delivery.post(now, EntityKey::User(host), report, effects);
     }
 
-    /// Takes such a report at the host. It reserves the name, and revokes the invitations in the account's name. The
-    /// end of a generation does only the latter.
+    /// Handles a removal notice at the host: reserves the name, and revokes the invitations in the account's name. A
+    /// notice of the end of a generation only revokes the invitations.
     pub(crate) fn handle_account_removal(
         &mut self,
         received: ReceivedStanza<'_>,

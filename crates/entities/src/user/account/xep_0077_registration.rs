@@ -29,13 +29,13 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 const INSTRUCTIONS: &str =
     "You have an account. To change its password, give your username and the new password.";
 
-/// Changes of password of one account that may be under way.
+/// The maximum number of password changes of one account that may be in flight.
 const CHANGES_MAX: usize = 4;
 
 /// A change of password that waits for its keys. They are derived elsewhere.
 #[derive(Debug)]
 pub(crate) struct PasswordChange {
-    /// The client that asked. It keeps its session.
+    /// The requesting client. It keeps its session.
     requester: FullJid,
     request: Stanza,
 }
@@ -43,9 +43,10 @@ pub(crate) struct PasswordChange {
 impl User {
     /// Handles a request for the registration (3.1), or a change to it.
     fn handle_registration(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
-        let Some(index) = request.origin.client().filter(|_| request.to_domain == self.jid.domain()) else {
+        let index = match request.origin.client() {
+            Some(index) if request.to_domain == self.jid.domain() => index,
             // Users of other servers have no account here.
-            return Err(StanzaCondition::ServiceUnavailable.into());
+            _ => return Err(StanzaCondition::ServiceUnavailable.into()),
         };
         if request.kind == IqType::Set {
             return self.change_registration(index, request, effects);
@@ -56,8 +57,8 @@ impl User {
         Ok(HandlerResponse::Payload(query.open("password", ns::REGISTER).close().build()))
     }
 
-    /// Removes the account (3.2) or changes the password (3.3). Both handlers answer by themselves. The answer to a
-    /// removal is the last stanza on the stream. The other one follows after the keys are derived.
+    /// Removes the account (3.2) or changes the password (3.3). Both handlers send their own response. For a removal,
+    /// it is the last stanza on the stream. For a password change, it follows after the keys are derived.
     fn change_registration(
         &mut self,
         index: usize,
@@ -104,7 +105,7 @@ impl User {
         Ok(HandlerResponse::Deferred)
     }
 
-    /// The keys of a password are derived, or it cannot be used.
+    /// Completes a password change with the derived keys, or with the reason why the password cannot be used.
     pub(crate) fn on_keys_derived(
         &mut self,
         now: Now,

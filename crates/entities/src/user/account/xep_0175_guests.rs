@@ -1,5 +1,5 @@
 //! XEP-0175 Best Practices for Use of SASL ANONYMOUS, version 1.2: guests, if a host accepts them. A guest has an
-//! account for as long as a client is connected or may return. Then everything of it is deleted. A guest cannot reach
+//! account for as long as a client is connected or may return. Then all its data is deleted. A guest cannot reach
 //! other servers, store files, or create rooms and nodes.
 
 use crate::user::User;
@@ -24,15 +24,15 @@ fn guard(user: &User, direction: StanzaDirection, stanza: &Stanza) -> Option<Sta
         return None;
     }
     let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
-    let is_foreign = other.is_some_and(|other| {
+    let is_remote = other.is_some_and(|other| {
         matches!(user.hosts.entity_of(other), Some(EntityKey::Domain(_)))
             || user.hosts.are_different_tenants(other.domain(), user.jid.domain())
     });
-    let wants_more = direction == StanzaDirection::Sent
+    let is_registration = direction == StanzaDirection::Sent
         && stanza.iq_type() == IqType::Set
         && stanza.children().any(|child| child.namespace == ns::REGISTER);
-    let wants_file = stanza.children().any(|child| child.namespace == ns::UPLOAD);
-    (is_foreign || wants_more || wants_file).then(|| StanzaCondition::Forbidden.into())
+    let is_upload = stanza.children().any(|child| child.namespace == ns::UPLOAD);
+    (is_remote || is_registration || is_upload).then(|| StanzaCondition::Forbidden.into())
 }
 
 impl User {
@@ -47,8 +47,8 @@ impl User {
 
     /// Removes a guest that has no clients left, after its sent messages have arrived.
     pub(crate) fn remove_guest_if_done(&mut self, now: Now, effects: &mut Effects) {
-        let is_left = self.resources.is_empty() && self.reattach.is_none() && self.delivery.is_idle();
-        if is_left
+        let is_abandoned = self.resources.is_empty() && self.reattach.is_none() && self.delivery.is_idle();
+        if is_abandoned
             && self.account.is_some()
             && is_guest(&self.jid)
             && self.suspended_requests().next().is_none()

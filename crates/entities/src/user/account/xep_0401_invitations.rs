@@ -1,15 +1,15 @@
 //! Invitations to a host (XEP-0401 Ad-hoc Account Invitation Generation, version 0.6.0). Each has a token, with which
 //! a guest can create an account though registration is closed (XEP-0445). The host's own entity stores them.
-//! Operators create invitations. Users create them with a command ([`super::xep_0401_invite_command`]), if their guests may
-//! have an account. Before a session creates the account, it claims the invitation. The invitation is used up only
+//! Operators create invitations. Users create them with a command ([`super::xep_0401_invite_command`]), if their guests
+//! may have an account. Before a session creates the account, it claims the invitation. The invitation is used up only
 //! when the account exists.
 
 use super::invitation_records::{self as records, BATCH_SIZE, InvitationIndex, StoredInvitation};
 use super::removed_names;
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::{
-    ClaimInvitation, CreateInvitation, GetInvitation, InvitationDetails, InvitationRequest as About,
-    RedeemInvitation, ReleaseInvitation, RevokeInvitations, UserInvite,
+    ClaimInvitation, CreateInvitation, GetInvitation, InvitationDetails, InvitationRequest, RedeemInvitation,
+    ReleaseInvitation, RevokeInvitations, UserInvite,
 };
 use crate::user::User;
 use crate::user::feature::{IqTarget, ProtocolFeature};
@@ -26,7 +26,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0401", "Ad-hoc Account Invitation Generation", "0.6.0")
 };
 
-/// Unused invitations that one account may have created.
+/// The maximum number of unused invitations that one account may have created.
 const INVITATIONS_OF_ACCOUNT_MAX: usize = 20;
 /// Expired invitations that are removed with each new one.
 const EXPIRY_BATCH_SIZE: usize = 8;
@@ -34,14 +34,14 @@ const EXPIRY_BATCH_SIZE: usize = 8;
 /// free again.
 const CLAIM_TTL: u64 = 60_000;
 
-/// Answers all requests. They are handled in turn, since they read the records first.
+/// Handles all requests about invitations. They run one at a time, since they read the records first.
 fn handle_request(_: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
-    let asked = request.decode()?;
-    exclusive(|_, request, _| query_store(request, asked))
+    let payload = request.decode()?;
+    exclusive(|_, request, _| query_store(request, payload))
 }
 
-/// An account of the host invites somebody. This request comes from the account's own entity, because clients'
-/// requests to the server are answered by their account. The same request from another server is refused.
+/// Handles an invitation by an account of the host. The request comes from the account's own entity, because that
+/// handles its clients' requests to the server. Such a request from another server is refused.
 fn handle_user_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     let is_host = user.jid.local().is_none() && request.origin.client().is_none();
     let is_its_account = request.from.domain() == user.jid.domain() && request.from.local().is_some();
@@ -53,28 +53,28 @@ fn handle_user_request(user: &mut User, request: &IqRequest<'_>, effects: &mut E
 }
 
 /// Reads the records that a request needs. Invitations of earlier versions are migrated first.
-fn query_store(request: &IqRequest<'_>, asked: About) -> HandlerResult {
+fn query_store(request: &IqRequest<'_>, payload: InvitationRequest) -> HandlerResult {
     // One of two may be the invitation of the request itself.
     let reserving = |name: Option<&str>| InvitationIndex::Name(name.unwrap_or_default()).query(2);
     let for_new = |name, contact: Option<&str>| {
-        let made = InvitationIndex::Contact(contact.unwrap_or_default()).query(INVITATIONS_OF_ACCOUNT_MAX);
-        vec![reserving(name), made, InvitationIndex::Expiry.query(EXPIRY_BATCH_SIZE)]
+        let created = InvitationIndex::Contact(contact.unwrap_or_default()).query(INVITATIONS_OF_ACCOUNT_MAX);
+        vec![reserving(name), created, InvitationIndex::Expiry.query(EXPIRY_BATCH_SIZE)]
     };
-    let mut queries = match &asked {
-        About::CreateInvitation(CreateInvitation { name, contact, .. }) => {
+    let mut queries = match &payload {
+        InvitationRequest::CreateInvitation(CreateInvitation { name, contact, .. }) => {
             for_new(name.as_deref(), contact.as_deref())
         }
-        About::UserInvite(_) => for_new(None, Some(request.from.bare())),
-        About::ClaimInvitation(ClaimInvitation { token, name }) => {
+        InvitationRequest::UserInvite(_) => for_new(None, Some(request.from.bare())),
+        InvitationRequest::ClaimInvitation(ClaimInvitation { token, name }) => {
             let [token, name] = [token, name].map(|text| text.as_deref().unwrap_or_default());
             vec![StoredInvitation::query(token), reserving(Some(name)), removed_names::query(name)]
         }
-        About::RevokeInvitations(RevokeInvitations { contact }) => {
+        InvitationRequest::RevokeInvitations(RevokeInvitations { contact }) => {
             vec![InvitationIndex::Contact(contact).query(BATCH_SIZE)]
         }
-        About::GetInvitation(GetInvitation { token })
-        | About::ReleaseInvitation(ReleaseInvitation { token })
-        | About::RedeemInvitation(RedeemInvitation { token }) => {
+        InvitationRequest::GetInvitation(GetInvitation { token })
+        | InvitationRequest::ReleaseInvitation(ReleaseInvitation { token })
+        | InvitationRequest::RedeemInvitation(RedeemInvitation { token }) => {
             vec![StoredInvitation::query(token)]
         }
     };
@@ -84,8 +84,8 @@ fn query_store(request: &IqRequest<'_>, asked: About) -> HandlerResult {
                      query_result: Vec<QueryResult>,
                      effects: &mut Effects| {
         match records::migrate(query_result.last(), effects) {
-            true => query_store(request, asked),
-            false => decide(user, request, asked, &query_result, effects),
+            true => query_store(request, payload),
+            false => decide(user, request, payload, &query_result, effects),
         }
     };
     Ok(HandlerResponse::Query(queries, Box::new(next)))
@@ -94,50 +94,52 @@ fn query_store(request: &IqRequest<'_>, asked: About) -> HandlerResult {
 fn decide(
     user: &User,
     request: &IqRequest<'_>,
-    asked: About,
+    payload: InvitationRequest,
     query_result: &[QueryResult],
     effects: &mut Effects,
 ) -> HandlerResult {
     let now = request.now.unix;
     let own = || StoredInvitation::read(query_result.first()).ok_or(StanzaCondition::ItemNotFound);
-    match &asked {
-        About::CreateInvitation(CreateInvitation { token, ends, name, contact, groups }) => {
+    match &payload {
+        InvitationRequest::CreateInvitation(CreateInvitation { token, ends, name, contact, groups }) => {
             let mut invitation = StoredInvitation::new(token, name.as_deref(), contact.as_deref(), *ends);
             invitation.groups = groups.as_deref().map(Into::into);
             create(now, &invitation, query_result, effects)?;
         }
-        About::UserInvite(UserInvite { token, ends, answer: handle_request }) => {
+        InvitationRequest::UserInvite(UserInvite { token, ends, answer: response }) => {
             let contact = request.from.bare();
-            let made = InvitationIndex::Contact(contact)
+            let created = InvitationIndex::Contact(contact)
                 .read(query_result.get(1))
                 .iter()
-                .filter(|it| it.ends > now)
+                .filter(|invitation| invitation.ends > now)
                 .count();
-            if made >= INVITATIONS_OF_ACCOUNT_MAX {
-                let text = format!("{made} people whom you have invited have yet to come");
+            if created >= INVITATIONS_OF_ACCOUNT_MAX {
+                let text = format!("{created} people whom you have invited have yet to come");
                 return Err(StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text));
             }
             create(now, &StoredInvitation::new(token, None, Some(contact), *ends), query_result, effects)?;
-            return Ok(handle_request.clone().map_or(HandlerResponse::Empty, HandlerResponse::Payload));
+            return Ok(response.clone().map_or(HandlerResponse::Empty, HandlerResponse::Payload));
         }
-        About::ClaimInvitation(asked) => return claim(user, now, asked, query_result, effects),
-        About::RevokeInvitations(RevokeInvitations { contact }) => {
+        InvitationRequest::ClaimInvitation(payload) => {
+            return claim(user, now, payload, query_result, effects);
+        }
+        InvitationRequest::RevokeInvitations(RevokeInvitations { contact }) => {
             let batch = InvitationIndex::Contact(contact).read(query_result.first());
             for invitation in batch.iter() {
                 invitation.remove(effects);
             }
             if !batch.is_empty() {
-                return query_store(request, asked);
+                return query_store(request, payload);
             }
         }
         // XEP-0445 4: the expiry is only checked here, so that nobody is refused halfway through the registration.
-        About::GetInvitation(_) => {
+        InvitationRequest::GetInvitation(_) => {
             return details_response(
-                own().ok().filter(|it| it.ends > now).ok_or(StanzaCondition::ItemNotFound)?,
+                own().ok().filter(|invitation| invitation.ends > now).ok_or(StanzaCondition::ItemNotFound)?,
             );
         }
-        About::ReleaseInvitation(_) => own()?.set_claimed(None, effects),
-        About::RedeemInvitation(_) => own()?.remove(effects),
+        InvitationRequest::ReleaseInvitation(_) => own()?.set_claimed(None, effects),
+        InvitationRequest::RedeemInvitation(_) => own()?.remove(effects),
     }
     Ok(HandlerResponse::Empty)
 }
@@ -149,11 +151,11 @@ fn is_reserved(
     query_result: Option<&QueryResult>,
     own: Option<&StoredInvitation>,
 ) -> bool {
-    let is_other = |it: &StoredInvitation| own.is_none_or(|own| own.hash != it.hash);
+    let is_other = |invitation: &StoredInvitation| own.is_none_or(|own| own.hash != invitation.hash);
     InvitationIndex::Name(name.unwrap_or_default())
         .read(query_result)
         .iter()
-        .any(|it| it.ends > now && is_other(it))
+        .any(|invitation| invitation.ends > now && is_other(invitation))
 }
 
 fn create(
@@ -167,8 +169,10 @@ fn create(
             StanzaError::new(StanzaCondition::Conflict).with_text("this name is promised to somebody else")
         );
     }
-    for it in InvitationIndex::Expiry.read(query_result.get(2)).iter().filter(|it| it.ends <= now) {
-        it.remove(effects);
+    for expired in
+        InvitationIndex::Expiry.read(query_result.get(2)).iter().filter(|expired| expired.ends <= now)
+    {
+        expired.remove(effects);
     }
     invitation.insert(effects);
     Ok(())
@@ -177,13 +181,13 @@ fn create(
 fn claim(
     user: &User,
     now: u64,
-    asked: &ClaimInvitation,
+    payload: &ClaimInvitation,
     query_result: &[QueryResult],
     effects: &mut Effects,
 ) -> HandlerResult {
-    let name = asked.name.as_deref();
+    let name = payload.name.as_deref();
     let was_removed = removed_names::is_name_reserved(query_result.get(2), user.host.as_deref(), now);
-    if asked.token.is_none() {
+    if payload.token.is_none() {
         let is_taken = was_removed || is_reserved(now, name, query_result.get(1), None);
         return if is_taken { Err(StanzaCondition::Conflict.into()) } else { Ok(HandlerResponse::Empty) };
     }

@@ -1,7 +1,7 @@
 //! The command (XEP-0050) with which a person invites somebody as a contact (XEP-0401 Ad-hoc Account Invitation
 //! Generation, version 0.6.0, section 4.1). If the host allows it, the guest can also create an account there.
 //!
-//! Not here: `create-account`, which is for operators. They have `stentor invite`.
+//! `create-account` is not implemented. It is for operators, who have `stentor invite`.
 
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::UserInvite;
@@ -61,12 +61,11 @@ fn invite(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> Ha
     let page =
         user.hosts.web.as_ref().map(|web| format!("{}/invite/{host}/{token}", web.url_of(host.as_str())));
     let form = result_form(&uri(true), page.as_deref(), ends);
-    let handler_result = completed(user, request, &form);
-    // The host's entity stores invitations that include an account. It also answers the client, with this answer or
-    // with an error.
+    let response = completed(user, request, &form);
+    // The host's entity stores invitations that include an account. It also responds to the client, with this
+    // response or with an error.
     let stanza = Stanza::iq(request.kind, request.stanza.id().unwrap_or_default()).with_from(request.from);
-    let stanza =
-        stanza.with_to(&host).with(&UserInvite { token, ends, answer: Some(handler_result) }.to_element());
+    let stanza = stanza.with_to(&host).with(&UserInvite { token, ends, answer: Some(response) }.to_element());
     effects.send(EntityKey::User(host), EntityEvent::Relay(stanza));
     Ok(HandlerResponse::Deferred)
 }

@@ -24,18 +24,20 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0484", "Fast Authentication Streamlining Tokens", "0.2.0")
 };
 
-/// Installations of one account. A browser that keeps no data is a new one at each login.
+/// The maximum number of installations of one account. A browser that keeps no data is a new one at each login.
 const CLIENTS_MAX: usize = 50;
 
-/// Each request reads the records before it changes them, so they are handled in turn.
+/// Handles a request about access. A change reads the records first, so changes run one at a time.
 fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     match request.decode()? {
         AccessRequest::EnableAccount(_) => disabled::enable(user, request.now, effects),
         AccessRequest::BeginSession(begin) => sessions::begin_session(user, &begin, effects),
         AccessRequest::GetAccountState(_) => respond_with(&disabled::state(user)),
         AccessRequest::ListDevices(_) => with_clients(|_, _, records, _| list(&records)),
-        asked => exclusive(|_, _, _| {
-            with_clients(|user, request, all, effects| change(user, request.now, asked, &all, effects))
+        access_request => exclusive(|_, _, _| {
+            with_clients(|user, request, all, effects| {
+                change(user, request.now, access_request, &all, effects)
+            })
         }),
     }
 }
@@ -43,11 +45,11 @@ fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effect
 fn change(
     user: &mut User,
     now: Now,
-    asked: AccessRequest,
+    access_request: AccessRequest,
     all: &[StoredRecord],
     effects: &mut Effects,
 ) -> HandlerResult {
-    match asked {
+    match access_request {
         AccessRequest::DeviceLogin(given) => return login(user, now.unix, given, all, effects),
         AccessRequest::RecordBoundResource(RecordBoundResource { id, resource }) => {
             record_bound_resource(user, &id, &resource, all, effects)
@@ -80,7 +82,7 @@ pub(super) fn with_clients(
     Ok(HandlerResponse::Query(vec![all], Box::new(next)))
 }
 
-/// A client has logged in. If it gets a new token, the answer has its expiry time.
+/// Records the login of a client. If it gets a new token, the response has the token's expiry time.
 fn login(
     user: &mut User,
     now: u64,
@@ -106,7 +108,7 @@ fn login(
         Some(number) => client.record_token_use(&number),
         None => {}
     }
-    let mut handle_request = DeviceLoginResponse { ends: None };
+    let mut response = DeviceLoginResponse { ends: None };
     if let (Some(number), Some(mechanism), Some(credential)) =
         (given.token, given.mechanism, given.credential)
     {
@@ -115,13 +117,13 @@ fn login(
         let mechanism = mechanism.into();
         let credential = credential.into();
         client.new = Some(TokenRecord { number, mechanism, ends, credential });
-        handle_request.ends = Some(timestamp(ends));
+        response.ends = Some(timestamp(ends));
     }
     effects.put(CLIENTS, given.id, client.to_json());
-    respond_with(&handle_request)
+    respond_with(&response)
 }
 
-/// Makes room for a further installation. Forgets the one that has been away longest, first of those that lose nothing.
+/// Makes room for another installation by evicting the least recently seen one. Unused installations go first.
 fn evict_one(user: &User, now: u64, records: &[StoredRecord], effects: &mut Effects) {
     let is_in_use = |client: &KnownClient| {
         [&client.current, &client.new].into_iter().flatten().any(|token| token.ends > now)
@@ -145,17 +147,15 @@ fn evict_one(user: &User, now: u64, records: &[StoredRecord], effects: &mut Effe
 /// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.
 fn record_bound_resource(user: &User, id: &str, name: &str, records: &[StoredRecord], effects: &mut Effects) {
     let is_in_use = |name: &str| {
-        user.all_listeners().wakeable().iter().any(|it| it.client == name)
-            || user.resources.iter().any(|it| it.name() == name)
+        user.all_listeners().wakeable().iter().any(|wakeable| wakeable.client == name)
+            || user.resources.iter().any(|resource| resource.name() == name)
     };
     for record in records {
         let Some(mut client) = KnownClient::from_json(&record.value) else { continue };
-        let is_its = &*record.key == id;
-        if is_its != client.bound.iter().any(|record_bound_resource| &**record_bound_resource == name) {
-            client.bound.retain(|record_bound_resource| {
-                &**record_bound_resource != name && is_in_use(record_bound_resource)
-            });
-            client.bound.extend(is_its.then(|| name.into()));
+        let is_owner = &*record.key == id;
+        if is_owner != client.bound.iter().any(|bound| &**bound == name) {
+            client.bound.retain(|bound| &**bound != name && is_in_use(bound));
+            client.bound.extend(is_owner.then(|| name.into()));
             effects.put(CLIENTS, record.key.clone(), client.to_json());
         }
     }
@@ -164,8 +164,7 @@ fn record_bound_resource(user: &User, id: &str, name: &str, records: &[StoredRec
 /// True if a resource belongs to this installation.
 pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
     let is_named_by_server = !client.resource.is_empty() && resource.ends_with(&*client.resource);
-    is_named_by_server
-        || client.bound.iter().any(|record_bound_resource| &**record_bound_resource == resource)
+    is_named_by_server || client.bound.iter().any(|bound| &**bound == resource)
 }
 
 /// Removes a client with its tokens, its sessions and its push registration.
@@ -195,10 +194,8 @@ fn list(records: &[StoredRecord]) -> HandlerResult {
     let device = |record: &StoredRecord| {
         let client = KnownClient::from_json(&record.value)?;
         let token_ends = [&client.current, &client.new].into_iter().flatten().map(|token| token.ends).max();
-        let KnownClient { software, device, resource, since, seen, bound: record_bound_resource, .. } =
-            client;
-        let chosen =
-            record_bound_resource.into_iter().map(|name| ChosenResource { resource: name.into() }).collect();
+        let KnownClient { software, device, resource, since, seen, bound, .. } = client;
+        let chosen = bound.into_iter().map(|name| ChosenResource { resource: name.into() }).collect();
         let id = record.key.to_string();
         let resource = resource.into();
         Some(DeviceInfo { id, software, device, resource, since, seen, token_ends, chosen })

@@ -1,5 +1,6 @@
-//! Announcements: messages of the operator, from the account's domain. The write that stores one also stores its key, so
-//! the operator can repeat a run that broke off.
+//! Announcements: messages of the operator, from the account's domain. The write that stores one also stores its key,
+//! so
+//! the operator can retry an interrupted run.
 
 use super::json_response;
 use crate::admin_tasks::{Announcement, AnnouncementOutcome};
@@ -16,7 +17,7 @@ use stentor_xmpp::{MessageType, Stanza, ns};
 const RECEIVED_RECORD: (Collection, &str) = (Collection("announcements"), "taken");
 /// Milliseconds for which a key is remembered.
 const KEY_TTL: u64 = 24 * 3_600 * 1_000;
-/// Keys that are remembered.
+/// The maximum number of keys that are remembered.
 const KEYS_MAX: usize = 100;
 
 /// The keys of the last announcements, each with its time. The oldest comes first.
@@ -43,7 +44,7 @@ pub(in crate::user) fn welcome(user: &mut User, now: Now, effects: &mut Effects)
     }
 }
 
-/// Takes an announcement, unless the account has it.
+/// Delivers an announcement, unless the account has already received it.
 pub(super) fn receive(user: &User, announcement: Announcement) -> HandlerResult {
     if announcement.is_for_online && user.resources.is_empty() {
         return json_response(&AnnouncementOutcome::Offline);

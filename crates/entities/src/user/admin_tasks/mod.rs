@@ -1,4 +1,4 @@
-//! The part of accounts and hosts in the [chores](crate::admin_tasks) of operators.
+//! The part of accounts and hosts in the [admin tasks](crate::admin_tasks) of operators.
 
 mod announcements;
 mod purge;
@@ -13,7 +13,7 @@ use serde::Serialize;
 use stentor_engine::Effects;
 use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
 
-/// Answers an order. Orders take turns, since most read records before they change them.
+/// Handles an admin command. Commands run one at a time, since most read records before they change them.
 pub(crate) fn handle_request(_: &mut User, _: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
     exclusive(execute)
 }
@@ -39,12 +39,12 @@ fn execute(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> H
     }
 }
 
-/// The answer with this content.
+/// A response with this value as JSON.
 pub(super) fn json_response(value: &impl Serialize) -> HandlerResult {
     Ok(HandlerResponse::Payload(admin_tasks::response_payload(value)))
 }
 
-/// An address in an order.
+/// Parses an address in an admin command.
 fn parse_address(text: &str) -> Result<BareJid, StanzaError> {
     BareJid::parse(text).map_err(|_| StanzaCondition::JidMalformed.into())
 }

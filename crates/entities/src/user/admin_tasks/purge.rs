@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, LogId, LogRow, Now, QueryResult, StoreQuery};
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
 
-/// Removes a portion of the archived messages. The first portion also has all that wait.
+/// Removes a batch of the archived messages. The first batch also includes all offline messages.
 pub(super) fn remove(command: PurgeCommand) -> HandlerResult {
     let sender = parse_address(&command.sender)?;
     let mut queries = vec![command.query(Some(&sender), command.start())];
@@ -69,12 +69,12 @@ impl User {
         }
         if purge_result.waiting > 0 {
             self.withdraw_unacknowledged(
-                |_, it| it.kind() == StanzaKind::Message && is_from(it, sender),
+                |_, stanza| stanza.kind() == StanzaKind::Message && is_from(stanza, sender),
                 effects,
             );
         }
-        if let Some(item) =
-            self.roster.get(sender).filter(|_| purge_result.requests > 0).map(|item| item.without_shares())
+        if purge_result.requests > 0
+            && let Some(item) = self.roster.get(sender).map(|item| item.without_shares())
         {
             // RFC 6121 3.3.3: as if the sender had withdrawn the request.
             let change = item.subscription.inbound(SubscriptionType::Unsubscribe);

@@ -1,4 +1,4 @@
-//! Rules about senders, for messages that a room sends for somebody: invitations and their answers, private messages,
+//! Rules about senders, for messages that a room sends for somebody: invitations and their replies, private messages,
 //! and mentions. The sender of the stanza is the room, so the rules are applied to its author too.
 
 use crate::protocol::InternalElement;
@@ -13,20 +13,20 @@ pub(crate) fn named_author(message: &Stanza) -> Option<Jid> {
     message.from().filter(|from| from.is_bare())?;
     let of_invitation = || {
         let x = message.child("x", ns::MUC_USER)?;
-        let said = x.child("invite", ns::MUC_USER).or_else(|| x.child("decline", ns::MUC_USER))?;
-        Jid::parse(said.attribute("from")?).ok()
+        let element = x.child("invite", ns::MUC_USER).or_else(|| x.child("decline", ns::MUC_USER))?;
+        Jid::parse(element.attribute("from")?).ok()
     };
     let of_mention = || {
         let mentions = message.child("mentions", "urn:xmpp:mmn:0")?;
-        let said = mentions.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?;
-        Jid::parse(said.attribute("from")?).ok()
+        let element = mentions.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?;
+        Jid::parse(element.attribute("from")?).ok()
     };
     of_invitation().or_else(of_mention)
 }
 
 impl User {
-    /// Stops a message whose author could not send it directly. A room of this server is told, and passes the error on
-    /// to the author. Another room gets no error, since it might remove the user for it (XEP-0045 16.1.2).
+    /// Stops a message whose author could not send it directly. A room of this server gets an error, and passes it on
+    /// to the author. A remote room gets none, since it might remove the user for it (XEP-0045 16.1.2).
     pub(crate) fn filter_by_author(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -34,8 +34,9 @@ impl User {
     ) -> FilterStep {
         let ReceivedStanza { stanza, is_reliable, .. } = received;
         let author = MessageAuthor::from_stanza(stanza).map(|author| author.jid);
-        let is_unwanted = author.iter().any(|it| self.is_blocked(it) || self.is_unwanted_non_contact(it))
-            || named_author(stanza).is_some_and(|author| self.is_blocked(&author));
+        let is_unwanted =
+            author.as_ref().is_some_and(|jid| self.is_blocked(jid) || self.is_unwanted_non_contact(jid))
+                || named_author(stanza).is_some_and(|author| self.is_blocked(&author));
         let is_of_own_room = || stanza.from().is_some_and(|from| self.hosts.is_room_service(from.domain()));
         match author {
             _ if is_unwanted && is_reliable && is_of_own_room() => {

@@ -4,7 +4,7 @@
 //! A resource that others see has a record, which is written with its presence. After a take-over, when all sessions
 //! have attached, a record without a resource means that the resource is lost. The same holds after a restart of a
 //! single server. Then contacts are notified. The record stays for a while, also after an ordinary end of the resource.
-//! So if the member dies before every contact has the notice, the next owner repeats it.
+//! So if the member dies before every contact has the notice, the next owner sends it again.
 
 use super::rfc_6121_presence::bare_presence;
 use crate::stored;
@@ -20,7 +20,7 @@ use stentor_xmpp::{Jid, PresenceType};
 
 /// Milliseconds for which a record stays after contacts were notified. This is longer than a link between members may
 /// be down, or an unreachable store may delay a take-over. During that time, a notice on the link can be lost, or one
-/// that the lost owner of a contact had received. The contact's next owner asks again.
+/// that the lost owner of a contact had received. The contact's next owner probes again.
 const RECORD_TTL: u64 = 120_000;
 /// Milliseconds after which contacts have the notice. If there had been no room for it, an error would have arrived
 /// by then.
@@ -68,7 +68,7 @@ impl StoredVisibility {
 }
 
 impl OnlineRecords {
-    /// True if no such record is left.
+    /// True if no record without a resource is left.
     pub(crate) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
@@ -102,7 +102,7 @@ impl User {
     /// Updates the record of a resource, when it becomes visible or invisible. `is_changed`: the content of the
     /// record has changed.
     pub(crate) fn record_online(&mut self, now: Now, index: usize, is_changed: bool, effects: &mut Effects) {
-        let has_record = |it: &Resource| it.is_recorded || self.is_visible_remotely(it);
+        let has_record = |resource: &Resource| resource.is_recorded || self.is_visible_remotely(resource);
         if !self.resources.get(index).is_some_and(has_record) {
             return;
         }
@@ -122,7 +122,7 @@ impl User {
         }
     }
 
-    /// True if somebody who sees the resource does not lose his connection together with it.
+    /// True if somebody who sees the resource would stay connected if the resource were lost with this process.
     fn is_visible_remotely(&self, resource: &Resource) -> bool {
         let is_remote = |jid: &Jid| matches!(self.hosts.entity_of(jid), Some(EntityKey::Domain(_)));
         let has_others = self.hosts.federation.is_some() || !self.hosts.components.is_empty();
@@ -146,11 +146,12 @@ impl User {
         if !self.pending_presence.is_empty() {
             return;
         }
-        let told = StoredVisibility { is_told: true, ..StoredVisibility::new(true, Vec::new()) }.to_json();
+        let notified =
+            StoredVisibility { is_told: true, ..StoredVisibility::new(true, Vec::new()) }.to_json();
         for (name, record) in &self.online.records {
             if matches!(record, OrphanedRecord::Notified(at) if at.saturating_add(DELIVERY_GRACE) <= now.monotonic)
             {
-                effects.put(ONLINE, name.as_ref(), told.clone());
+                effects.put(ONLINE, name.as_ref(), notified.clone());
             }
         }
     }
@@ -165,29 +166,31 @@ impl User {
         if !self.online.records.values().any(is_found) {
             return;
         }
-        let is_given = self.handover_at.is_some();
+        let is_handed_over = self.handover_at.is_some();
         let mut records: Vec<_> = std::mem::take(&mut self.online.records).into_iter().collect();
         // Only the last ended resources are remembered, so those of which contacts are notified here come last.
-        records.sort_by_key(|(_, record)| !matches!(record, OrphanedRecord::Loaded(shown) if shown.is_told));
+        records.sort_by_key(
+            |(_, record)| !matches!(record, OrphanedRecord::Loaded(visibility) if visibility.is_told),
+        );
         for (name, record) in records {
-            let OrphanedRecord::Loaded(shown) = record else {
+            let OrphanedRecord::Loaded(visibility) = record else {
                 self.online.records.insert(name, record);
                 continue;
             };
             match self.jid.with_resource(&name) {
-                Ok(jid) if shown.is_told && is_given => {
+                Ok(jid) if visibility.is_told && is_handed_over => {
                     self.record_ended(&bare_presence(PresenceType::Unavailable, jid.into()));
                     self.online.records.insert(name, OrphanedRecord::PreviouslyNotified(now.monotonic));
                 }
                 Ok(jid) if self.account.is_some() => {
                     let directed: BTreeSet<Jid> =
-                        shown.directed.iter().filter_map(|jid| Jid::parse(jid).ok()).collect();
+                        visibility.directed.iter().filter_map(|jid| Jid::parse(jid).ok()).collect();
                     self.watch_lost(now, &jid, &directed, effects);
                     let stanza = bare_presence(PresenceType::Unavailable, jid.into());
                     self.send_unavailable(
                         now,
                         &stanza,
-                        shown.is_available,
+                        visibility.is_available,
                         Some(Arc::new(directed)),
                         effects,
                     );
@@ -208,13 +211,13 @@ impl User {
     /// Removes records of resources, some time after contacts were notified of their end.
     pub(crate) fn clean_up_online(&mut self, now: Now, effects: &mut Effects) {
         self.online.is_due = false;
-        let is_over = |record: &OrphanedRecord| match record {
+        let is_expired = |record: &OrphanedRecord| match record {
             OrphanedRecord::Notified(at) | OrphanedRecord::PreviouslyNotified(at) => {
                 at.saturating_add(RECORD_TTL) <= now.monotonic
             }
             OrphanedRecord::Loaded(_) => false,
         };
-        for (name, _) in self.online.records.extract_if(.., |_, record| is_over(record)) {
+        for (name, _) in self.online.records.extract_if(.., |_, record| is_expired(record)) {
             self.ended.retain(|ended| ended.resource() != &*name);
             effects.delete(ONLINE, name);
         }

@@ -1,9 +1,9 @@
-//! Repeats presence that may have been lost. Presence is in no log. So it is lost with its member, and refused if a
+//! Resends presence that may have been lost. Presence is not logged. So it is lost with its member, and refused if a
 //! link is full, or if the gate of a busy user is full. Contacts that may have missed some get the current state, and
-//! are asked for theirs. This happens once, a moment later, and not for all users at the same time.
+//! are probed for theirs. This happens once, a moment later, and not for all users at the same time.
 //!
-//! A refused stanza concerns one contact, a take-over all of them. If the repeat is refused too, it is repeated
-//! again. So both sides agree once there is room.
+//! A refused stanza concerns one contact, a take-over all of them. If the retry is refused too, another retry
+//! follows. So both sides agree once there is capacity.
 
 use super::rfc_6121_presence::bare_presence;
 use crate::protocol::InternalElement;
@@ -17,28 +17,28 @@ use std::collections::VecDeque;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
 
-/// The id of probes that ask again. The answer also has the resources that ended lately.
+/// The id of the probes of a resync. The response also has the resources that ended recently.
 pub(crate) const RESYNC_PROBE_ID: &str = "once-more";
 /// The id of probes that only ask which resources are available.
 pub(crate) const AVAILABILITY_PROBE_ID: &str = "who-is-there";
-/// Milliseconds until presence is exchanged with a contact for whom there was no room. Up to the same time is added,
-/// to spread users.
+/// Milliseconds until presence is exchanged again with a contact whose queue was full. Jitter of up to the same time
+/// is added, to spread users.
 const RESYNC_DELAY: u64 = 2_000;
 /// Milliseconds over which users are spread after the loss of their owner.
 const RESYNC_JITTER: u64 = 4_000;
-/// Milliseconds in which a contact may report the end of a resource a second time. It does so when it is asked, or
+/// Milliseconds in which a contact may report the end of a resource a second time. It does so when it is probed, or
 /// when its owner died and the next owner cannot know who has the notice. This is longer than the record of a
 /// resource stays ([`super::online`]).
 const DUPLICATE_WINDOW: u64 = 150_000;
 /// If a member is lost within this many milliseconds after it gave a slot away, the slot counts as lost with it. This
 /// is longer than the time until a member that hangs is fenced.
 pub(crate) const RECENT_HANDOVER_WINDOW: u64 = 30_000;
-/// Ended resources that are remembered for this.
+/// The maximum number of ended resources that are remembered to detect duplicates.
 const RECENT_UNAVAILABLE_MAX: usize = 256;
-/// Ended resources of which contacts are notified once more.
+/// The maximum number of ended resources of which contacts are notified again.
 const ENDED_MAX: usize = 8;
 
-/// Contacts with whom presence is exchanged at once. With all at once, the same ones would find no room each time.
+/// Contacts with whom presence is exchanged in one batch. Without batches, the same ones would be refused each time.
 const RESYNC_BATCH_SIZE: usize = 16;
 
 /// Contacts with whom presence has to be exchanged again, in turn. There are no more than on the roster.
@@ -57,7 +57,7 @@ impl PendingPresenceResync {
     }
 }
 
-/// Ended resources of contacts of which clients were notified lately, so that they are notified only once.
+/// Ended resources of contacts of which clients were notified recently, so that they are notified only once.
 #[derive(Debug, Default)]
 pub(crate) struct RecentUnavailable {
     /// The time on the monotonic clock, the ended resource, and the recipient.
@@ -68,8 +68,8 @@ impl RecentUnavailable {
     /// True if clients already know from earlier presence that this resource has ended. All presence must pass
     /// through here.
     pub(crate) fn check_duplicate(&mut self, now: Now, presence: &Stanza) -> bool {
-        let is_over = |(at, ..): &mut (u64, FullJid, Jid)| *at + DUPLICATE_WINDOW <= now.monotonic;
-        while self.notified.pop_front_if(is_over).is_some() {}
+        let is_expired = |(at, ..): &mut (u64, FullJid, Jid)| *at + DUPLICATE_WINDOW <= now.monotonic;
+        while self.notified.pop_front_if(is_expired).is_some() {}
         let Some((from, to)) = presence.from().and_then(Jid::to_full).zip(presence.to()) else {
             return false;
         };
@@ -77,7 +77,7 @@ impl RecentUnavailable {
             PresenceType::Available => self.notified.retain(|(_, notified, _)| *notified != from),
             PresenceType::Unavailable => {
                 let mut notified = self.notified.iter().filter(|(_, notified, _)| *notified == from);
-                if notified.any(|(_, _, whom)| whom.is_bare() || whom == to) {
+                if notified.any(|(_, _, recipient)| recipient.is_bare() || recipient == to) {
                     return true;
                 }
                 if self.notified.len() >= RECENT_UNAVAILABLE_MAX {
@@ -92,7 +92,7 @@ impl RecentUnavailable {
 }
 
 impl User {
-    /// Takes the error for presence or a probe that found no room at a contact. Presence is then exchanged with this
+    /// Handles the error for presence or a probe that overflowed at a contact. Presence is then exchanged with this
     /// contact again. Clients do not get the error.
     pub(crate) fn handle_presence_overflow(
         &mut self,
@@ -100,11 +100,14 @@ impl User {
         effects: &mut Effects,
     ) -> FilterStep {
         let ReceivedStanza { stanza, .. } = received;
-        let is_of_room = stanza.presence_type() == PresenceType::Error
+        let is_overflow = stanza.presence_type() == PresenceType::Error
             && stanza.child("error", ns::CLIENT).is_some_and(|error| {
                 error.children().any(|child| child.name() == StanzaCondition::ResourceConstraint.name())
             });
-        let contact = stanza.from().filter(|_| is_of_room).map(Jid::to_bare);
+        if !is_overflow {
+            return FilterStep::Continue;
+        }
+        let contact = stanza.from().map(Jid::to_bare);
         let Some(contact) = contact.filter(|contact| self.roster.get(contact).is_some()) else {
             return FilterStep::Continue;
         };
@@ -119,7 +122,7 @@ impl User {
         }
     }
 
-    /// Takes the message that another server can be reached again. Presence is exchanged with the contacts there,
+    /// Handles the notice that another server is reachable again. Presence is exchanged with the contacts there,
     /// because both sides may have missed some.
     pub(crate) fn handle_domain_reachable(
         &mut self,
@@ -128,15 +131,16 @@ impl User {
     ) -> FilterStep {
         let ReceivedStanza { stanza, .. } = received;
         let is_of_domain =
-            stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(|it| it.local().is_none());
+            stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(|from| from.local().is_none());
         if !is_of_domain || !DomainReachableNotice::is_in(stanza) {
             return FilterStep::Continue;
         }
         let domain = stanza.from().map(Jid::domain).unwrap_or_default();
         if self.resources.iter().any(|resource| resource.presence.is_some()) {
             let contacts = self.roster.subscribers().chain(self.roster.subscriptions());
-            let there: Vec<BareJid> = contacts.filter(|it| it.domain() == domain).cloned().collect();
-            for contact in there {
+            let affected: Vec<BareJid> =
+                contacts.filter(|contact| contact.domain() == domain).cloned().collect();
+            for contact in affected {
                 self.queue_resync(contact);
             }
             self.emit(received.now, AccountFact::DomainReachable(domain), effects);
@@ -151,7 +155,7 @@ impl User {
         }
     }
 
-    /// Exchanges presence with the first contacts that wait. Each is finished before the next.
+    /// Exchanges presence with the next batch of pending contacts. Each is finished before the next.
     pub(crate) fn resync_next(&mut self, effects: &mut Effects) {
         self.pending_presence.is_due = false;
         let count = RESYNC_BATCH_SIZE.min(self.pending_presence.contacts.len());
@@ -166,12 +170,13 @@ impl User {
     /// again. The delay differs between the users of a slot.
     pub(crate) fn resync_after_takeover(&mut self, effects: &mut Effects) {
         if self.schedule_full_resync(effects) {
-            // Another owner notified these clients, so this user does not know of what.
+            // Another owner notified these clients, so it is unknown which presence they have received.
             self.recent_unavailable = RecentUnavailable::default();
         }
     }
 
-    /// The same, if this user itself has notified its clients. Returns whether a client is available.
+    /// Schedules a resync with all contacts, and keeps the record of what clients were notified of. Returns whether a
+    /// client is available.
     pub(crate) fn schedule_full_resync(&mut self, effects: &mut Effects) -> bool {
         let is_due = self.hosts.is_clustered && self.resources.iter().any(|r| r.presence.is_some());
         if is_due {
@@ -192,8 +197,8 @@ impl User {
         }
     }
 
-    /// Shows the user's resources to each other again. Of those that have ended, this adds the ones that only a previous
-    /// owner has reported.
+    /// Shows the user's resources to each other again. Of those that have ended, this adds the ones that only a
+    /// previous owner has reported.
     fn resync_own_resources(&mut self, effects: &mut Effects) {
         for index in 0..self.resources.len() {
             if self.resources.get(index).is_some_and(|resource| resource.presence.is_some()) {
@@ -222,10 +227,10 @@ impl User {
         self.jid.as_str().bytes().fold(0, |number, byte| number.wrapping_mul(31).wrapping_add(byte.into()))
     }
 
-    /// Sends one contact, or all, the current presence of each resource, and asks for theirs. If another member gave
-    /// this slot away, all contacts already know which resources have ended, so that is not repeated to all of them.
-    /// Available presence is always repeated. The repetition does no harm, and an error for missing room may have
-    /// been lost with the previous owner.
+    /// Sends one contact, or all, the current presence of each resource, and probes for theirs. If another member
+    /// handed this slot over, all contacts already know which resources have ended, so that is not resent to all of
+    /// them. Available presence is always resent. A duplicate does no harm, and an overflow error may have been lost
+    /// with the previous owner.
     pub(crate) fn resync_presence(&self, with: Option<&BareJid>, effects: &mut Effects) {
         let predicate = |contact: &&BareJid| with.is_none_or(|with| with == *contact);
         let available = || self.resources.iter().filter_map(|r| Some((&r.jid, r.presence.as_ref()?)));
@@ -249,8 +254,8 @@ impl User {
         }
     }
 
-    /// True if this presence only repeats that a resource has ended, and clients know that. Only members of this
-    /// cluster are taken to repeat it. What a client or another server sends is always delivered.
+    /// True if this is duplicate presence about the end of a resource, which clients already know. Only members of
+    /// this cluster are assumed to send duplicates. Presence from a client or another server is always delivered.
     pub(crate) fn check_duplicate_unavailable(&mut self, now: Now, presence: &Stanza) -> bool {
         let is_remote = |from: &Jid| matches!(self.hosts.entity_of(from), Some(EntityKey::Domain(_)));
         self.hosts.is_clustered
@@ -259,7 +264,7 @@ impl User {
             && !presence.from().is_some_and(is_remote)
     }
 
-    /// Marks `unavailable` that a client directs to an account of this cluster, so that it is not taken for a repeat.
+    /// Marks `unavailable` that a client directs to an account of this cluster, so that it never counts as a duplicate.
     pub(super) fn mark_directed(&self, presence: &mut Stanza) {
         let is_account = |to: &Jid| matches!(self.hosts.entity_of(to), Some(EntityKey::User(_)));
         if self.hosts.is_clustered
@@ -270,7 +275,7 @@ impl User {
         }
     }
 
-    /// Unavailable presence of the resources that ended lately.
+    /// Unavailable presence of the resources that ended recently.
     pub(crate) fn ended_presences(&self) -> impl Iterator<Item = Stanza> {
         self.ended.iter().map(unavailable_presence)
     }
@@ -286,7 +291,7 @@ impl User {
     }
 }
 
-/// Presence as clients get it, without the mark of [`User::mark_directed`].
+/// Presence as clients get it, without the marker of [`User::mark_directed`].
 pub(crate) fn without_directed_marker(presence: &Stanza) -> Cow<'_, Stanza> {
     if presence.presence_type() != PresenceType::Unavailable || !DirectedPresenceMarker::is_in(presence) {
         return Cow::Borrowed(presence);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError};
 
-/// Recipients of one resource's directed presence. All of them must be notified when it ends.
+/// The maximum number of recipients of one resource's directed presence. All must be notified when it ends.
 const DIRECTED_MAX: usize = 1_000;
 
 impl User {
@@ -24,10 +24,10 @@ impl User {
         let priority = available.priority;
         let Some(resource) = self.resources.get_mut(index) else { return };
         let is_initial = resource.presence.is_none();
-        let took_messages = resource.accepts_messages();
+        let accepted_messages = resource.accepts_messages();
         resource.presence = Some(Box::new(available));
         self.ended.retain(|ended| *ended != resource.jid);
-        if priority >= 0 && !took_messages {
+        if priority >= 0 && !accepted_messages {
             self.begin_accepting(index);
         }
         if let Some(resource) = self.resources.get(index) {
@@ -42,7 +42,7 @@ impl User {
             self.send_own_presences(index, effects);
             self.deliver_pending_requests(index, effects);
         }
-        if is_initial || (priority >= 0 && !took_messages) {
+        if is_initial || (priority >= 0 && !accepted_messages) {
             if priority >= 0 {
                 self.share_stranded(StrandedScope::All, effects);
             }
@@ -167,20 +167,20 @@ impl User {
         self.account.is_some() && (bare == self.jid || is_subscribed())
     }
 
-    /// Answers a probe from a contact (4.3.2), or from a recipient of directed presence (4.6.6).
+    /// Responds to a probe from a contact (4.3.2), or from a recipient of directed presence (4.6.6).
     pub(crate) fn on_probe(&mut self, now: Now, probe: &Stanza, effects: &mut Effects) {
         let Some(from) = probe.from() else { return };
         if probe.id() == Some(GROUP_PROBE_ID) {
             return self.on_group_probe(now, from, effects);
         }
-        let asked = probe.to().and_then(Jid::resource);
-        let answers = if self.sees_presence(from) {
-            match asked {
+        let probed_resource = probe.to().and_then(Jid::resource);
+        let responses = if self.sees_presence(from) {
+            match probed_resource {
                 // If nobody is available, the contact's clients already know since when.
                 None if probe.id() == Some(AVAILABILITY_PROBE_ID) => self.current_presences().collect(),
                 None if probe.id() == Some(RESYNC_PROBE_ID) => {
                     let all: Vec<Stanza> = self.current_presences().chain(self.ended_presences()).collect();
-                    // Another server that has lost its knowledge needs an answer in any case.
+                    // Another server that has lost its state needs a response in any case.
                     let is_remote = matches!(self.hosts.entity_of(from), Some(EntityKey::Domain(_)));
                     if all.is_empty() && is_remote { self.full_presence(probe) } else { all }
                 }
@@ -189,18 +189,18 @@ impl User {
             }
         } else {
             self.minimal_presence(probe, |resource| {
-                resource.has_directed_presence(from) && asked == Some(resource.name())
+                resource.has_directed_presence(from) && probed_resource == Some(resource.name())
             })
         };
-        for mut answer in answers {
-            answer.set_to(Some(from.clone()));
+        for mut response in responses {
+            response.set_to(Some(from.clone()));
             let is_contact = self.roster.get(&from.to_bare()).is_some();
-            if answer.presence_type() == PresenceType::Unsubscribed && is_contact {
+            if response.presence_type() == PresenceType::Unsubscribed && is_contact {
                 // This changes the stored state on the other side, so it must not overtake an earlier approval.
-                answer.set_to(Some(from.to_bare().to_jid()));
-                self.send_subscription(now, answer, effects);
+                response.set_to(Some(from.to_bare().to_jid()));
+                self.send_subscription(now, response, effects);
             } else {
-                self.route(answer, effects);
+                self.route(response, effects);
             }
         }
     }
@@ -225,25 +225,25 @@ impl User {
     }
 
     /// Presence that only shows that a resource is available (4.3.2 for a full JID, 4.6.6). If it is not, or the
-    /// sender may not know it, the answer is the same as for an account that does not exist (4.3.2, 1).
+    /// sender may not know it, the response is the same as for an account that does not exist (4.3.2, 1).
     fn minimal_presence(&self, probe: &Stanza, predicate: impl Fn(&Resource) -> bool) -> Vec<Stanza> {
         let from = probe.from();
         if let Some(resource) = self.resources.iter().find(|resource| predicate(resource)) {
             let is_there =
                 resource.presence.is_some() || from.is_some_and(|from| resource.has_directed_presence(from));
             let kind = if is_there { PresenceType::Available } else { PresenceType::Unavailable };
-            let mut answer = bare_presence(kind, resource.jid.clone().into());
-            answer.set_id(probe.id());
-            return vec![answer];
+            let mut response = bare_presence(kind, resource.jid.clone().into());
+            response.set_id(probe.id());
+            return vec![response];
         }
         let is_known = from.is_some_and(|from| self.sees_presence(from));
         let kind = if is_known { PresenceType::Unavailable } else { PresenceType::Unsubscribed };
-        let mut answer = bare_presence(kind, self.jid.to_jid());
-        if let (true, Some(to)) = (is_known, probe.to()) {
-            answer.set_from(Some(to.clone()));
+        let mut response = bare_presence(kind, self.jid.to_jid());
+        if is_known && let Some(to) = probe.to() {
+            response.set_from(Some(to.clone()));
         }
-        answer.set_id(probe.id());
-        vec![answer]
+        response.set_id(probe.id());
+        vec![response]
     }
 
     /// Handles presence from a contact, or directed presence (8.5.2.1.2, 8.5.3.1).
@@ -255,12 +255,12 @@ impl User {
             let named = stanza.to().and_then(Jid::resource);
             for resource in self.resources.iter_mut().filter(|r| named.is_none_or(|named| r.name() == named))
             {
-                // A room of this server says which stay has ended.
-                let has_stay = resource
+                // A room of this server reports which occupant session has ended.
+                let has_occupant_session = resource
                     .room_cursors
                     .as_ref()
                     .is_some_and(|room_cursors| room_cursors.get(from.bare()).is_some());
-                if !has_stay && resource.remove_directed(from) {
+                if !has_occupant_session && resource.remove_directed(from) {
                     resource.send_snapshot(effects);
                 }
             }
@@ -342,7 +342,7 @@ impl User {
         self.send_presence_to_address(&contact.to_jid(), is_available, effects);
     }
 
-    /// The same for a contact or one of its clients.
+    /// Sends the current presence of every available resource, or `unavailable`, to a contact or one of its clients.
     pub(crate) fn send_presence_to_address(&self, to: &Jid, is_available: bool, effects: &mut Effects) {
         for resource in &self.resources {
             let Some(presence) = &resource.presence else { continue };

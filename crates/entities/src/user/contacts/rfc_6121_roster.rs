@@ -21,13 +21,13 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("RFC 6121", "XMPP: Instant Messaging and Presence", "")
 };
 
-/// Bytes of a contact's name, and of a group's (RFC 6121 2.3.3 asks for a limit).
+/// The maximum size in bytes of a contact's name, and of a group's (RFC 6121 2.3.3 asks for a limit).
 const NAME_BYTES_MAX: usize = 1_023;
-/// Groups of one contact.
+/// The maximum number of groups of one contact.
 const GROUPS_MAX: usize = 64;
 
 impl User {
-    /// The error for a contact that finds no room on the roster.
+    /// The error for a new contact when the roster is full.
     pub(super) fn roster_full_error(&self) -> StanzaError {
         let text = format!("the roster can have {} contacts", self.hosts.limits.roster_items_max);
         StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
@@ -97,7 +97,7 @@ impl User {
             }
             None => RosterItem::new(jid),
         };
-        // A client repeats the name and the groups that it was shown. Those of a group do not become the user's own.
+        // A client echoes the name and the groups that it was shown. Shared ones do not become the user's own.
         let shares = self.roster.shares(&item.jid);
         let mut groups = groups(given)?;
         let shared_name = shares.iter().find_map(|share| share.name.as_deref());
@@ -105,8 +105,9 @@ impl User {
         if item.name.is_some() || name != shared_name {
             item.name = name.map(Into::into);
         }
-        groups
-            .retain(|group| item.extras.groups.contains(group) || shares.iter().all(|it| it.label != *group));
+        groups.retain(|group| {
+            item.extras.groups.contains(group) || shares.iter().all(|share| share.label != *group)
+        });
         item.is_listed |= shares.is_empty() || !groups.is_empty();
         item.set_groups(groups);
         if item.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES_MAX) {
@@ -131,7 +132,7 @@ impl User {
             return Err(StanzaCondition::ItemNotFound.into());
         };
         if let Some(share) = item.shares().first() {
-            // The push is for a client that has removed the contact without waiting for the answer.
+            // The push is for a client that has removed the contact without waiting for the response.
             self.change_item(now, item.without_shares(), true, effects);
             let text = format!("this contact is in your group {}", share.label);
             return Err(StanzaError::new(StanzaCondition::NotAllowed).with_text(text));
@@ -186,9 +187,9 @@ impl User {
     fn push_roster_item(&mut self, now: Now, jid: &BareJid, is_removed: bool, effects: &mut Effects) {
         self.roster.version += 1;
         let query = ElementBuilder::new("query", ns::ROSTER).attr("ver", self.roster.version.to_string());
-        let query = match self.roster.get(jid).filter(|_| !is_removed) {
-            Some(item) => item.write(query),
-            None => query.open("item", ns::ROSTER).attr("jid", jid.as_str()).attr("subscription", "remove"),
+        let query = match self.roster.get(jid) {
+            Some(item) if !is_removed => item.write(query),
+            _ => query.open("item", ns::ROSTER).attr("jid", jid.as_str()).attr("subscription", "remove"),
         };
         let query = query.build();
         self.emit(now, AccountFact::RosterChanged(&query), effects);

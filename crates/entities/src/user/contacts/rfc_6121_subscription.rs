@@ -84,9 +84,9 @@ pub(crate) struct InboundTransition {
     /// True if the stanza is delivered, before the push. A `subscribe` goes to the available resources, and is stored
     /// completely until it is answered (3.1.3). The others go to the interested resources.
     pub deliver: bool,
-    /// As in [`OutboundTransition`].
+    /// True if the roster item is pushed to the user's interested resources, as in [`OutboundTransition`].
     pub push: bool,
-    /// The answer on behalf of the user, from bare JID to bare JID.
+    /// The automatic reply on behalf of the user, from bare JID to bare JID.
     pub reply: Option<SubscriptionType>,
     /// Presence that the contact gets in addition.
     pub notify: Option<FollowUpPresence>,
@@ -197,8 +197,8 @@ impl RosterSubscription {
     }
 
     /// Restores the stored values: [`attribute`](Self::attribute), [`asks`](Self::asks), `approved`, and
-    /// [`is_pending_in`](SubscriptionState::is_pending_in). Flags that add nothing to the attribute are dropped. `None` for an
-    /// unknown attribute.
+    /// [`is_pending_in`](SubscriptionState::is_pending_in). Flags that add nothing to the attribute are dropped. `None`
+    /// for an unknown attribute.
     pub(crate) fn from_stored(attribute: &str, asks: bool, approved: bool, pending_in: bool) -> Option<Self> {
         let state = match (attribute, asks, pending_in) {
             ("none", false, false) => SubscriptionState::None,

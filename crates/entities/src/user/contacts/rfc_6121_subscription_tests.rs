@@ -128,7 +128,7 @@ fn appendix_a() {
         for (existing, passes, new) in table_rows {
             let row = format!("RFC 6121 {section}, {table}, row {existing:?}");
             let before = RosterSubscription { state: state(existing), approved: false };
-            let (dedup_key, note) = passes.split_once(' ').unwrap_or((passes, ""));
+            let (keyword, note) = passes.split_once(' ').unwrap_or((passes, ""));
             let expected = match new {
                 "no state change" => before,
                 "pre-approval [1]" => RosterSubscription { approved: true, ..before },
@@ -146,7 +146,7 @@ fn appendix_a() {
                 }
             };
             assert_eq!(after, expected, "{row}: new state");
-            assert_eq!(does_pass, dedup_key == "MUST", "{row}: {passes}");
+            assert_eq!(does_pass, keyword == "MUST", "{row}: {passes}");
             let expected_reply = match (direction, stanza, note) {
                 (Inbound, Subscribe, "[2]") => Some(Subscribed),
                 (Inbound, Unsubscribe, "[1]") => Some(Unsubscribed),

@@ -1,7 +1,8 @@
 //! The roster as data: contacts and their items, as they are loaded, stored and shown.
 //!
-//! The item of a contact from a group has two layers. Its fields show it with everything that groups add, and all readers
-//! use those. Whoever changes an item begins with the user's own layer ([`Roster::own_item`]).
+//! The item of a contact from a group has two layers. Its fields show it with everything that groups add, and all
+//! readers
+//! use those. A change to an item starts from the user's own layer ([`Roster::own_item`]).
 
 use super::rfc_6121_subscription::{RosterSubscription, SubscriptionState};
 use crate::lazy_box::{ConstEmpty, LazyBox};
@@ -39,7 +40,7 @@ pub(crate) struct RosterItemExtras {
     shared: Option<Box<SharedRosterLayer>>,
 }
 
-/// The groups that give an item, and the fields that it has without them.
+/// The shared groups that contribute to an item, and the fields that it has without them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SharedRosterLayer {
     shares: Box<[SharedGroupEntry]>,
@@ -49,7 +50,7 @@ struct SharedRosterLayer {
     is_listed: bool,
 }
 
-/// The part of an item that one group gives.
+/// The part of an item that one shared group contributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SharedGroupEntry {
     /// The group's id.
@@ -77,8 +78,7 @@ struct StoredRosterItem {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     listed: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[serde(rename = "ask")]
-    request_id: bool,
+    ask: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pending_in: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -92,8 +92,13 @@ struct StoredRosterItem {
 impl RosterItem {
     /// An item without any content.
     pub(crate) fn new(jid: BareJid) -> Self {
-        let (subscription, extras) = Default::default();
-        Self { jid, name: None, subscription, is_listed: false, extras }
+        Self {
+            jid,
+            name: None,
+            subscription: RosterSubscription::default(),
+            is_listed: false,
+            extras: Default::default(),
+        }
     }
 
     /// Sets the groups that the user has put the contact in.
@@ -106,7 +111,7 @@ impl RosterItem {
         self.extras = RosterItemExtras { request, ..(*self.extras).clone() }.into();
     }
 
-    /// The groups that give this item.
+    /// The shared groups that contribute to this item.
     pub(crate) fn shares(&self) -> &[SharedGroupEntry] {
         self.extras.shared.as_ref().map_or(&[], |shared| &shared.shares)
     }
@@ -150,7 +155,7 @@ impl RosterItem {
         Self { jid, name: shown, subscription, is_listed: true, extras }
     }
 
-    /// As stored: the user's own item, and the groups beside it.
+    /// Encodes the item for the store: the user's own layer, and the shared groups beside it.
     pub(crate) fn to_json(&self) -> Vec<u8> {
         let own = self.without_shares();
         let stored = StoredRosterItem {
@@ -159,7 +164,7 @@ impl RosterItem {
             groups: own.extras.groups.clone(),
             subscription: own.subscription.attribute().to_owned(),
             listed: own.is_listed,
-            request_id: own.subscription.state.is_pending_out(),
+            ask: own.subscription.state.is_pending_out(),
             pending_in: own.subscription.state.is_pending_in(),
             approved: own.subscription.approved,
             request: own.extras.request.clone(),
@@ -173,7 +178,7 @@ impl RosterItem {
         let stored: StoredRosterItem = stored::decode(json)?;
         let subscription = RosterSubscription::from_stored(
             &stored.subscription,
-            stored.request_id,
+            stored.ask,
             stored.approved,
             stored.pending_in,
         )?;
@@ -193,7 +198,7 @@ impl RosterItem {
         !self.is_visible() && self.subscription == RosterSubscription::default()
     }
 
-    /// Writes it as an `<item/>` of the query (RFC 6121 2.1.2).
+    /// Writes the item as an `<item/>` of the query (RFC 6121 2.1.2).
     pub(crate) fn write(&self, query: ElementBuilder) -> ElementBuilder {
         let mut item = query.open("item", ns::ROSTER).attr("jid", self.jid.as_str());
         if let Some(name) = &self.name {
@@ -267,7 +272,7 @@ impl Roster {
         self.items.len() - self.visible_count()
     }
 
-    /// All, by address.
+    /// All items, sorted by address.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &RosterItem> {
         self.items.iter()
     }

@@ -15,14 +15,14 @@ pub(super) const GROUP_PROBE_ID: &str = "grouped";
 /// The contacts that one source gives to an account.
 pub(crate) struct SharedContacts<'a> {
     pub id: &'a str,
-    /// The roster's group in which they stand.
+    /// The roster group in which the contacts appear.
     pub label: &'a str,
     /// Their localparts and names.
     pub contacts: &'a [(String, Option<String>)],
 }
 
 impl User {
-    /// Makes the roster have exactly these contacts of the group. Returns the number of those for which it has no room.
+    /// Makes the roster have exactly these contacts of the group. Returns the number of contacts that do not fit.
     pub(crate) fn share_contacts(
         &mut self,
         now: Now,
@@ -49,16 +49,16 @@ impl User {
         for (contact, entry) in changes {
             self.share_contact(now, &contact, id, entry, effects);
         }
-        let mut room = self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible_count());
+        let mut capacity = self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible_count());
         let mut missing = 0;
         for (local, name) in wanted {
             let Ok(contact) = BareJid::new(Some(local), self.jid.domain()) else { continue };
             let needed = usize::from(self.roster.get(&contact).is_none_or(|item| !item.is_visible()));
-            if needed > room {
+            if needed > capacity {
                 missing += 1;
                 continue;
             }
-            room -= needed;
+            capacity -= needed;
             self.share_contact(now, &contact, id, Some(entry(name)), effects);
         }
         if self.roster.version != version {
@@ -67,7 +67,7 @@ impl User {
         missing
     }
 
-    /// Sets what one group gives to the item of a contact, and lets presence follow.
+    /// Sets what one group contributes to the item of a contact, and updates presence accordingly.
     fn share_contact(
         &mut self,
         now: Now,
@@ -106,8 +106,9 @@ impl User {
         self.send_copy(&probe, contact.to_jid(), effects);
     }
 
-    /// Handles a probe with the id [`GROUP_PROBE_ID`]. Two members get their updates one after the other. The probe of the first
-    /// is ignored, and that of the second starts the exchange. So no client gets presence before the roster push.
+    /// Handles a probe with the id [`GROUP_PROBE_ID`]. Two members get their updates one after the other. The probe of
+    /// the first is ignored, and that of the second starts the exchange. So no client gets presence before the roster
+    /// push.
     pub(super) fn on_group_probe(&mut self, now: Now, from: &Jid, effects: &mut Effects) {
         let contact = from.to_bare();
         if self.is_available() && !self.roster.shares(&contact).is_empty() {

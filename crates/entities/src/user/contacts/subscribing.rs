@@ -11,7 +11,7 @@ use stentor_xmpp::{BareJid, PresenceType, Stanza, StanzaCondition, StanzaError, 
 /// Requests that may wait for the user's answer, without those of contacts on the roster. Further ones are refused,
 /// so that mass requests cannot exhaust the server (3.1.3).
 const REQUESTS_MAX: usize = 500;
-/// Bytes of a request. It is stored until the user answers.
+/// The maximum size of a request, in bytes. It is stored until the user answers.
 const REQUEST_BYTES_MAX: usize = 8 * 1024;
 
 impl User {
@@ -71,7 +71,7 @@ impl User {
         }
     }
 
-    /// Answers a request that is beyond the limit in this text.
+    /// Rejects a request that exceeds the limit that `text` describes.
     fn reject_subscription(&self, request: &Stanza, text: String, effects: &mut Effects) {
         self.bounce(request, StanzaError::new(StanzaCondition::PolicyViolation).with_text(text), effects);
     }
@@ -86,7 +86,7 @@ impl User {
     ) {
         let Some(contact) = stanza.from().map(|from| from.to_bare()) else { return };
         if self.account.is_none() {
-            // 8.5.1: there is no answer. This looks the same as a request that waits for an answer.
+            // 8.5.1: there is no response. This looks the same as a pending request.
             return;
         }
         let mut stanza = stanza.clone();
@@ -174,7 +174,7 @@ impl User {
         }
     }
 
-    /// Sends a contact a request or an answer in the user's name.
+    /// Sends a contact a subscription request or response in the user's name.
     pub(super) fn send_subscription_to(
         &mut self,
         now: Now,
@@ -186,7 +186,7 @@ impl User {
         self.send_subscription(now, stanza, effects);
     }
 
-    /// Requests and answers change the stored state of both sides, so they are sent by mail.
+    /// Sends a subscription request or response. These change the stored state of both sides, so delivery is reliable.
     pub(crate) fn send_subscription(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
         let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) else { return };
         if self.stores_outgoing() {
@@ -201,7 +201,7 @@ impl User {
         self.account.is_some() && self.stores_messages()
     }
 
-    /// A request or an answer has arrived at the contact. After an approval, presence follows (3.1.5). It cannot be
+    /// A request or a response has arrived at the contact. After an approval, presence follows (3.1.5). It cannot be
     /// sent earlier. Before the contact has the approval, its clients do not ask for presence when they come online,
     /// and do not get any.
     pub(crate) fn on_subscription_delivered(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
@@ -231,7 +231,7 @@ impl User {
         requests.filter(|request| !self.is_from_blocked(request)).collect()
     }
 
-    /// Sends answers and cancellations to every resource that asked for the roster (3.1.6, 3.2.3, 3.3.3).
+    /// Sends responses and cancellations to every resource that asked for the roster (3.1.6, 3.2.3, 3.3.3).
     fn send_to_interested(&mut self, stanza: &Stanza, effects: &mut Effects) {
         for index in 0..self.resources.len() {
             if self.resources.get(index).is_some_and(|resource| resource.is_interested) {

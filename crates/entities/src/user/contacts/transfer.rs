@@ -1,4 +1,4 @@
-//! The import and export of contacts and subscription requests. The other side is not told: it has the same state.
+//! The import and export of contacts and subscription requests. The other side is not notified: it has the same state.
 
 use super::rfc_6121_subscription::RosterSubscription;
 use super::roster::RosterItem;
@@ -24,12 +24,12 @@ pub(crate) fn exported_contact(record: &StoredRecord) -> Option<Vec<(u64, Transf
         .request
         .as_deref()
         .map(|xml| TransferRecord::Request { jid: contact.jid.clone(), xml: xml.into() });
-    let pieces = item.is_visible().then_some(TransferRecord::Contact(contact)).into_iter().chain(request);
-    Some(pieces.map(|piece| (0, piece)).collect())
+    let records = item.is_visible().then_some(TransferRecord::Contact(contact)).into_iter().chain(request);
+    Some(records.map(|record| (0, record)).collect())
 }
 
 impl User {
-    /// Removes all contacts and requests. Whatever groups give stays.
+    /// Removes all contacts and requests. The entries from shared groups stay.
     pub(crate) fn clear_contacts(&mut self, now: Now, effects: &mut Effects) {
         for jid in Vec::from_iter(self.roster.iter().map(|item| item.jid.clone())) {
             match self.roster.shares(&jid) {
@@ -55,7 +55,9 @@ impl User {
         item.subscription = subscription.unwrap_or_default();
         item.is_listed = true;
         item.name = contact.name.as_deref().filter(|name| !name.is_empty()).map(Into::into);
-        item.set_groups(contact.groups.iter().filter(|it| !it.is_empty()).map(|it| (**it).into()).collect());
+        item.set_groups(
+            contact.groups.iter().filter(|group| !group.is_empty()).map(|group| (**group).into()).collect(),
+        );
         self.change_item(now, item, false, effects);
         Ok(())
     }
@@ -69,8 +71,9 @@ impl User {
         effects: &mut Effects,
     ) -> ImportResult {
         let jid = BareJid::parse(jid).map_err(invalid_address)?;
-        let is_request =
-            |it: &Stanza| it.kind() == StanzaKind::Presence && it.presence_type() == PresenceType::Subscribe;
+        let is_request = |stanza: &Stanza| {
+            stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Subscribe
+        };
         let request = Stanza::parse(xml).ok().filter(is_request);
         let mut request = request.unwrap_or_else(|| Stanza::presence(PresenceType::Subscribe));
         // This only fails for an iq.

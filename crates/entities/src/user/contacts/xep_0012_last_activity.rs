@@ -54,9 +54,9 @@ impl User {
         // Section 3 requires `forbidden`, and RFC 6121 8.5.1 requires `service-unavailable` for an account that does
         // not exist. Both cases get the latter, so that nobody can tell them apart.
         self.check_trusted(request)?;
-        let is_here = !self.resources.is_empty();
+        let is_online = !self.resources.is_empty();
         let (seconds, status) = match &self.last_activity {
-            _ if is_here => (0, ""),
+            _ if is_online => (0, ""),
             Some((at, status)) => (request.now.unix.saturating_sub(*at) / 1_000, &**status),
             None => return Err(StanzaCondition::ItemNotFound.into()),
         };

@@ -38,9 +38,9 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// The name of the record with the list, in the collection `state`.
 const BLOCKED: &str = "blocked";
-/// Blocked addresses of one account.
+/// The maximum number of blocked addresses of one account.
 const BLOCKED_MAX: usize = 1_000;
-/// The switch of a client that has asked for the list, and so gets its changes.
+/// The property of a client that has requested the list, and so gets its changes.
 const INTEREST_PROPERTY: &str = "blocklist";
 
 /// The blocked addresses: full and bare ones, and domains.
@@ -111,16 +111,17 @@ fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effect
             if items.is_empty() {
                 return Err(StanzaCondition::BadRequest.into());
             }
-            let handle_request = user.block(items, effects)?;
+            let response = user.block(items, effects)?;
             user.emit(request.now, AccountFact::Blocked(request), effects);
-            Ok(handle_request)
+            Ok(response)
         }
         ("unblock", IqType::Set) => user.unblock(&items(&request.payload)?, effects),
         _ => Err(StanzaCondition::BadRequest.into()),
     }
 }
 
-/// Presence from a contact, and the names of this account's clients that the contact has blocked alone.
+/// Splits presence from a contact into the stanza and the names of this account's clients that the contact has
+/// blocked individually.
 pub(crate) fn hidden_from(presence: &Stanza) -> (Cow<'_, Stanza>, Vec<String>) {
     if !HiddenResource::is_in(presence) {
         return (Cow::Borrowed(presence), Vec::new());
@@ -157,12 +158,12 @@ impl User {
         if self.blocklist.0.union(&items).count() > BLOCKED_MAX {
             return Err(limit::full("blocked addresses", BLOCKED_MAX));
         }
-        let news = Blocklist(items.difference(&self.blocklist.0).cloned().collect());
-        for to in self.subscribers_of(&news) {
+        let added = Blocklist(items.difference(&self.blocklist.0).cloned().collect());
+        for to in self.subscribers_of(&added) {
             self.send_presence_to_address(&to, false, effects);
         }
-        self.blocklist.0.extend(news.0);
-        // 3.3: a stream that is resumed would still bring their stanzas.
+        self.blocklist.0.extend(added.0);
+        // 3.3: a resumed stream would otherwise still deliver their stanzas.
         self.withdraw_unacknowledged(Self::is_blocked_or_carbon, effects);
         self.on_blocklist_changed(&list("block", &items), effects);
         Ok(HandlerResponse::Empty)
@@ -172,7 +173,9 @@ impl User {
     pub(crate) fn import_blocked(&mut self, jids: &[String], notes: &mut Vec<String>, effects: &mut Effects) {
         for jid in jids {
             match Jid::parse(jid) {
-                Ok(jid) => drop(self.blocklist.0.insert(jid.as_str().into())),
+                Ok(jid) => {
+                    self.blocklist.0.insert(jid.as_str().into());
+                }
                 Err(_) => notes.push(format!("the address {jid} is invalid, so nothing can come from it")),
             }
         }
@@ -184,22 +187,24 @@ impl User {
 
     /// 3.4, 3.5: unblocks these addresses, or all if none is named.
     fn unblock(&mut self, items: &BTreeSet<Box<str>>, effects: &mut Effects) -> HandlerResult {
-        let gone = if items.is_empty() {
+        let unblocked = if items.is_empty() {
             std::mem::take(&mut self.blocklist.0)
         } else {
             self.blocklist.0.extract_if(.., |jid| items.contains(jid)).collect()
         };
-        let gone = Blocklist(gone);
-        for to in self.subscribers_of(&gone) {
+        let unblocked = Blocklist(unblocked);
+        for to in self.subscribers_of(&unblocked) {
             self.send_presence_to_address(&to, true, effects);
         }
         // Clients that became available during the block have not seen the requests of these people.
-        let is_of_gone = |request: &Stanza| request.from().is_some_and(|from| gone.contains(from));
-        for request in self.pending_requests().into_iter().filter(is_of_gone) {
+        let is_from_unblocked =
+            |request: &Stanza| request.from().is_some_and(|from| unblocked.contains(from));
+        for request in self.pending_requests().into_iter().filter(is_from_unblocked) {
             self.send_to_available(&request, effects);
         }
         // The user's clients missed the presence of these contacts while they were blocked. So it is requested again.
-        let is_seen_again = |contact: &Jid| gone.contains(contact) || !gone.clients_of(contact).is_empty();
+        let is_seen_again =
+            |contact: &Jid| unblocked.contains(contact) || !unblocked.clients_of(contact).is_empty();
         let seen = self.roster.subscriptions().filter(|contact| is_seen_again(&contact.to_jid()));
         let seen: Vec<BareJid> = seen.cloned().collect();
         for resource in self.resources.iter().filter(|resource| resource.presence.is_some()) {
@@ -229,7 +234,7 @@ impl User {
         self.blocklist.contains(other) && !is_own()
     }
 
-    /// True if a stanza for this user is from a blocked sender. Errors do not count: they answer the user's own
+    /// True if a stanza for this user is from a blocked sender. Errors do not count: they respond to the user's own
     /// stanzas, and the server writes most of them.
     pub(crate) fn is_from_blocked(&self, stanza: &Stanza) -> bool {
         let is_blocked = |sender: Option<&Jid>| sender.is_some_and(|sender| self.is_blocked(sender));
@@ -238,8 +243,8 @@ impl User {
             && (is_blocked(stanza.from()) || is_blocked(named_author(stanza).as_ref()))
     }
 
-    /// Takes back these stanzas from the clients that have not acknowledged them. A client counts them, so empty messages
-    /// take their place.
+    /// Withdraws the matching stanzas from the clients that have not acknowledged them. A client counts stanzas, so
+    /// empty messages replace them.
     pub(crate) fn withdraw_unacknowledged(
         &mut self,
         predicate: impl Fn(&Self, &Stanza) -> bool,
@@ -255,7 +260,7 @@ impl User {
             for mut unacked_stanza in queue {
                 let stanza =
                     Stanza::from_bytes(&unacked_stanza.bytes).filter(|stanza| predicate(self, stanza));
-                // A connected client is about to answer the request.
+                // A connected client is about to respond to the request.
                 if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != StanzaKind::Iq) {
                     self.bounce_request(&unacked_stanza.bytes, effects);
                     let empty = Stanza::message(MessageType::Headline).with_from(&self.jid).with_to(&jid);
@@ -288,7 +293,7 @@ impl User {
     ) -> Vec<(EntityKey, Stanza)> {
         let is_shown =
             stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Available;
-        let contact = stanza.to().filter(|_| is_shown);
+        let contact = if is_shown { stanza.to() } else { None };
         let clients = contact.map(|contact| self.blocklist.clients_of(contact)).unwrap_or_default();
         if matches!(target, EntityKey::User(_)) {
             for name in clients.iter().filter_map(|client| client.resource()) {
@@ -297,10 +302,10 @@ impl User {
             return Vec::new();
         }
         let from = stanza.from().cloned();
-        let gone = |client: Jid| {
+        let unavailable = |client: Jid| {
             Some((target.clone(), bare_presence(PresenceType::Unavailable, from.clone()?).with_to(client)))
         };
-        clients.into_iter().filter_map(gone).collect()
+        clients.into_iter().filter_map(unavailable).collect()
     }
 
     /// Stores the list, and notifies the clients that have asked for it.
@@ -318,8 +323,8 @@ impl User {
 
     /// True if a message comes from a blocked occupant, through a room that is not blocked and that one of the user's
     /// clients is in. The message is dropped without an error: an error from the client would remove it from the room
-    /// (XEP-0045 16.1.2). A room of this server sends its messages by its mail (`is_reliable`). These may be refused: the
-    /// error goes to the occupant, and nobody is removed.
+    /// (XEP-0045 16.1.2). A room of this server uses reliable delivery (`is_reliable`). Its messages may be refused:
+    /// the error goes to the occupant, and nobody is removed.
     pub(crate) fn is_from_blocked_occupant(&self, message: &Stanza, is_reliable: bool) -> bool {
         let Some(from) = message.from().filter(|from| !from.is_bare()) else { return false };
         let room = from.to_bare();
@@ -336,8 +341,8 @@ impl User {
     /// True if a stanza must not be sent, since its recipient is blocked. This holds for presence and for
     /// notifications of the user's nodes, but not for errors.
     pub(crate) fn hides_from(&self, stanza: &Stanza) -> bool {
-        let is_news = stanza.kind() == StanzaKind::Presence
+        let is_notification = stanza.kind() == StanzaKind::Presence
             || stanza.kind() == StanzaKind::Message && !stanza.is_error();
-        is_news && stanza.to().is_some_and(|to| self.is_blocked(to))
+        is_notification && stanza.to().is_some_and(|to| self.is_blocked(to))
     }
 }

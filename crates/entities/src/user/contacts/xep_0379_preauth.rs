@@ -1,5 +1,5 @@
 //! XEP-0379 Pre-Authenticated Roster Subscription, version 0.3.3: a person whom a user has invited becomes a contact
-//! without a question. The person's request has the token from the invitation link. Each token works once.
+//! without manual approval. The person's request has the token from the invitation link. Each token works once.
 
 use super::rfc_6121_subscription::SubscriptionType;
 use crate::admin_tasks::{InvitationPage, InvitationSummary, invitation_id};
@@ -24,7 +24,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// The name of the record of all tokens, in the collection `state`.
 const TOKENS_RECORD: &str = "expected contacts";
-/// Tokens of one account that have not expired.
+/// The maximum number of unexpired tokens of one account.
 const TOKENS_MAX: usize = 1_000;
 
 /// Tokens that an account has given out, each with its expiry time.
@@ -123,8 +123,9 @@ impl User {
         }
         let Some(preauth) = request.child("preauth", ns::PARS) else { return false };
         let token = preauth.attribute("token").unwrap_or_default();
-        let is_it = |known: &str| known.as_bytes().ct_eq(token.as_bytes()).into();
-        let at = self.preauth_tokens.tokens.iter().position(|(known, ends)| is_it(known) && *ends > now.unix);
+        let is_match = |known: &str| known.as_bytes().ct_eq(token.as_bytes()).into();
+        let at =
+            self.preauth_tokens.tokens.iter().position(|(known, ends)| is_match(known) && *ends > now.unix);
         if let Some(at) = at {
             self.preauth_tokens.tokens.remove(at);
             self.store_preauth_tokens(effects);

@@ -1,8 +1,9 @@
-//! Notices the messages whose recipient is absent, and tells [`AccountFact::Missed`].
+//! Detects the messages whose recipient is absent, and emits [`AccountFact::Missed`].
 //!
 //! If no connected client gets a message, it is missed in the same write. Otherwise its entry is marked as *watched*.
 //! If the client does not acknowledge it in time, or loses its connection, the entry is read again. One write then
-//! removes the mark and has what listeners make of the fact. So a message is missed at most once, also after a crash.
+//! removes the flag and has the listeners' writes for the fact. So a message is missed at most once, even after a
+//! crash.
 
 use super::inbox::InboxEntry;
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
@@ -13,12 +14,12 @@ use crate::user::{AccountFact, User, UserContinuation};
 use stentor_engine::{Effects, LogId, Now, QueryResult, StoreQuery, StoreWrite};
 use stentor_xmpp::{Jid, MessageType, Stanza};
 
-/// Entries that are read at once.
+/// The number of entries that are read at once.
 const PAGE_SIZE: u32 = 50;
 /// Milliseconds that a connected client has to acknowledge a message. A phone that has lost its network seems
 /// connected for minutes.
 const ACK_TIMEOUT: u64 = 10_000;
-/// Milliseconds between two looks at the watched entries.
+/// Milliseconds between two checks of the watched entries.
 const CHECK_INTERVAL: u64 = 5_000;
 
 /// The state of the watch.
@@ -27,7 +28,7 @@ pub(crate) struct AbsenceWatch {
     /// True if a watched entry may wait. Then a start or a takeover has to load the account.
     pub is_watching: bool,
     is_timer_set: bool,
-    /// True from the question to the store until its answer, or until the timer if the store fails.
+    /// True while the store query is in flight, or until the timer fires if the store fails.
     is_reading: bool,
 }
 
@@ -36,7 +37,10 @@ impl User {
     fn is_present(&self, named: Option<&str>) -> bool {
         match self.resources.iter().find(|resource| Some(resource.name()) == named) {
             Some(resource) => resource.session.is_some(),
-            None => self.resources.iter().any(|it| it.session.is_some() && it.accepts_messages()),
+            None => self
+                .resources
+                .iter()
+                .any(|resource| resource.session.is_some() && resource.accepts_messages()),
         }
     }
 
@@ -46,16 +50,21 @@ impl User {
     }
 
     /// Decides about an entry before it is appended, and marks it if it has to be watched. Returns true if it is
-    /// missed now. While other entries are watched, it takes its turn behind them.
+    /// missed now. While other entries are watched, it is queued behind them.
     pub(crate) fn decide_absence(&self, entry: &mut LogEntry) -> bool {
-        let EntryDirection::In(whom @ (TargetResources::Any | TargetResources::Addressed)) = entry.direction
+        let EntryDirection::In(targets @ (TargetResources::Any | TargetResources::Addressed)) =
+            entry.direction
         else {
             return false;
         };
         if entry.duplicate_of.is_some() || !self.is_missed(&entry.stanza) {
             return false;
         }
-        let named = entry.stanza.to().and_then(Jid::resource).filter(|_| whom == TargetResources::Addressed);
+        let named = if targets == TargetResources::Addressed {
+            entry.stanza.to().and_then(Jid::resource)
+        } else {
+            None
+        };
         entry.is_watched = self.inbox.absence.is_watching || self.is_present(named);
         !entry.is_watched
     }
@@ -84,12 +93,16 @@ impl User {
         if is_reading || self.reattach.is_some() {
             return;
         }
-        if is_timer_set && self.resources.iter().all(|it| it.session.is_some()) && self.is_present(None) {
+        if is_timer_set
+            && self.resources.iter().all(|resource| resource.session.is_some())
+            && self.is_present(None)
+        {
             // Only time can make an entry due.
             return;
         }
         if !self.is_absence_watched() || !self.inbox.waiting.values().any(InboxEntry::is_watched) {
-            return self.inbox.absence.is_watching = false;
+            self.inbox.absence.is_watching = false;
+            return;
         }
         if !std::mem::replace(&mut self.inbox.absence.is_timer_set, true) {
             UserTimer::Absence.set(CHECK_INTERVAL, effects);
@@ -98,7 +111,8 @@ impl User {
     }
 
     fn read_overdue(&mut self, now: Now, effects: &mut Effects) {
-        if let Some((id, _)) = self.inbox.waiting.iter().find(|(id, it)| self.is_overdue(now, **id, it)) {
+        if let Some((id, _)) = self.inbox.waiting.iter().find(|(id, entry)| self.is_overdue(now, **id, entry))
+        {
             let after = LogId(id.0.saturating_sub(1));
             self.queries.query(
                 UserContinuation::Unacknowledged,
@@ -109,20 +123,20 @@ impl User {
         }
     }
 
-    /// The timer of the watch has run out.
+    /// Called when the timer of the watch fires.
     pub(crate) fn on_absence_timer(&mut self) {
         self.inbox.absence.is_timer_set = false;
         self.inbox.absence.is_reading = false;
     }
 
-    /// Tells of the watched entries that the store has read.
+    /// Reports the overdue entries among those that the store has read as missed.
     pub(crate) fn report_missed(&mut self, now: Now, query_result: &[QueryResult], effects: &mut Effects) {
         let [QueryResult::Log(query_result)] = query_result else { return };
         let is_overdue =
-            |id: LogId| self.inbox.waiting.get(&id).is_some_and(|it| self.is_overdue(now, id, it));
+            |id: LogId| self.inbox.waiting.get(&id).is_some_and(|entry| self.is_overdue(now, id, entry));
         let overdue: Vec<_> = query_result.iter().filter(|row| is_overdue(row.id)).collect();
         if overdue.is_empty() {
-            // The next question waits for the timer, in case the store lacks the entry.
+            // The next query waits for the timer, in case the store lacks the entry.
             return;
         }
         for row in overdue {
@@ -131,7 +145,7 @@ impl User {
             entry.is_watched = false;
             effects.write(StoreWrite::Amend { id: row.id, value: Some(entry.to_bytes()) });
             if !self.is_from_blocked(&entry.stanza) {
-                let archived = Some(row.id).filter(|_| entry.is_archived);
+                let archived = entry.is_archived.then_some(row.id);
                 self.emit(now, AccountFact::Missed(&entry.stanza, archived), effects);
             }
         }

@@ -25,7 +25,7 @@ pub(crate) struct MissedCarbons {
 }
 
 impl Resource {
-    /// After an attachment, nobody knows which entries behind the last one were copied. So all up to the end of the
+    /// After an attachment, it is unknown which entries after the last one were copied. So all up to the end of the
     /// log are checked again.
     pub(crate) fn mark_missed_until(&mut self, tail: LogId) {
         if self.wants_carbons() && self.log_position < tail {
@@ -98,8 +98,11 @@ impl User {
         stanza: &Stanza,
         effects: &mut Effects,
     ) {
-        let named =
-            stanza.to().and_then(|to| to.resource()).filter(|_| direction == StanzaDirection::Received);
+        let named = if direction == StanzaDirection::Received {
+            stanza.to().and_then(|to| to.resource())
+        } else {
+            None
+        };
         let named = named.filter(|name| self.resources.iter().any(|resource| resource.name() == *name));
         let mut written = None;
         for index in 0..self.resources.len() {
@@ -147,12 +150,12 @@ impl User {
     }
 
     /// A page of the log was handled, up to the entry `last`, or until the resource could take no more. A short page
-    /// ends at the end of the log at the time of the question.
+    /// ends at the end of the log at the time of the query.
     pub(super) fn end_missed(&mut self, index: usize, is_short: bool, last: Option<LogId>) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some(missed) = resource.missed.as_deref_mut() else { return };
-        let is_through = is_short && last.is_none_or(|last| missed.from > last);
-        if is_through {
+        let is_exhausted = is_short && last.is_none_or(|last| missed.from > last);
+        if is_exhausted {
             missed.from = missed.from.max(missed.queried_until.next());
         }
         if missed.from > missed.until {

@@ -1,6 +1,6 @@
 //! How stored messages reach the resources: live, or from the log.
 //!
-//! Each resource remembers the last log entry that it has handled (`reached`). It gets every later entry, even if
+//! Each resource remembers the last log entry that it has handled (`log_position`). It gets every later entry, even if
 //! other resources have it. It gets an earlier entry only if no client has it. The earlier entry arrived before the
 //! resource accepted messages, or was returned by a resource that ended. So every resource gets all messages that
 //! arrive while it is online, however slowly it reads. A stream that does not acknowledge a message does not keep it
@@ -22,7 +22,7 @@ use core::ops::RangeBounds;
 use stentor_engine::{Effects, LogId, LogRow, Now, StoreQuery, ToSession};
 use stentor_xmpp::{Stanza, StreamCondition, StreamError};
 
-/// Entries that a resource reads at once while it catches up.
+/// The number of entries that a resource reads at once while it catches up.
 const PAGE_SIZE: u32 = 50;
 /// Milliseconds between a client's first stanza and its first presence. After that, it gets messages to its full
 /// address even without presence.
@@ -52,9 +52,10 @@ impl User {
         self.record_muc_private(&entry, id);
         let stamped = self.entry_with_stanza_id(id, &entry);
         let bytes = stamped.to_bytes();
-        let takers: Vec<usize> = (0..self.resources.len()).filter(|index| self.is_for(id, *index)).collect();
+        let recipients: Vec<usize> =
+            (0..self.resources.len()).filter(|index| self.is_for(id, *index)).collect();
         // This comes first, so that the entry stays in the log for slow clients after one client has it.
-        for index in &takers {
+        for index in &recipients {
             // A slow client reads from the log again, so that live messages never overtake older ones.
             if let Some(resource) = self.resources.get_mut(*index)
                 && resource.delivery_mode == DeliveryMode::Live
@@ -63,7 +64,7 @@ impl User {
                 resource.delivery_mode = DeliveryMode::CatchingUp(None);
             }
         }
-        for index in takers {
+        for index in recipients {
             if self.resources.get(index).is_some_and(|resource| resource.delivery_mode == DeliveryMode::Live)
             {
                 self.deliver_entry(index, id, bytes.clone(), effects);
@@ -75,12 +76,12 @@ impl User {
         self.settle_one(id);
         self.emit(now, AccountFact::Stored(id, &entry), effects);
         if is_absent {
-            let archived = Some(id).filter(|_| entry.is_archived);
+            let archived = entry.is_archived.then_some(id);
             self.emit(now, AccountFact::Missed(&entry.stanza, archived), effects);
         }
     }
 
-    /// True if an entry that waits is for this resource.
+    /// True if an inbox entry is for this resource.
     pub(super) fn is_for(&self, id: LogId, index: usize) -> bool {
         let (Some(waiting), Some(resource)) = (self.inbox.waiting.get(&id), self.resources.get(index)) else {
             return false;
@@ -88,12 +89,14 @@ impl User {
         match waiting.addressed_resource.as_deref() {
             Some(name) if name == resource.name() => true,
             Some(_) if waiting.is_device_only => false,
-            Some(name) if !waiting.is_shared && self.resources.iter().any(|it| it.name() == name) => false,
+            Some(name) if !waiting.is_shared && self.resources.iter().any(|other| other.name() == name) => {
+                false
+            }
             _ => resource.accepts_messages() || (waiting.is_error && resource.accepts_errors),
         }
     }
 
-    /// True if the resource has to get this waiting entry.
+    /// True if the resource has to get this inbox entry.
     fn is_due(&self, id: LogId, index: usize) -> bool {
         let (Some(waiting), Some(resource)) = (self.inbox.waiting.get(&id), self.resources.get(index)) else {
             return false;
@@ -124,9 +127,11 @@ impl User {
         stanza
     }
 
-    /// The same for a log entry.
+    /// The message of a log entry as a client gets it, with its stanza id.
     pub(super) fn entry_with_stanza_id(&self, id: LogId, entry: &LogEntry) -> Stanza {
-        if let Some(alias) = entry.alias.as_deref().filter(|_| entry.is_archived) {
+        if entry.is_archived
+            && let Some(alias) = entry.alias.as_deref()
+        {
             let mut stanza = entry.stanza.clone();
             xep_0359_stanza_ids::add_stanza_id(&mut stanza, &self.jid, alias);
             return stanza;
@@ -147,11 +152,11 @@ impl User {
         resource.end_offer(id);
         let is_unmanaged = resource.deliver_entry(bytes, StanzaSource::Log(id), oldest, effects);
         // A client that only listens must not fill its inbox.
-        let is_doubted =
+        let is_unconfirmed =
             resource.is_silent && resource.unread.len() < self.hosts.limits.offline_messages_max / 2;
         match self.inbox.waiting.get_mut(&id) {
             Some(waiting) if !is_unmanaged => waiting.hold(),
-            Some(waiting) if is_doubted => {
+            Some(waiting) if is_unconfirmed => {
                 waiting.hold();
                 resource.unread.push(id);
             }
@@ -170,12 +175,12 @@ impl User {
     /// Entries that clients have and that may still be in the log.
     pub(crate) fn delivered_in_log(&self) -> Vec<LogId> {
         let settled = self.settled.iter().map(|settled| settled.id);
-        let mut taken: Vec<LogId> = settled.chain(self.inbox.delivered()).collect();
-        taken.sort_unstable();
-        taken
+        let mut delivered: Vec<LogId> = settled.chain(self.inbox.delivered()).collect();
+        delivered.sort_unstable();
+        delivered
     }
 
-    /// A client has this entry. If it is an error, the message that it answers may be sent again.
+    /// Records that a client has this entry. If it is an error, the message that caused it may be sent again.
     pub(crate) fn mark_delivered(&mut self, id: LogId) {
         if let Some(dedup_key) = self.inbox.mark_delivered(id) {
             self.delivery.forget_dedup_key(dedup_key);
@@ -220,12 +225,13 @@ impl User {
         self.settled.extend(self.inbox.remove_delivered(&excess));
     }
 
-    /// Called after each event. Ends the streams that have a gap. A client notices none on a stream that goes on, but
-    /// reads the archive after a new login.
+    /// Called after each event. Ends the streams that have a gap. A client cannot detect a gap on a stream that
+    /// continues, but reads the archive after a new login.
     pub(crate) fn end_overrun(&mut self, now: Now, effects: &mut Effects) {
         while let Some(index) = self.resources.iter().position(|resource| resource.is_overrun) {
             // Without its session the resource counts as lost, so its client is reminded of its rooms.
-            if let Some(session) = self.resources.get_mut(index).and_then(|it| it.session.take()) {
+            if let Some(session) = self.resources.get_mut(index).and_then(|resource| resource.session.take())
+            {
                 let text = format!("your other clients are more than {DELIVERED_MAX} messages ahead");
                 let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
                 effects.send_to_session(session, ToSession::End(error));
@@ -295,13 +301,15 @@ impl User {
 
     /// RFC 6121 8.5.3.1: a client that has still sent nothing gets the messages to its full address.
     pub(crate) fn on_silence_timeout(&mut self, attachment: u64, effects: &mut Effects) {
-        let is_it = |it: &Resource| it.attachment == attachment && it.delivery_mode == DeliveryMode::Silent;
-        if let Some(index) = self.resources.iter().position(is_it) {
+        let is_match = |resource: &Resource| {
+            resource.attachment == attachment && resource.delivery_mode == DeliveryMode::Silent
+        };
+        if let Some(index) = self.resources.iter().position(is_match) {
             self.start_delivery(index, effects);
         }
     }
 
-    /// A resource that has read nothing yet begins to read.
+    /// Starts delivery to a resource that has received nothing yet.
     pub(crate) fn start_delivery(&mut self, index: usize, effects: &mut Effects) {
         if let Some(resource) = self.resources.get_mut(index)
             && matches!(resource.delivery_mode, DeliveryMode::Silent | DeliveryMode::AwaitingPresence)
@@ -311,7 +319,7 @@ impl User {
         }
     }
 
-    /// Asks for the next page of a resource that catches up. If nothing is left, the resource gets live messages.
+    /// Queries the next page for a resource that catches up. If nothing is left, the resource gets live messages.
     pub(crate) fn continue_catch_up(&mut self, index: usize, effects: &mut Effects) {
         let is_reading = |resource: &Resource| resource.delivery_mode == DeliveryMode::CatchingUp(None);
         if self.reattach.is_some() || !self.resources.get(index).is_some_and(is_reading) {
@@ -345,8 +353,8 @@ impl User {
     pub(crate) fn on_page(&mut self, attachment: u64, rows: Option<&[LogRow]>, effects: &mut Effects) {
         let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let asked = match resource.delivery_mode {
-            DeliveryMode::CatchingUp(asked) => asked,
+        let queried = match resource.delivery_mode {
+            DeliveryMode::CatchingUp(queried) => queried,
             DeliveryMode::Silent | DeliveryMode::AwaitingPresence | DeliveryMode::Live => None,
         };
         for row in rows.into_iter().flatten() {
@@ -364,13 +372,13 @@ impl User {
             self.end_missed(index, rows.len() < PAGE_SIZE as usize, rows.last().map(|row| row.id));
         }
         self.settle_acknowledged();
-        if let (Some(asked), Some(rows)) = (asked, rows)
-            && rows.iter().all(|row| row.id != asked)
+        if let (Some(queried), Some(rows)) = (queried, rows)
+            && rows.iter().all(|row| row.id != queried)
         {
-            self.inbox.forget(asked);
+            self.inbox.forget(queried);
         }
         if let Some(resource) = self.resources.get_mut(index)
-            && asked.is_some()
+            && queried.is_some()
         {
             resource.delivery_mode = DeliveryMode::CatchingUp(None);
             self.continue_catch_up(index, effects);

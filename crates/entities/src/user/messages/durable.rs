@@ -1,9 +1,10 @@
 //! Notifications that must not be lost, from the publish-subscribe services of this server (XEP-0060 8.2,
 //! `pubsub#notification_type`).
 //!
-//! Somebody can subscribe with the address of one device. RFC 6121 8.5.3.2.1 does not let other resources have a message
-//! to a resource that does not exist. So the account keeps the notification until that resource is back. A device may
-//! never come back. So its notifications leave room for messages to the person, and old ones make room for new ones.
+//! Somebody can subscribe with the address of one device. RFC 6121 8.5.3.2.1 does not let other resources have a
+//! message to a resource that does not exist. So the account keeps the notification until that resource is back. A
+//! device may never come back. So its notifications leave room for messages to the person, and old ones make room for
+//! new ones.
 
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::delivery::id_timestamp;
@@ -17,8 +18,8 @@ use stentor_xmpp::{Jid, MessageType, StanzaCondition, ns};
 const NOTIFICATION_TTL: u64 = 30 * 24 * 3_600 * 1_000;
 
 impl User {
-    /// Keeps a notification for the device in its address. One to the bare JID goes on like any other message, if there is
-    /// room for it.
+    /// Keeps a notification for the device in its address. One to the bare JID continues like any other message, if
+    /// there is room for it.
     pub(crate) fn store_notification(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -26,18 +27,21 @@ impl User {
     ) -> FilterStep {
         let ReceivedStanza { now, stanza, is_reliable } = received;
         let is_service = |from: &Jid| from.local().is_none() && self.hosts.is_pubsub_service(from.domain());
-        let is_one = is_reliable
+        let is_notification = is_reliable
             && stanza.message_type() == MessageType::Normal
             && stanza.from().is_some_and(is_service)
             && stanza.has_child("event", ns::PUBSUB_EVENT);
-        let Some(to) = stanza.to().filter(|_| is_one) else { return FilterStep::Continue };
-        let is_here = match to.resource() {
+        if !is_notification {
+            return FilterStep::Continue;
+        }
+        let Some(to) = stanza.to() else { return FilterStep::Continue };
+        let is_online = match to.resource() {
             Some(name) => self.resources.iter().any(|resource| resource.name() == name),
             None => self.resources.iter().any(|resource| resource.accepts_messages()),
         };
-        let delivery = if is_here { DeliveryDecision::Named } else { DeliveryDecision::Offline };
-        let has_place = is_here || to.is_bare() || self.evict_device_notifications(now);
-        if !has_place || !self.has_capacity_for(delivery, stanza.size()) {
+        let delivery = if is_online { DeliveryDecision::Named } else { DeliveryDecision::Offline };
+        let has_room = is_online || to.is_bare() || self.evict_device_notifications(now);
+        if !has_room || !self.has_capacity_for(delivery, stanza.size()) {
             // The type of this error is `wait`, so the subscription does not end.
             return FilterStep::Done(rejected(StanzaCondition::ResourceConstraint));
         }
@@ -52,7 +56,7 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    /// True if one more notification may wait for a device.
+    /// Evicts old notifications if the limit is reached. Returns true if one more may wait for a device.
     fn evict_device_notifications(&mut self, now: Now) -> bool {
         let max = self.hosts.limits.offline_messages_max / 2;
         if self.inbox.device_only().count() < max {

@@ -18,11 +18,11 @@ use stentor_engine::{
 };
 use stentor_xmpp::{Stanza, StanzaKind};
 
-/// Entries that one client has, and that stay in the log for the account's other clients. When there are more, the
-/// oldest are removed, and the streams of clients that would miss them end. Entries that are under way to a client
-/// still arrive, unless the user is lost.
+/// The maximum number of entries that one client has, and that stay in the log for the account's other clients. When
+/// there are more, the oldest are removed, and the streams of clients that would miss them end. Entries that are in
+/// flight to a client still arrive, unless the user is lost.
 pub(super) const DELIVERED_MAX: usize = 1_000;
-/// The key of the record of such entries, in the collection `state`.
+/// The key of the record of the entries that a client has, in the collection `state`.
 pub(crate) const DELIVERED_RECORD: &str = "taken";
 
 /// Received entries that are not settled, by position in the log.
@@ -31,7 +31,7 @@ pub(crate) struct Inbox {
     pub(crate) waiting: BTreeMap<LogId, InboxEntry>,
     /// The number of entries that a client has.
     delivered: usize,
-    /// The number of these that the record lacks.
+    /// The number of delivered entries that the record lacks.
     unrecorded: usize,
     /// True if the record exists.
     is_recorded: bool,
@@ -62,11 +62,11 @@ pub(crate) struct InboxEntry {
     pub(super) is_archived: bool,
     /// True if the entry is only a read marker or a receipt.
     pub(super) is_marker: bool,
-    /// See [`LogEntry::is_watched`].
+    /// True if the entry is watched for its recipient's absence ([`LogEntry::is_watched`]).
     has_watch: bool,
     /// For a message to oneself: the stream that brought it, and its number there.
     stream_position: Option<(StreamId, u64)>,
-    /// For an error: the mark of the message that it answers.
+    /// For an error: the dedup key of the message that caused it.
     original_key: Option<DedupKey>,
 }
 
@@ -105,12 +105,15 @@ struct StoredDeliveredRanges {
 impl Inbox {
     /// Restores a log entry. `bytes` is its size.
     pub(crate) fn recover(&mut self, id: LogId, entry: &LogEntry, bytes: usize) {
-        let whom = match entry.direction {
-            EntryDirection::In(whom) | EntryDirection::ToSelf(whom, _) => whom,
+        let targets = match entry.direction {
+            EntryDirection::In(targets) | EntryDirection::ToSelf(targets, _) => targets,
             EntryDirection::Out(_) | EntryDirection::Groupchat(_) => return,
         };
-        let addressed_resource =
-            entry.stanza.to().and_then(|to| to.resource()).filter(|_| whom != TargetResources::Any);
+        let addressed_resource = if targets == TargetResources::Any {
+            None
+        } else {
+            entry.stanza.to().and_then(|to| to.resource())
+        };
         let addressed_resource = addressed_resource.map(Into::into);
         let stream_position = entry.direction.stream_position();
         let is_error = entry.stanza.is_error();
@@ -121,7 +124,7 @@ impl Inbox {
             holders: 0,
             is_delivered: false,
             addressed_resource,
-            is_device_only: whom == TargetResources::Device,
+            is_device_only: targets == TargetResources::Device,
             is_shared: false,
             is_error,
             is_archived,
@@ -135,27 +138,27 @@ impl Inbox {
         self.absence.is_watching |= entry.is_watched;
     }
 
-    /// The event for a watched entry is made.
+    /// Stops watching an entry whose event has been emitted.
     pub(crate) fn end_watch(&mut self, id: LogId) {
         if let Some(waiting) = self.waiting.get_mut(&id) {
             waiting.has_watch = false;
         }
     }
 
-    /// Restores from the record which entries a client has. Returns the marks of messages whose errors are among
-    /// them.
+    /// Restores from the record which entries a client has. Returns the dedup keys of the messages whose errors are
+    /// among them.
     pub(crate) fn recover_delivered(&mut self, value: &[u8]) -> Vec<DedupKey> {
-        let mut answered = Vec::new();
+        let mut dedup_keys = Vec::new();
         let record = stored::decode::<StoredDeliveredRanges>(value);
         for (first, last) in record.into_iter().flat_map(|record| record.runs) {
             // The start alone, since a range panics if it ends before it begins.
             let ids: Vec<LogId> =
                 self.waiting.range(LogId(first)..).map(|(id, _)| *id).take_while(|id| id.0 <= last).collect();
-            answered.extend(ids.into_iter().filter_map(|id| self.mark_delivered(id)));
+            dedup_keys.extend(ids.into_iter().filter_map(|id| self.mark_delivered(id)));
         }
         self.unrecorded = 0;
         self.is_recorded = true;
-        answered
+        dedup_keys
     }
 
     /// The number of entries that a client has and the record lacks. It is 1 if the record exists and should not.
@@ -166,14 +169,14 @@ impl Inbox {
     /// The content of the record. `None` if there should be no record.
     pub(crate) fn encode_delivered(&mut self) -> Option<String> {
         let mut runs: Vec<(u64, u64)> = Vec::new();
-        let mut goes_on = false;
+        let mut is_in_run = false;
         for (id, waiting) in &self.waiting {
-            match runs.last_mut().filter(|_| goes_on) {
-                Some((_, last)) if waiting.is_delivered => *last = id.0,
-                None if waiting.is_delivered => runs.push((id.0, id.0)),
-                _ => {}
+            match runs.last_mut() {
+                _ if !waiting.is_delivered => {}
+                Some((_, last)) if is_in_run => *last = id.0,
+                _ => runs.push((id.0, id.0)),
             }
-            goes_on = waiting.is_delivered;
+            is_in_run = waiting.is_delivered;
         }
         self.unrecorded = 0;
         self.is_recorded = !runs.is_empty();
@@ -192,8 +195,8 @@ impl Inbox {
 
     /// The messages that no client has, and that only one device may get.
     pub(crate) fn device_only(&self) -> impl Iterator<Item = LogId> {
-        let is_one = |inbox_entry: &InboxEntry| inbox_entry.is_device_only && inbox_entry.is_free();
-        self.waiting.iter().filter(move |(_, inbox_entry)| is_one(inbox_entry)).map(|(id, _)| *id)
+        let is_match = |inbox_entry: &InboxEntry| inbox_entry.is_device_only && inbox_entry.is_free();
+        self.waiting.iter().filter(move |(_, inbox_entry)| is_match(inbox_entry)).map(|(id, _)| *id)
     }
 
     /// `None` if an entry waits for no client. Otherwise true if a client was sent it, and may still acknowledge it.
@@ -201,7 +204,8 @@ impl Inbox {
         self.waiting.get(&id).filter(|waiting| !waiting.is_delivered).map(|waiting| waiting.holders > 0)
     }
 
-    /// Forgets an entry that cannot be read or is removed, so that it is not offered again. This does not change the log.
+    /// Forgets an entry that cannot be read or is removed, so that it is not offered again. This does not change the
+    /// log.
     pub(crate) fn forget(&mut self, id: LogId) {
         self.mark_delivered(id);
         if self.waiting.remove(&id).is_some() {
@@ -214,8 +218,8 @@ impl Inbox {
         self.waiting.iter().filter(|(_, waiting)| waiting.is_delivered).map(|(id, _)| *id)
     }
 
-    /// A client has this entry. It only stays for other clients that need it. If it is an error, returns the mark of
-    /// the message that it answers.
+    /// Records that a client has this entry. It only stays for other clients that need it. If it is an error, returns
+    /// the dedup key of the message that caused it.
     pub(crate) fn mark_delivered(&mut self, id: LogId) -> Option<DedupKey> {
         if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_delivered) {
             waiting.is_delivered = true;
@@ -273,12 +277,13 @@ impl Inbox {
 }
 
 impl User {
-    /// Handles a stanza that must not be lost. It is decided once, and each repeat gets the same answer.
+    /// Handles a stanza that must not be lost. It is decided once, and each retransmission gets the same outcome.
     pub(crate) fn on_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
         let ForwardedStanza { name, previous, stanza } = forward;
-        // The answer for an account that does not exist is always the same, so it need not be remembered.
+        // The outcome for an account that does not exist is always the same, so it need not be remembered.
         let exists = self.account.is_some();
-        match exists.then(|| self.delivery.known_outcome(&name, previous)).flatten() {
+        let known_outcome = if exists { self.delivery.known_outcome(&name, previous) } else { None };
+        match known_outcome {
             Some(outcome) => self.delivery.confirm(name, outcome, effects),
             None => match self.receive(now, stanza, true, effects) {
                 ForwardOutcome::Deferred => self
@@ -290,7 +295,7 @@ impl User {
         }
     }
 
-    /// Handles the recipient's answer to one of our forwards.
+    /// Handles the recipient's confirmation of one of our forwards.
     pub(crate) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects) {
             self.on_subscription_delivered(now, &stanza, effects);
@@ -311,7 +316,7 @@ impl User {
         while let Some((id, stanza, error)) = self.delivery.first_rejected() {
             // Clients did not send messages that have the server's address, such as reports to the operator.
             let is_own = stanza.from().is_none_or(|from| from.to_bare() == self.jid);
-            let reply = stanza.error_reply(error.clone()).filter(|_| is_own && !self.is_removed());
+            let reply = if is_own && !self.is_removed() { stanza.error_reply(error.clone()) } else { None };
             if reply.as_ref().is_some_and(|reply| !self.has_capacity_for_error(reply.size())) {
                 return;
             }
@@ -332,14 +337,14 @@ impl User {
         }
     }
 
-    /// True if there is room for one more message of this size that waits for an offline user.
+    /// True if there is room for one more offline message of this size.
     pub(crate) fn has_offline_capacity(&self, bytes: usize) -> bool {
         let limits = &self.hosts.limits;
         self.inbox.len() < limits.offline_messages_max && self.inbox.bytes + bytes <= limits.offline_bytes_max
     }
 
-    /// The same for a message that is delivered in this way. Connected clients get theirs even if nothing may wait for
-    /// an offline user.
+    /// True if there is room for a message of this size with this delivery decision. Connected clients get theirs even
+    /// if no offline messages are allowed.
     pub(crate) fn has_capacity_for(&self, delivery: DeliveryDecision, bytes: usize) -> bool {
         let limits = &self.hosts.limits;
         let is_delivered = delivery != DeliveryDecision::Offline
@@ -348,8 +353,8 @@ impl User {
         is_delivered || self.has_offline_capacity(bytes)
     }
 
-    /// The same for an error to this user's own message. It has more room, so that messages from others do not
-    /// displace it.
+    /// True if there is room for an error of this size to this user's own message. Errors have higher limits, so that
+    /// messages from others do not displace them.
     pub(crate) fn has_capacity_for_error(&self, bytes: usize) -> bool {
         let limits = &self.hosts.limits;
         self.inbox.len() < limits.offline_messages_max + limits.outbox_max + limits.errors_max

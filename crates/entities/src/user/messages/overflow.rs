@@ -1,6 +1,6 @@
-//! The inbox of an account that is away for long. When it is full, older messages give way if nobody misses them:
+//! The inbox of an account that is offline for long. When it is full, older messages are evicted if nobody misses them:
 //! read markers and receipts first. For a contact's message, also those that the archive has. These stay there, and
-//! are no longer sent at the next login. If nothing can give way, the new message is refused (XEP-0160 3).
+//! are no longer sent at the next login. If nothing can be evicted, the new message is refused (XEP-0160 3).
 
 use super::inbox::InboxEntry;
 use crate::user::User;
@@ -8,7 +8,7 @@ use crate::user::sessions::Resource;
 use stentor_engine::LogId;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
-/// Texts give way only if at least this many messages wait. Under a lower limit, a client that does not read the
+/// Texts are evicted only if at least this many messages wait. Under a lower limit, a client that does not read the
 /// archive would miss most of them, so senders get errors instead.
 const WAITING_MIN: usize = 100;
 
@@ -27,7 +27,7 @@ pub(crate) fn is_marker(stanza: &Stanza) -> bool {
 }
 
 impl User {
-    /// The error for a message that finds no room.
+    /// The error for a message that does not fit into the inbox.
     pub(crate) fn inbox_full_error(&self) -> StanzaError {
         let messages = self.hosts.limits.offline_messages_max;
         let bytes = self.hosts.limits.offline_bytes_max;
@@ -35,23 +35,25 @@ impl User {
         StanzaError::new(StanzaCondition::ServiceUnavailable).with_text(text)
     }
 
-    /// Makes room for a message in a full inbox, and returns whether there is room. Nothing gives way while a client
+    /// Makes room for a message in a full inbox, and returns whether there is room. Nothing is evicted while a client
     /// reads: then the sender is too fast.
     pub(crate) fn evict_from_inbox(&mut self, stanza: &Stanza, is_archived: bool) -> bool {
         let named = stanza.to().and_then(|to| to.resource());
-        let reads =
-            |it: &Resource| it.session.is_some() && (it.accepts_messages() || named == Some(it.name()));
+        let reads = |resource: &Resource| {
+            resource.session.is_some() && (resource.accepts_messages() || named == Some(resource.name()))
+        };
         if self.resources.iter().any(reads) {
             return false;
         }
         let is_text = !is_marker(stanza);
         let is_of_contact = stanza.from().is_some_and(|from| self.sees_presence(from));
         let displaces_texts = is_text && is_archived && is_of_contact && self.inbox.len() >= WAITING_MIN;
-        let is_open =
-            |(_, it): &(&LogId, &InboxEntry)| !it.is_delivered && !it.is_error && !it.is_device_only;
+        let is_open = |(_, entry): &(&LogId, &InboxEntry)| {
+            !entry.is_delivered && !entry.is_error && !entry.is_device_only
+        };
         let open = || self.inbox.waiting.iter().filter(is_open);
-        let markers = open().filter(|(_, it)| it.is_marker && (is_text || it.is_archived));
-        let texts = open().filter(|(_, it)| displaces_texts && !it.is_marker && it.is_archived);
+        let markers = open().filter(|(_, entry)| entry.is_marker && (is_text || entry.is_archived));
+        let texts = open().filter(|(_, entry)| displaces_texts && !entry.is_marker && entry.is_archived);
         let limits = &self.hosts.limits;
         let mut messages = (self.inbox.len() + 1).saturating_sub(limits.offline_messages_max);
         let mut bytes = (self.inbox.bytes + stanza.size()).saturating_sub(limits.offline_bytes_max);

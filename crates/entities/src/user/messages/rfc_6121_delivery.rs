@@ -37,7 +37,7 @@ pub(crate) enum DeliveryDecision {
     Offline,
     /// `<service-unavailable/>` to the sender.
     Reject,
-    /// Dropped without an answer.
+    /// Dropped without a response.
     Ignore,
 }
 
@@ -94,9 +94,7 @@ mod tests {
     fn table_1() {
         let mut rows = 0;
         for (row, addressed, available, expected) in TABLE {
-            for (kind, message) in
-                [Normal, Chat, Groupchat, Headline, Error].into_iter().zip(expected.chars())
-            {
+            for (kind, code) in [Normal, Chat, Groupchat, Headline, Error].into_iter().zip(expected.chars()) {
                 let given = match decide_delivery(kind, *addressed, *available) {
                     DeliveryDecision::All => 'M',
                     DeliveryDecision::Named => 'D',
@@ -104,7 +102,7 @@ mod tests {
                     DeliveryDecision::Reject => 'E',
                     DeliveryDecision::Ignore => 'S',
                 };
-                assert_eq!(given, message, "RFC 6121 8.5.4: {row}, {kind:?}");
+                assert_eq!(given, code, "RFC 6121 8.5.4: {row}, {kind:?}");
                 rows += 1;
             }
         }

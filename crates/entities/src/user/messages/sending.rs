@@ -1,4 +1,4 @@
-//! The one way by which an account sends a message: for its clients, for a backend by the API, and for a component.
+//! The single path by which an account sends a message: for its clients, for a backend by the API, and for a component.
 
 use super::strip_forged;
 use crate::RouteTarget;
@@ -31,22 +31,24 @@ impl User {
         if client.is_none() {
             stanza.set_from(Some(self.jid.to_jid()));
             // A ban stops a component that sends in the account's name too.
-            let stopped =
-                self.status().check_active().err().filter(|it| *it == InactiveAccountError::Disabled);
-            let stopped =
-                stopped.map(|it| StanzaError::new(StanzaCondition::NotAllowed).with_text(it.to_string()));
-            stopped.or_else(|| self.check_guards(StanzaDirection::Sent, &stanza)).map_or(Ok(()), Err)?;
+            if let Err(error) = self.status().check_active()
+                && error == InactiveAccountError::Disabled
+            {
+                return Err(StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()));
+            }
+            if let Some(error) = self.check_guards(StanzaDirection::Sent, &stanza) {
+                return Err(error);
+            }
         }
         strip_forged(&mut stanza, &self.hosts);
         // Only a client can be in a room, and only a client sends a message again.
         let is_reliable = self.should_store(&stanza) || client.is_some() && self.is_stored_groupchat(&stanza);
-        let dedup_key = client.filter(|_| is_reliable).and_then(|_| DedupKey::from_stanza(&stanza));
+        let dedup_key = if client.is_some() && is_reliable { DedupKey::from_stanza(&stanza) } else { None };
         if dedup_key.is_some_and(|dedup_key| self.delivery.check_duplicate(now, dedup_key, &stanza)) {
             return Ok(());
         }
-        let may_repeat = is_reliable && !self.has_capacity_for_error(stanza.size() + REJECTION_BYTES_MAX);
-        let verdict =
-            client.map(|index| (index, self.filter_outgoing(now, &mut stanza, may_repeat, effects)));
+        let may_retry = is_reliable && !self.has_capacity_for_error(stanza.size() + REJECTION_BYTES_MAX);
+        let verdict = client.map(|index| (index, self.filter_outgoing(now, &mut stanza, may_retry, effects)));
         let is_changed = match verdict {
             None | Some((_, FilterVerdict::Pass)) => false,
             Some((_, FilterVerdict::Changed)) => true,
@@ -141,10 +143,10 @@ impl User {
     fn is_stored_groupchat(&self, stanza: &Stanza) -> bool {
         let target = || stanza.to().and_then(|to| self.hosts.entity_of(to));
         let is_to_room = || matches!(target(), Some(EntityKey::Room(_) | EntityKey::Domain(_)));
-        let is_lasting = || xep_0334_hints::is_storable(stanza);
+        let is_storable = || xep_0334_hints::is_storable(stanza);
         stanza.message_type() == MessageType::Groupchat
             && self.stores_messages()
-            && is_lasting()
+            && is_storable()
             && is_to_room()
     }
 
@@ -166,6 +168,6 @@ impl User {
             let id = message.id().unwrap_or_default().to_owned();
             user.send(now, RequestOrigin::Operator, message, effects).map(|()| id)
         };
-        submission.process(self, |it| &mut it.receipts, now, request, effects, accept)
+        submission.process(self, |user| &mut user.receipts, now, request, effects, accept)
     }
 }

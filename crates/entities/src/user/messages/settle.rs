@@ -1,4 +1,4 @@
-//! Removes settled entries from the log. They go together with another write, if there is one soon.
+//! Removes settled entries from the log. The removal is combined with another write, if there is one soon.
 
 use super::inbox::DELIVERED_RECORD;
 use crate::delivery::SettledEntry;
@@ -12,23 +12,23 @@ use stentor_engine::{Effects, LogId, Now, StreamId};
 
 /// Milliseconds after which settled entries are removed, even if nothing else is written.
 const SETTLE_DELAY: u64 = 2_000;
-/// Settled entries that are removed at once, and do not wait for another write.
+/// The number of settled entries at which they are removed at once, without waiting for another write.
 const SETTLED_MAX: usize = 64;
-/// The same for sent messages. It may be longer: after a crash such a message is forwarded once more, which no client
-/// notices. And several marks are stored in one write.
+/// Milliseconds after which settled entries of sent messages are removed. This may be longer: after a crash such a
+/// message is forwarded once more, which no client notices. And several dedup keys are stored in one write.
 const SETTLE_SENT_DELAY: u64 = 10_000;
-/// Settled entries of sent messages that are removed together.
+/// The number of settled entries of sent messages at which they are removed together.
 const SETTLED_SENT_MAX: usize = 16;
 
 impl User {
-    /// The timer for received messages has run out.
+    /// Called when the timer for received messages fires.
     pub(crate) fn settle_received(&mut self, now: Now, effects: &mut Effects) {
         self.is_settle_due = false;
         self.write_settled_received(now, effects);
         self.record_delivered(effects);
     }
 
-    /// The timer for sent messages has run out.
+    /// Called when the timer for sent messages fires.
     pub(crate) fn settle_sent(&mut self, now: Now, effects: &mut Effects) {
         self.is_sent_settle_due = false;
         self.write_settled_sent(now, effects);
@@ -123,8 +123,8 @@ impl User {
         let (count, by, recorded) = match managements.find(|management| management.stream == stream) {
             Some(management) => (count, management.superseded_by, &mut management.recorded),
             None => {
-                let Some(over) = self.streams.get_mut(&stream) else { return };
-                (count.max(over.handled.unwrap_or(0)), over.superseded_by, &mut over.recorded)
+                let Some(ended) = self.streams.get_mut(&stream) else { return };
+                (count.max(ended.handled.unwrap_or(0)), ended.superseded_by, &mut ended.recorded)
             }
         };
         if *recorded >= count {

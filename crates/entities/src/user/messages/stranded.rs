@@ -12,9 +12,9 @@ use stentor_engine::{Effects, LogId};
 /// The stranded messages that other clients get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StrandedScope {
-    /// Those to the account. After a short loss of a connection, a message to one resource is for no other.
+    /// Messages to the account. After a short loss of a connection, a message to one resource is for no other.
     ToAccount,
-    /// Also those to the resource of such a stream, as if the stream had ended.
+    /// All, including messages to the resource of a stream without a connection, as if the stream had ended.
     All,
 }
 
@@ -26,23 +26,25 @@ fn held_by(resource: &Resource) -> impl Iterator<Item = LogId> {
 
 impl User {
     /// Offers stranded messages to the connected clients.
-    pub(crate) fn share_stranded(&mut self, which: StrandedScope, effects: &mut Effects) {
-        let away = || self.resources.iter().filter(|resource| resource.session.is_none());
-        if !(1..self.resources.len()).contains(&away().count()) {
+    pub(crate) fn share_stranded(&mut self, scope: StrandedScope, effects: &mut Effects) {
+        let disconnected = || self.resources.iter().filter(|resource| resource.session.is_none());
+        if !(1..self.resources.len()).contains(&disconnected().count()) {
             return;
         }
         let mut held: BTreeMap<LogId, u32> = BTreeMap::new();
-        for id in away().flat_map(held_by) {
+        for id in disconnected().flat_map(held_by) {
             *held.entry(id).or_default() += 1;
         }
         let mut is_any = false;
         for (id, waiting) in &mut self.inbox.waiting {
-            let predicate = waiting.addressed_resource.as_deref().is_none_or(|name| {
-                // An error answers what this client has sent, so it stays with the stream.
+            let is_in_scope = waiting.addressed_resource.as_deref().is_none_or(|name| {
+                // An error refers to a message that this client has sent, so it stays with the stream.
                 let is_private = waiting.is_device_only || waiting.is_error;
-                which == StrandedScope::All && !is_private && away().any(|resource| resource.name() == name)
+                scope == StrandedScope::All
+                    && !is_private
+                    && disconnected().any(|resource| resource.name() == name)
             });
-            if predicate && !waiting.is_delivered && waiting.holders == held.get(id).copied().unwrap_or(0) {
+            if is_in_scope && !waiting.is_delivered && waiting.holders == held.get(id).copied().unwrap_or(0) {
                 waiting.is_shared = true;
                 is_any = true;
             }
@@ -52,11 +54,14 @@ impl User {
         }
     }
 
-    /// The resource at `index` begins to take messages to the account.
+    /// Called when the resource at `index` begins to accept messages to the account.
     pub(crate) fn begin_accepting(&mut self, index: usize) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let waiting =
-            self.inbox.waiting.iter().filter(|(_, it)| !it.is_delivered && it.addressed_resource.is_none());
+        let waiting = self
+            .inbox
+            .waiting
+            .iter()
+            .filter(|(_, entry)| !entry.is_delivered && entry.addressed_resource.is_none());
         let mut offered: BTreeSet<LogId> = waiting.map(|(id, _)| *id).collect();
         for id in held_by(resource).chain(resource.unread.iter().copied()) {
             offered.remove(&id);
@@ -68,12 +73,12 @@ impl User {
     /// The stream at `index` was resumed, and its client gets its messages again.
     pub(crate) fn unshare(&mut self, index: usize) {
         let Some(resource) = self.resources.get(index) else { return };
-        let addressed_resource = self
+        let addressed_entries = self
             .inbox
             .waiting
             .values_mut()
-            .filter(|it| it.addressed_resource.as_deref() == Some(resource.name()));
-        for waiting in addressed_resource {
+            .filter(|entry| entry.addressed_resource.as_deref() == Some(resource.name()));
+        for waiting in addressed_entries {
             waiting.is_shared = false;
         }
         for id in held_by(resource) {

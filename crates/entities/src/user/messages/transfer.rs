@@ -50,14 +50,16 @@ impl User {
         Ok(())
     }
 
-    /// Settles the waiting messages that the old server has delivered since an earlier run.
+    /// Settles the offline messages that the old server has delivered since an earlier run.
     pub(crate) fn settle_delivered(&mut self, now: Now, entries: &[u64], effects: &mut Effects) {
-        entries.iter().for_each(|id| _ = self.inbox.mark_delivered(LogId(*id)));
+        for id in entries {
+            self.inbox.mark_delivered(LogId(*id));
+        }
         self.settle_acknowledged();
         self.write_settled(now, effects);
     }
 
-    /// Lets an archived message wait. The old server had sent it to a client, which never acknowledged it.
+    /// Requeues an archived message for delivery. The old server had sent it to a client, which never acknowledged it.
     pub(crate) fn requeue_imported(&mut self, now: Now, message: &TransferMessage, id: LogId) {
         let Ok(stanza) = Stanza::parse(&message.xml) else { return };
         if !self.inbox.waiting.contains_key(&id) {

@@ -1,8 +1,9 @@
 //! XEP-0280 Message Carbons, version 1.0.1: a client that asks for it gets copies of messages that the account's
 //! other clients send and receive. All rules of 6.1 apply. [`super::carbon_delivery`] delivers the copies.
 //!
-//! In addition, normal messages are copied whenever they are archived, such as encrypted messages and reactions. A client
-//! asks the archive for everything after its last message. So it would never get an earlier one that was not copied.
+//! In addition, normal messages are copied whenever they are archived, such as encrypted messages and reactions. A
+//! client asks the archive for everything after its last message. So it would never get an earlier one that was not
+//! copied.
 
 use crate::delivery::{DedupKey, exchange_key};
 use crate::lazy_box::ConstEmpty;
@@ -27,7 +28,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0280", "Message Carbons", "1.0.1")
 };
 
-/// The switch of a client that wants copies.
+/// The property of a client that wants copies.
 const CARBONS_PROPERTY: &str = "carbons";
 /// The number of messages of one account that are remembered because nobody got copies of them.
 const UNCOPIED_MAX: usize = 64;
@@ -59,7 +60,7 @@ fn is_eligible(user: &User, direction: StanzaDirection, stanza: &Stanza) -> bool
     let mut is_of_room = false;
     let mut is_invitation = false;
     let mut has_body = false;
-    let mut is_talk = false;
+    let mut is_conversational = false;
     for child in stanza.children() {
         match (child.namespace, child.name) {
             (ns::CARBONS, "private") | (ns::HINTS, "no-copy") => is_private = true,
@@ -69,7 +70,7 @@ fn is_eligible(user: &User, direction: StanzaDirection, stanza: &Stanza) -> bool
             }
             (ns::ROOM_INVITATION, "x") => is_invitation = true,
             (ns::CLIENT, "body") => has_body = true,
-            (ns::RECEIPTS | ns::CHAT_STATES | ns::MARKERS, _) => is_talk = true,
+            (ns::RECEIPTS | ns::CHAT_STATES | ns::MARKERS, _) => is_conversational = true,
             _ => {}
         }
     }
@@ -82,18 +83,20 @@ fn is_eligible(user: &User, direction: StanzaDirection, stanza: &Stanza) -> bool
         // Rooms send these to each client in the room.
         _ if is_received_in_room => false,
         MessageType::Chat => true,
-        MessageType::Normal => has_body || is_talk || must_store(stanza),
-        MessageType::Headline => is_talk,
+        MessageType::Normal => has_body || is_conversational || must_store(stanza),
+        MessageType::Headline => is_conversational,
         MessageType::Error => exchange_key(stanza.from(), stanza.id())
             .is_none_or(|dedup_key| !user.uncopied.0.contains(&dedup_key)),
     }
 }
 
 impl User {
-    /// Remembers a message that was not copied, since an error may come for it.
+    /// Remembers a message that was not copied, since an error may be received for it.
     pub(crate) fn record_uncopied(&mut self, stanza: &Stanza) {
         let dedup_key = exchange_key(stanza.to(), stanza.id());
-        if let Some(dedup_key) = dedup_key.filter(|_| self.resources.len() > 1) {
+        if self.resources.len() > 1
+            && let Some(dedup_key) = dedup_key
+        {
             if self.uncopied.0.len() >= UNCOPIED_MAX {
                 self.uncopied.0.pop_front();
             }

@@ -1,5 +1,5 @@
 //! XEP-0313 Message Archive Management, version 1.1.3: the account's log, as its clients can read it. This module
-//! decides what is archived. [`crate::archive`] answers the queries, as for any archive. Messages of rooms are in the
+//! decides what is archived. [`crate::archive`] handles the queries, as for any archive. Messages of rooms are in the
 //! rooms' archives (6.1.1 leaves that to the server).
 //!
 //! Section 8 recommends the error `forbidden` for the archive of somebody else. Here the error is
@@ -166,12 +166,12 @@ impl User {
             && other.is_some_and(|other| self.wants_archived(other) && !self.is_blocked(other))
     }
 
-    /// Begins to remove old entries, and answers when that is done.
+    /// Begins to remove old entries, and replies when that is done.
     pub(crate) fn expire(&mut self, now: Now, request_id: RequestId, effects: &mut Effects) {
         let archive =
             self.host.as_ref().filter(|host| host.has_archive()).map_or(ArchiveRetention::Off, |h| h.archive);
-        match archive.oldest_retained(now).filter(|_| self.account.is_some()) {
-            Some(oldest) => {
+        match archive.oldest_retained(now) {
+            Some(oldest) if self.account.is_some() => {
                 self.delivery.begin_retention_check(oldest);
                 self.expiry.begin(
                     oldest,
@@ -180,7 +180,7 @@ impl User {
                     effects,
                 );
             }
-            None => effects.reply(request_id, stentor_engine::CommandReply::Done),
+            _ => effects.reply(request_id, stentor_engine::CommandReply::Done),
         }
     }
 
@@ -197,7 +197,7 @@ impl User {
         self.expiry = expiry;
     }
 
-    /// Removes entries by order of an operator.
+    /// Removes entries on an operator's command.
     pub(crate) fn remove_archived(&self, ids: &[LogId], effects: &mut Effects) {
         for id in ids.iter().filter(|id| !self.is_in_flight(**id)) {
             effects.remove(*id);

@@ -69,7 +69,7 @@ impl User {
         }
     }
 
-    /// Remembers an entry that may have the first of these messages.
+    /// Remembers an entry that may be the first copy of a private message from a room.
     pub(super) fn record_muc_private(&mut self, entry: &LogEntry, id: LogId) {
         let has_id = entry.duplicate_of.is_none() && (entry.is_archived || !self.has_archive());
         let dedup_key = if has_id { self.muc_private_key(entry) } else { None };

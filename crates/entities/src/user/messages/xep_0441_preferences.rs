@@ -22,7 +22,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// The name of their record, in the collection `state`.
 pub(crate) const PREFERENCES: &str = "archive";
-/// Addresses in both lists.
+/// The maximum number of addresses in both lists together.
 const ADDRESSES_MAX: usize = 1_000;
 
 /// The archiving preferences of an account.
@@ -60,8 +60,10 @@ impl ArchivePreferences {
 
     /// The preferences in a record, if it is this feature's.
     pub(crate) fn exported(record: &StoredRecord) -> Option<TransferRecord> {
-        let Self { default, always, never, .. } =
-            *Self::recover(&record.value).filter(|_| &*record.key == PREFERENCES)?;
+        if &*record.key != PREFERENCES {
+            return None;
+        }
+        let Self { default, always, never, .. } = *Self::recover(&record.value)?;
         let (name, _) = DefaultArchiveMode::ALL.into_iter().find(|(_, known)| *known == default)?;
         let [always, never] = [always, never].map(|list| list.into_iter().map(Into::into).collect());
         Some(TransferRecord::Preferences { default: name.to_owned(), always, never })
@@ -91,7 +93,7 @@ impl ArchivePreferences {
     }
 }
 
-/// 2.1: the answer has the preferences that apply.
+/// 2.1: gets or sets the preferences. The response has the preferences that apply.
 pub(crate) fn preferences(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     if request.kind == IqType::Set {
         let given = ArchivePreferences::parse(&request.payload).ok_or(StanzaCondition::BadRequest)?;
@@ -120,10 +122,12 @@ impl User {
             .into_iter()
             .find(|(name, _)| *name == default)
             .ok_or("its rule is unknown")?;
-        let mut prepared = |jid: &String| {
-            let prepared =
-                Jid::parse(jid).inspect_err(|_| notes.push(format!("the address {jid} is invalid")));
-            prepared.ok().map(|jid| Box::from(jid.as_str()))
+        let mut prepared = |jid: &String| -> Option<Box<str>> {
+            let Ok(parsed) = Jid::parse(jid) else {
+                notes.push(format!("the address {jid} is invalid"));
+                return None;
+            };
+            Some(Box::from(parsed.as_str()))
         };
         let [always, never] = lists.map(|list| list.iter().filter_map(&mut prepared).collect());
         let preferences = ArchivePreferences { v: 1, default, always, never };

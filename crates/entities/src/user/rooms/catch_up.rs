@@ -1,6 +1,6 @@
 //! Gives a client the messages of a room once, and in the order of the room's log. Each message names the one before
 //! it. If that is not the last one that the client got, the message is dropped, and the account asks the room for
-//! everything behind the client's position. The room answers page by page, as fast as the client takes them.
+//! everything after the client's position. The room responds page by page, as fast as the client reads.
 
 use super::occupant_sessions::is_overload_error;
 use super::sync_requests::RoomSyncRequests;
@@ -13,11 +13,11 @@ use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
-/// The id of questions to rooms, by which their errors are recognised.
+/// The id of sync requests to rooms, by which their errors are recognised.
 const SYNC_REQUEST_ID: &str = "stay-question";
 /// Milliseconds of a tick, in which [`RoomSyncRequests`] counts.
 const TICK_INTERVAL: u64 = 1_000;
-/// Ticks over which the questions of all accounts are spread after the loss of a member.
+/// Ticks over which the sync requests of all accounts are spread after the loss of a member.
 const JITTER_TICKS: usize = 4;
 
 impl User {
@@ -28,7 +28,8 @@ impl User {
         }
     }
 
-    /// A member was lost, and may have taken stanzas of rooms with it. `was_previous_owner`: it had this account before.
+    /// A member was lost, and may have taken stanzas of rooms with it. `was_previous_owner`: it had this account
+    /// before.
     pub(crate) fn recheck_occupant_sessions(&mut self, was_previous_owner: bool) {
         let ticks = 2 + self.jid.as_str().bytes().map(usize::from).sum::<usize>() % JITTER_TICKS;
         for resource in &self.resources {
@@ -36,7 +37,7 @@ impl User {
         }
     }
 
-    /// Called after each event. Sends the questions that are due.
+    /// Called after each event. Sends the sync requests that are due.
     pub(super) fn send_due_sync_requests(&mut self, effects: &mut Effects) {
         if self.rooms.sync_requests.is_empty() || self.reattach.is_some() {
             return;
@@ -52,7 +53,10 @@ impl User {
                 None => Self::resend_leave(&request.client, EntityKey::Room(room.clone()), effects),
                 Some(resource) if resource.pending_join(&request.room).is_some() => {}
                 // A stream that waits to be resumed takes messages too, so that they can wake its client.
-                Some(it) if it.has_capacity(limits) || it.session.is_none() && !it.is_behind(limits) => {
+                Some(resource)
+                    if resource.has_capacity(limits)
+                        || resource.session.is_none() && !resource.is_behind(limits) =>
+                {
                     after = session_id.and_then(|session_id| session_id.last);
                 }
                 Some(_) => return false,
@@ -104,7 +108,7 @@ impl User {
             return self.handle_without_session(now, stanza, room, effects);
         };
         match signal {
-            // The client has missed the beginning of its stay. It gets the subject when it has entered again.
+            // The client has missed the start of its occupant session. It gets the subject when it has rejoined.
             None => {
                 let is_groupchat = stanza.message_type() == MessageType::Groupchat;
                 return FilterStep::consumed_if(session_id.last.is_none() && is_groupchat);
@@ -113,14 +117,16 @@ impl User {
             Some(OccupantSignal::Message { .. } | OccupantSignal::LastPosition(_)) => {
                 self.rooms.sync_requests.on_gap(&resource.jid, room)
             }
-            Some(OccupantSignal::Page { session_id: of, after, id, has_more }) if of == session_id.id => {
+            Some(OccupantSignal::Page { session_id: signal_id, after, id, has_more })
+                if signal_id == session_id.id =>
+            {
                 let is_whole = resource.advance_room_cursor(room, after, id);
                 let is_in = resource.occupant_jid(room).is_some() && resource.pending_join(room).is_none();
                 if is_in {
                     self.rooms.sync_requests.on_response(&resource.jid, room, is_whole && !has_more);
                 }
             }
-            Some(OccupantSignal::NotJoined(of)) if of == session_id.id => {
+            Some(OccupantSignal::NotJoined(signal_id)) if signal_id == session_id.id => {
                 self.on_not_joined(now, index, stanza, room, effects)
             }
             Some(_) => {}
@@ -128,7 +134,7 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    /// A room's message with a delay counts as history, and wakes nobody. But one that comes by catching up is new.
+    /// A room's message with a delay counts as history, and wakes nobody. But one that arrives by catching up is new.
     fn wake_if_delayed(&mut self, now: Now, message: &Stanza, effects: &mut Effects) {
         if message.has_child("delay", ns::DELAY) && !self.is_from_blocked(message) {
             let mut live = without_signals(message);
@@ -137,7 +143,7 @@ impl User {
         }
     }
 
-    /// Handles such a message for a client that has no stay in the room, or does not exist.
+    /// Handles a room's message for a client that has no occupant session in the room, or does not exist.
     fn handle_without_session(
         &mut self,
         now: Now,
@@ -156,7 +162,7 @@ impl User {
                 self.emit(now, AccountFact::Undeliverable { message: stanza, room }, effects);
                 self.pass_to_client(now, stanza, effects);
             }
-            // The client entered before a restart, with a version of the server that had no stays.
+            // The client joined before a restart, with a version of the server that had no occupant sessions.
             (OccupantSignal::Message { .. }, Some(true)) => self.pass_to_client(now, stanza, effects),
             (OccupantSignal::Message { .. } | OccupantSignal::LastPosition(Some(_)), None | Some(false)) => {
                 self.rooms.sync_requests.on_gap(&client, room);
@@ -167,7 +173,8 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    /// The room does not know the stay of the client at `index`. Its answer has the elements for a presence that says so.
+    /// Handles a room's response that it does not know the occupant session of the client at `index`. The response has
+    /// the elements for a presence that says so.
     fn on_not_joined(
         &mut self,
         now: Now,
@@ -180,14 +187,16 @@ impl User {
         if let Some(request) = resource.pending_join(room) {
             return self.rejoin(index, request, effects);
         }
-        // Without the elements, this answers a question from the time when the client was entering.
+        // Without the elements, this responds to a request from the time when the client was joining.
         let is_removal = response.has_child("x", ns::MUC_USER);
         match resource.occupant_jid(room) {
             Some(address) if is_removal => {
                 let removal = removal_presence(address, &resource.jid, response);
                 self.pass_to_client(now, &removal, effects);
             }
-            Some(_) if resource.occupant_session(room).is_some_and(|stay| stay.last.is_some()) => return,
+            Some(_) if resource.occupant_session(room).is_some_and(|session| session.last.is_some()) => {
+                return;
+            }
             _ => {}
         }
         self.end_occupant_session(now, index, room, effects);
@@ -195,12 +204,12 @@ impl User {
 }
 
 fn schedule_checks(requests: &mut RoomSyncRequests, resource: &Resource, ticks: u8, wants_changes: bool) {
-    for stay in resource.room_cursors.iter().flat_map(|room_cursors| room_cursors.iter()) {
-        requests.schedule_check(&resource.jid, stay.room, ticks, wants_changes);
+    for cursor in resource.room_cursors.iter().flat_map(|room_cursors| room_cursors.iter()) {
+        requests.schedule_check(&resource.jid, cursor.room, ticks, wants_changes);
     }
 }
 
-/// The presence that tells a client that it is not in a room, with the elements of the room's answer.
+/// The presence that notifies a client that it is not in a room, with the elements of the room's response.
 fn removal_presence(address: &Jid, client: &FullJid, response: &Stanza) -> Stanza {
     let mut removal_presence =
         bare_presence(PresenceType::Unavailable, address.clone()).with_to(client.to_jid());

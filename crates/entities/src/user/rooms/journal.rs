@@ -2,13 +2,13 @@
 //!
 //! Such a room forgets a message once this server has confirmed it. The message goes to its client through memory, like
 //! one of a local room. But if the account's member dies before the session has it, nobody could send it again. So in
-//! a cluster it is also written to the journal of the client's stream, with a number. Behind the message, the session
+//! a cluster it is also written to the journal of the client's stream, with a number. After the message, the session
 //! gets that number in a snapshot. The next owner of the account sends the later messages.
 //!
-//! The presence of other occupants counts as a message here. The list that a client gets on entering does not: if that is
-//! lost, the client enters again.
+//! The presence of other occupants counts as a message here. The list that a client gets on entering does not: if that
+//! is lost, the client enters again.
 //!
-//! A stream that is not managed (XEP-0198) has no journal, since its client has no promise.
+//! A stream that is not managed (XEP-0198) has no journal, since its client has no delivery guarantee.
 
 use crate::lazy_box::ConstEmpty;
 use crate::stanza::xep_0334_hints;
@@ -21,16 +21,16 @@ use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, Now, StreamId};
 use stentor_xmpp::{MessageType, Stanza, StanzaKind};
 
-/// The prefix of the records in the collection `state`, and the switch with the number of a client's last message.
+/// The prefix of the records in the collection `state`, and the property with the number of a client's last message.
 pub(crate) const JOURNAL: &str = "groupchat";
-/// Messages of one stream. Beyond that, the oldest is dropped. If it is needed later, the client is notified that it
-/// is out of its rooms.
+/// The maximum number of messages of one stream. Beyond that, the oldest is dropped. If it is needed later, the client
+/// is notified that it is out of its rooms.
 const MESSAGES_MAX: usize = 2_000;
-/// Their size in bytes.
+/// The maximum total size of one stream's messages, in bytes.
 const BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Messages of all streams of an account. Its user loads all records of `state` at once.
+/// The maximum number of messages of all streams of an account. Its user loads all records of `state` at once.
 const ACCOUNT_MESSAGES_MAX: usize = 10_000;
-/// Acknowledged messages that are removed without waiting for another write.
+/// The number of acknowledged messages at which they are removed without waiting for another write.
 const ACKNOWLEDGED_MAX: usize = 32;
 /// Milliseconds after its last message for which a journal waits for a session that has not attached.
 const UNCLAIMED_TTL: u64 = 3_600_000;
@@ -122,7 +122,10 @@ impl User {
             return;
         }
         let resource = self.addressed_resource(stanza).and_then(|index| self.resources.get_mut(index));
-        let Some((stream, resource)) = resource.and_then(|it| Some((stream_of(it)?, it))) else { return };
+        let Some((stream, resource)) = resource.and_then(|resource| Some((stream_of(resource)?, resource)))
+        else {
+            return;
+        };
         let number = position(resource) + 1;
         let at = now.unix;
         advance(resource, number, effects);
@@ -149,7 +152,8 @@ impl User {
         }
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get(index) else { return };
-            let Some(journal) = stream_of(resource).and_then(|it| self.rooms.journals.0.get(&it)) else {
+            let Some(journal) = stream_of(resource).and_then(|stream| self.rooms.journals.0.get(&stream))
+            else {
                 continue;
             };
             let position = position(resource);
@@ -170,7 +174,7 @@ impl User {
         }
     }
 
-    /// Replays what has to be, and removes messages that nobody needs any more. Called at the end of each event.
+    /// Replays missed messages, and removes messages that nobody needs any more. Called at the end of each event.
     pub(crate) fn maintain_journal(&mut self, now: Now, effects: &mut Effects) {
         if self.rooms.journals.0.is_empty() || self.reattach.is_some() {
             return;
@@ -179,7 +183,7 @@ impl User {
         let is_writing = !effects.writes().is_empty();
         self.rooms.journals.0.retain(|stream, journal| {
             let resource = self.resources.iter().find(|resource| stream_of(resource) == Some(*stream));
-            match resource.and_then(|it| Some((it.session, it.management.as_deref()?))) {
+            match resource.and_then(|resource| Some((resource.session, resource.management.as_deref()?))) {
                 // Nothing is acknowledged. The queue says nothing, since that of a sleeping client is compacted.
                 Some((None, _)) => journal.is_claimed = true,
                 Some((_, management)) => {

@@ -1,21 +1,21 @@
-//! Rooms of this server send a ping to a client after each portion of a long list, to find out when it has arrived
-//! (`room/lists.rs`). The client's user answers the ping when there is room for the next portion. So the client
-//! itself need not answer, and never has more unacknowledged stanzas than its limit allows.
+//! Rooms of this server send a ping to a client after each chunk of a long list, to find out when it has arrived
+//! (`room/lists.rs`). The client's user responds to the ping when there is room for the next chunk. So the client
+//! itself need not respond, and never has more unacknowledged stanzas than its limit allows.
 
 use crate::user::User;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use stentor_engine::Effects;
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
-/// The number of pings that may wait. Further ones are answered at once.
+/// The number of pings that may wait. Further ones get their response at once.
 const PENDING_PINGS_MAX: usize = 256;
 
-/// The pings of rooms that wait until a client has room.
+/// The pings of rooms that wait until a client has capacity.
 #[derive(Debug, Default)]
 pub(super) struct PendingRoomPings(Vec<Stanza>);
 
 impl User {
-    /// Takes a request if it is such a ping to a client that exists.
+    /// Consumes a request if it is a room's pacing ping to a client that exists.
     pub(crate) fn handle_list_ping(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -41,20 +41,20 @@ impl User {
         FilterStep::consumed_if(is_list_ping)
     }
 
-    /// Called after each event. Answers the pings for clients that have room again, and removes those for clients
-    /// that have left. Also sends the account's own questions.
+    /// Called after each event. Responds to the pings for clients that have capacity again, and removes those for
+    /// clients that have left. Also sends the account's own sync requests.
     pub(crate) fn respond_to_room_pings(&mut self, effects: &mut Effects) {
         self.send_due_sync_requests(effects);
         if self.rooms.pings.0.is_empty() {
             return;
         }
-        for query in std::mem::take(&mut self.rooms.pings.0) {
-            let predicate = |name: &str| query.to().and_then(Jid::resource) == Some(name);
+        for ping in std::mem::take(&mut self.rooms.pings.0) {
+            let predicate = |name: &str| ping.to().and_then(Jid::resource) == Some(name);
             match self.resources.iter().find(|resource| predicate(resource.name())) {
                 Some(resource) if resource.has_capacity(&self.hosts.limits) => {
-                    self.route(query.result_reply(None), effects);
+                    self.route(ping.result_reply(None), effects);
                 }
-                Some(_) => self.rooms.pings.0.push(query),
+                Some(_) => self.rooms.pings.0.push(ping),
                 None => {}
             }
         }

@@ -1,4 +1,4 @@
-//! The user's side of rooms (MUC): stays, missed messages, and rooms of other servers.
+//! The user's side of rooms (MUC): occupant sessions, missed messages, and rooms of other servers.
 
 mod catch_up;
 mod journal;
@@ -35,8 +35,8 @@ pub(crate) struct UserRoomState {
     journals: LazyBox<journal::GroupchatJournals>,
     /// Clients in rooms of other servers.
     remote_occupants: LazyBox<RemoteOccupants>,
-    /// Questions to rooms about the stays of clients.
+    /// Requests to rooms about the occupant sessions of clients.
     sync_requests: RoomSyncRequests,
-    /// Questions of rooms to the account's clients.
+    /// Pings of rooms to the account's clients.
     pings: PendingRoomPings,
 }

@@ -1,8 +1,9 @@
-//! The stays of clients in rooms of this server. Each request to enter begins a stay with a new id. The room names that
-//! id in the client's own presence, so the end of an earlier stay is never taken for the end of the current one.
+//! The occupant sessions of clients in rooms of this server. Each join request begins an occupant session with a new
+//! id. The room names that id in the client's own presence, so the end of an earlier session is never taken for the end
+//! of the current one.
 //!
-//! A stay is *entering* while its request is kept in a switch of the resource. It is *leaving* once the client has no
-//! directed presence in the room. In both states the account repeats itself until the room has answered
+//! A session is *joining* while its request is kept in a property of the resource. It is *leaving* once the client has
+//! no directed presence in the room. In both states the account retries until the room has responded
 //! ([`catch_up`](super::catch_up)).
 
 use crate::protocol::occupant_session::{OccupantSignal, without_signals};
@@ -15,18 +16,18 @@ use std::sync::Arc;
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now, OccupantSession};
 use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
 
-/// The prefix of the switches with requests to enter. The room's address follows.
+/// The prefix of the properties with join requests. The room's address follows.
 const JOIN_PROPERTY_PREFIX: &str = "enters ";
-/// Bytes of a request that is kept. The room refuses smaller ones already.
+/// The maximum size in bytes of a join request that is kept. The room's own limit is lower.
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
 
 impl Resource {
-    /// Its stay in this room.
+    /// The resource's occupant session in this room.
     pub(super) fn occupant_session(&self, room: &str) -> Option<OccupantSession<'_>> {
         self.room_cursors.as_ref()?.get(room)
     }
 
-    /// Moves its stay in this room from one position to the next. Returns false if it is not at `after`.
+    /// Moves the resource's cursor in this room from one position to the next. Returns false if it is not at `after`.
     pub(super) fn advance_room_cursor(&mut self, room: &str, after: &str, to: &str) -> bool {
         self.room_cursors.as_mut().is_some_and(|room_cursors| room_cursors.advance(room, after, to))
     }
@@ -37,12 +38,12 @@ impl Resource {
         }
     }
 
-    /// Its address in this room. `None` if it has left.
+    /// The resource's address in this room. `None` if it has left.
     pub(crate) fn occupant_jid(&self, room: &str) -> Option<&Jid> {
         self.directed.as_ref()?.iter().find(|to| to.bare() == room)
     }
 
-    /// Its request to enter this room, if that has no answer yet.
+    /// The resource's request to join this room, if that has no response yet.
     pub(super) fn pending_join(&self, room: &str) -> Option<Stanza> {
         Stanza::parse(self.properties.get(&format!("{JOIN_PROPERTY_PREFIX}{room}"))?).ok()
     }
@@ -71,8 +72,8 @@ impl User {
         address.local().is_some() && self.hosts.is_room_service(address.domain())
     }
 
-    /// The client at `index` sends directed presence. If that goes to a room, it begins, changes or ends a stay, and gets
-    /// the id of the stay.
+    /// Handles directed presence of the client at `index`. If it goes to a room, it begins, changes or ends an occupant
+    /// session, and is tagged with the id of that session.
     pub(crate) fn tag_occupant_session(
         &mut self,
         now: Now,
@@ -101,9 +102,9 @@ impl User {
             // The room refuses it.
         } else if stanza.has_child("x", ns::MUC) {
             self.begin_occupant_session(index, stanza, effects);
-        } else if let Some(id) = resource.occupant_session(room).map(|stay| stay.id) {
+        } else if let Some(id) = resource.occupant_session(room).map(|session| session.id) {
             if let Some(join) = resource.pending_join(room).and_then(|request| request.child("x", ns::MUC)) {
-                // If the request has to be repeated, it shows the client as it is now.
+                // If the request has to be retried, it shows the client as it is now.
                 let mut request = stanza.clone();
                 request.push(&join);
                 resource.set_pending_join(room, Some(&request));
@@ -128,7 +129,8 @@ impl User {
         OccupantSignal::Session(id).add_to(request);
     }
 
-    /// The request of the client at `index` was lost, or the room's answer was. Repeats it, for a new stay.
+    /// Retries the join request of the client at `index` with a new occupant session, since the request or the room's
+    /// response was lost.
     pub(super) fn rejoin(&mut self, index: usize, mut request: Stanza, effects: &mut Effects) {
         self.begin_occupant_session(index, &mut request, effects);
         self.relay_or_reject(index, request, effects);
@@ -137,20 +139,20 @@ impl User {
     /// The client at `index` becomes unavailable, and so leaves all its rooms.
     pub(crate) fn leave_local_rooms(&mut self, index: usize) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let stays = resource.room_cursors.iter().flat_map(|room_cursors| room_cursors.iter());
-        for room in stays.map(|stay| stay.room.to_owned()).collect::<Vec<_>>() {
+        let sessions = resource.room_cursors.iter().flat_map(|room_cursors| room_cursors.iter());
+        for room in sessions.map(|session| session.room.to_owned()).collect::<Vec<_>>() {
             resource.set_pending_join(&room, None);
             self.rooms.sync_requests.await_response(&resource.jid, &room);
         }
     }
 
-    /// Tells a room once more that a client has left.
+    /// Notifies a room again that a client has left.
     pub(super) fn resend_leave(client: &FullJid, room: EntityKey, effects: &mut Effects) {
         let leave = bare_presence(PresenceType::Unavailable, client.to_jid()).with_to(room.jid());
         effects.send(room, EntityEvent::Relay(leave));
     }
 
-    /// Forgets the stay of the client at `index` in this room.
+    /// Forgets the occupant session of the client at `index` in this room.
     pub(super) fn end_occupant_session(&mut self, now: Now, index: usize, room: &str, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         if let Some(room_cursors) = &mut resource.room_cursors {
@@ -162,7 +164,7 @@ impl User {
         self.sync_room_cursors(now, index, is_moved, effects);
     }
 
-    /// Hands changed stays to the session. `is_moved`: an address in a room has changed too.
+    /// Sends changed room cursors to the client's session. `is_moved`: an address in a room has changed too.
     fn sync_room_cursors(&mut self, now: Now, index: usize, is_moved: bool, effects: &mut Effects) {
         if let Some(resource) = self.resources.get(index) {
             resource.send_snapshot(effects);
@@ -172,13 +174,13 @@ impl User {
         }
     }
 
-    /// True if this address is in a room in which the client at `index` has a stay.
+    /// True if this address is in a room in which the client at `index` has an occupant session.
     fn has_occupant_session(&self, index: usize, address: &Jid) -> bool {
         self.resources.get(index).is_some_and(|resource| resource.occupant_session(address.bare()).is_some())
     }
 
-    /// Takes the stanzas of a room that concern a client's stay. Those that the client is to get pass through all steps
-    /// again, without their [`OccupantSignal`].
+    /// Consumes the stanzas of a room that concern a client's occupant session. The ones that the client is to get pass
+    /// through all steps again, without their [`OccupantSignal`].
     pub(crate) fn handle_occupant_signal(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -209,7 +211,7 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    /// Takes a room's probe, and an error that does not come from the room itself.
+    /// Handles a room's probe, and an error that does not come from the room itself.
     fn handle_room_presence(
         &mut self,
         now: Now,
@@ -222,29 +224,30 @@ impl User {
         }
         let index = self.addressed_resource(stanza);
         let resource = index.and_then(|index| self.resources.get(index));
-        let Some((index, resource)) = index.zip(resource.filter(|it| it.occupant_session(room).is_some()))
+        let Some((index, resource)) =
+            index.zip(resource.filter(|resource| resource.occupant_session(room).is_some()))
         else {
             return FilterStep::Continue;
         };
         let is_leaving = resource.occupant_jid(room).is_none();
         match stanza.presence_type() {
             PresenceType::Probe if !is_leaving => {
-                let mut answer = bare_presence(PresenceType::Available, resource.jid.to_jid());
-                answer.set_to(stanza.from().cloned());
-                answer.set_id(stanza.id());
-                self.route(answer, effects);
+                let mut response = bare_presence(PresenceType::Available, resource.jid.to_jid());
+                response.set_to(stanza.from().cloned());
+                response.set_id(stanza.id());
+                self.route(response, effects);
                 FilterStep::CONSUMED
             }
             PresenceType::Error if is_leaving || resource.pending_join(room).is_some() => {
-                let has_no_room = is_overload_error(stanza);
-                if has_no_room {
+                let is_overloaded = is_overload_error(stanza);
+                if is_overloaded {
                     self.rooms.sync_requests.retry_soon(&resource.jid, room);
                 } else if is_leaving
-                    || resource.occupant_session(room).is_some_and(|stay| stay.last.is_none())
+                    || resource.occupant_session(room).is_some_and(|session| session.last.is_none())
                 {
                     self.end_occupant_session(now, index, room, effects);
                 }
-                FilterStep::consumed_if(has_no_room)
+                FilterStep::consumed_if(is_overloaded)
             }
             // One of several attempts was refused, and another one has succeeded.
             _ => FilterStep::consumed_if(is_overload_error(stanza) && stanza.has_child("x", ns::MUC)),
@@ -263,7 +266,7 @@ impl User {
         let Some((resource, from)) = self.resources.get_mut(index).zip(stanza.from()) else { return };
         let room = from.bare();
         let is_leaving = resource.occupant_jid(room).is_none();
-        let is_entering = resource.pending_join(room).is_some();
+        let is_joining = resource.pending_join(room).is_some();
         let Some(session_id) = resource.occupant_session(room) else { return };
         let current = session_id.id;
         let has_begun = session_id.last.is_some();
@@ -278,12 +281,12 @@ impl User {
                     self.rooms.sync_requests.forget(resource.jid.as_str(), room);
                 }
             }
-            OccupantSignal::Rejection { session_id: id, retained } if id == current && is_entering => {
-                let Some(retained) = retained.filter(|_| has_begun) else {
+            OccupantSignal::Rejection { session_id: id, retained } if id == current && is_joining => {
+                let (true, Some(retained)) = (has_begun, retained) else {
                     let client = resource.jid.clone();
                     self.end_occupant_session(now, index, room, effects);
                     if retained.is_some() {
-                        // The room has missed the end of an earlier stay.
+                        // The room has missed the end of an earlier occupant session.
                         self.rooms.sync_requests.await_response(&client, room);
                     }
                     return self.pass_to_client(now, stanza, effects);
@@ -291,15 +294,15 @@ impl User {
                 resource.room_cursors.get_or_insert_default().begin(room, retained);
                 resource.set_pending_join(room, None);
             }
-            // The client has missed the beginning of its stay, and enters again.
-            OccupantSignal::Session(id) if !has_begun && id == current && is_entering => return,
+            // The client has missed the start of its occupant session, and joins again.
+            OccupantSignal::Session(id) if !has_begun && id == current && is_joining => return,
             OccupantSignal::Session(id) if is_gone && !is_nick_change(stanza) => {
                 if id == current || is_leaving {
                     self.pass_to_client(now, stanza, effects);
                     return self.end_occupant_session(now, index, room, effects);
                 }
-                // The stay before the one that the client has asked for is over.
-                if is_entering {
+                // The occupant session before the one that the client has requested is over.
+                if is_joining {
                     resource.set_room_cursor(room, None);
                 }
             }

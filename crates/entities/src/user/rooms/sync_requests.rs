@@ -1,24 +1,24 @@
-//! The questions that an account has for rooms, and when each is sent. A question is repeated until it has an answer.
+//! An account's sync requests to rooms, and when each is sent. A request is retried until it has a response.
 
 use crate::lazy_box::{ConstEmpty, LazyBox};
 use stentor_xmpp::FullJid;
 
-/// Ticks for which the answer to a request or a question is awaited at first. The pause doubles with each repeat.
+/// Ticks for which the response to a join, a leave or a sync request is awaited at first. Doubles with each retry.
 const RETRY_TICKS_INITIAL: u8 = 3;
 const RETRY_TICKS_MAX: u8 = 12;
-/// Questions of one account. Without room, a client finds its gap at the room's next message.
+/// The maximum number of sync requests of one account. Beyond it, a client finds its gap at the room's next message.
 const REQUESTS_MAX: usize = 10_000;
 
-/// A question about the stay of one client in one room.
+/// A request about the occupant session of one client in one room.
 #[derive(Debug)]
 pub(super) struct RoomSyncRequest {
     pub client: FullJid,
     pub room: Box<str>,
     /// The client may have missed presence too.
     pub wants_changes: bool,
-    /// A message that did not fit has arrived since the question was sent. It may have overtaken the answer.
+    /// An out-of-order message has arrived since the request was sent. It may have overtaken the response.
     is_outdated: bool,
-    /// Ticks until it is sent. At zero, it is sent as soon as the client can take the answer.
+    /// Ticks until it is sent. At zero, it is sent as soon as the client has capacity for the response.
     ticks: u8,
     retry_ticks: u8,
 }
@@ -37,7 +37,7 @@ impl ConstEmpty for RoomSyncState {
 pub(super) struct RoomSyncRequests(LazyBox<RoomSyncState>);
 
 impl RoomSyncRequests {
-    /// True if no question is open.
+    /// True if no request is pending.
     pub(super) fn is_empty(&self) -> bool {
         self.0.requests.is_empty()
     }
@@ -46,7 +46,7 @@ impl RoomSyncRequests {
         self.0.requests.iter().position(|request| *request.room == *room && request.client.as_str() == client)
     }
 
-    /// The open question. A new one is sent after so many ticks.
+    /// The pending request for this client and room. A new one is sent after `ticks`.
     fn get_or_insert(&mut self, client: &FullJid, room: &str, ticks: u8) -> Option<&mut RoomSyncRequest> {
         let index = self.find(client.as_str(), room).unwrap_or(self.0.requests.len());
         if index == self.0.requests.len() && index < REQUESTS_MAX {
@@ -65,7 +65,7 @@ impl RoomSyncRequests {
         self.0.requests.get_mut(index)
     }
 
-    /// The client has asked to enter or to leave. The room is asked if its answer does not come.
+    /// The client has asked to join or to leave. A sync request follows if the room's response is not received.
     pub(super) fn await_response(&mut self, client: &FullJid, room: &str) {
         if let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL) {
             request.ticks = RETRY_TICKS_INITIAL;
@@ -73,7 +73,7 @@ impl RoomSyncRequests {
         }
     }
 
-    /// A request or a question was refused, so it is repeated at the next tick.
+    /// A join, a leave or a sync request was refused, so it is retried at the next tick.
     pub(super) fn retry_soon(&mut self, client: &FullJid, room: &str) {
         if let Some(request) = self.get_or_insert(client, room, 1) {
             request.ticks = request.ticks.min(1);
@@ -87,7 +87,7 @@ impl RoomSyncRequests {
         }
     }
 
-    /// The client may have missed anything. The room is asked after at most so many ticks.
+    /// The client may have missed anything. A sync request is sent after at most `ticks`.
     pub(super) fn schedule_check(&mut self, client: &FullJid, room: &str, ticks: u8, wants_changes: bool) {
         if let Some(request) = self.get_or_insert(client, room, ticks) {
             request.ticks = request.ticks.min(ticks);
@@ -96,7 +96,7 @@ impl RoomSyncRequests {
         }
     }
 
-    /// The room has answered. Unless the client has everything now, the next question is due.
+    /// The room has responded. Unless the client has everything now, the next request is due.
     pub(super) fn on_response(&mut self, client: &FullJid, room: &str, has_all: bool) {
         match self.get_or_insert(client, room, 0) {
             Some(request) if !has_all || request.is_outdated => {
@@ -108,14 +108,14 @@ impl RoomSyncRequests {
         }
     }
 
-    /// Nothing is left to ask.
+    /// Removes the pending request for this client and room.
     pub(super) fn forget(&mut self, client: &str, room: &str) {
         if let Some(index) = self.find(client, room) {
             self.0.requests.swap_remove(index);
         }
     }
 
-    /// Calls `send` for each question that is due. It returns whether it has sent the question.
+    /// Calls `send` for each request that is due. `send` returns whether it has sent the request.
     pub(super) fn send_due(&mut self, mut send: impl FnMut(&RoomSyncRequest) -> bool) {
         for request in self.0.requests.iter_mut().filter(|request| request.ticks == 0) {
             if send(request) {
@@ -132,10 +132,11 @@ impl RoomSyncRequests {
             && !std::mem::replace(&mut self.0.is_timer_set, true)
     }
 
-    /// The timer has run out.
+    /// Called when the timer fires. Counts down the ticks of all requests.
     pub(super) fn tick(&mut self) {
         if self.is_empty() {
-            return *self = Self::default();
+            *self = Self::default();
+            return;
         }
         self.0.is_timer_set = false;
         for request in self.0.requests.iter_mut() {

@@ -1,6 +1,6 @@
 //! XEP-0410 MUC Self-Ping (Schrödinger's Chat), version 1.1.0, on behalf of clients: it checks whether they are still
-//! in the rooms of other servers. The server asks a room after the connection to its server broke, and after a long
-//! silence. If a client is not in the room any more, the server repeats the client's request to enter, and the client
+//! in the rooms of other servers. The server pings a room after the connection to its server broke, and after a long
+//! silence. If a client is not in the room any more, the server resends the client's join request, and the client
 //! gets the messages that it missed. It is notified only if the room refuses the request. Rooms of this server check
 //! their occupants themselves.
 
@@ -27,9 +27,7 @@ use stentor_xmpp::{FullJid, IqType, Jid, PresenceType, Stanza, StanzaCondition, 
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     records: &[(leaving::RECORD, |user, record| user.rooms.remote_occupants.recover_leaving(record))],
-    is_idle: |user| {
-        user.rooms.remote_occupants.pending_leaves.iter().all(|pending_leaves| pending_leaves.due().is_none())
-    },
+    is_idle: |user| user.rooms.remote_occupants.pending_leaves.iter().all(|leave| leave.due().is_none()),
     on_timer: |user, now, timer, effects| {
         if timer == UserTimer::SelfPing {
             user.send_self_pings(now, effects);
@@ -38,20 +36,21 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0410", "MUC Self-Ping (Schrödinger's Chat)", "1.1.0")
 };
 
-/// The prefix of the switches that remember a client's rooms. The address in the room follows. The value is the
+/// The prefix of the properties that remember a client's rooms. The address in the room follows. The value is the
 /// password with which the client entered.
 const ROOM_PROPERTY_PREFIX: &str = "room ";
-/// The same for rooms that have not answered the client's request to enter.
+/// The prefix of the properties for rooms that have not responded to the client's join request. The address in the
+/// room follows.
 const JOINING_PROPERTY_PREFIX: &str = "entering ";
 /// The prefix of the ids of stanzas that the server itself sends to rooms.
 const ID_PREFIX: &str = "still-in-";
-/// Milliseconds of silence after which the room is asked (3.1).
+/// Milliseconds of silence after which the room is pinged (3.1).
 const SELF_PING_INTERVAL: u64 = 15 * 60_000;
-/// Milliseconds after which an unanswered question is repeated.
+/// Milliseconds after which a ping without a response is retried.
 const PING_RETRY_INTERVAL: u64 = 60_000;
-/// Milliseconds between the loss of a connection and the question. The other server may be restarting.
+/// Milliseconds between the loss of a connection and the ping. The other server may be restarting.
 const RECONNECT_PING_DELAY: u64 = 10_000;
-/// Rooms of one account that are checked.
+/// The maximum number of rooms of one account that are checked.
 const REMOTE_OCCUPANTS_MAX: usize = 1_000;
 
 impl User {
@@ -66,7 +65,10 @@ impl User {
     ) {
         let Some(address) = presence.to().and_then(Jid::to_full) else { return };
         let is_remote = matches!(self.hosts.entity_of(&address.to_jid()), Some(EntityKey::Domain(_)));
-        let Some(resource) = self.resources.get_mut(index).filter(|_| is_remote) else { return };
+        if !is_remote {
+            return;
+        }
+        let Some(resource) = self.resources.get_mut(index) else { return };
         let password = match presence.child("x", ns::MUC) {
             Some(x) => {
                 resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{address}"), Some(""));
@@ -77,7 +79,7 @@ impl User {
                 let of_room = |(name, _): &(&str, &str)| {
                     let address =
                         name.strip_prefix(ROOM_PROPERTY_PREFIX).and_then(|address| address.split_once('/'));
-                    address.is_some_and(|(of, _)| of == room.as_str())
+                    address.is_some_and(|(bare, _)| bare == room.as_str())
                 };
                 let Some((_, password)) = resource.properties.iter().find(of_room) else { return };
                 password.to_owned()
@@ -96,12 +98,12 @@ impl User {
         }
     }
 
-    /// Starts to check every client that is in such a room, according to its switches.
+    /// Starts to check every client that is in a remote room, according to its properties.
     pub(crate) fn restore_remote_occupants(&mut self, now: Now, is_joined: bool, effects: &mut Effects) {
         for resource in &self.resources {
             for (name, _) in resource.properties.iter() {
                 let Some(address) =
-                    name.strip_prefix(ROOM_PROPERTY_PREFIX).and_then(|of| FullJid::parse(of).ok())
+                    name.strip_prefix(ROOM_PROPERTY_PREFIX).and_then(|text| FullJid::parse(text).ok())
                 else {
                     continue;
                 };
@@ -119,11 +121,10 @@ impl User {
         at: Option<&Jid>,
         effects: &mut Effects,
     ) {
-        let Some(resource) =
-            self.resources.get_mut(index).filter(|_| !self.rooms.remote_occupants.is_empty())
-        else {
+        if self.rooms.remote_occupants.is_empty() {
             return;
-        };
+        }
+        let Some(resource) = self.resources.get_mut(index) else { return };
         let is_left = |occupant: &RemoteOccupant| {
             occupant.client == resource.jid
                 && at.is_none_or(|left| left.as_str() == occupant.address.as_str())
@@ -161,7 +162,7 @@ impl User {
         }
     }
 
-    /// Notes a stanza that may come from such a room, and takes those that are only for the server.
+    /// Notes a stanza that may come from a remote room, and consumes the ones that are only for the server.
     pub(crate) fn watch_remote_rooms(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -170,9 +171,10 @@ impl User {
         let ReceivedStanza { now, stanza, .. } = received;
         self.on_reflection(now, stanza, effects);
         self.on_leave_presence(stanza);
-        let Some(from) = stanza.from().filter(|_| !self.rooms.remote_occupants.is_empty()) else {
+        if self.rooms.remote_occupants.is_empty() {
             return FilterStep::Continue;
-        };
+        }
+        let Some(from) = stanza.from() else { return FilterStep::Continue };
         if stanza.kind() == StanzaKind::Message && ConnectionLossNotice::is_in(stanza) {
             self.recheck_remote_rooms(now, Some(from.domain()), effects);
             return FilterStep::CONSUMED;
@@ -215,13 +217,13 @@ impl User {
     /// True for the presence of another occupant, in a room that has let the recipient in.
     pub(super) fn changes_occupants(&self, presence: &Stanza) -> bool {
         let Some((from, to)) = presence.from().zip(presence.to()) else { return false };
-        let is_of = |occupant: &&RemoteOccupant| {
+        let is_match = |occupant: &&RemoteOccupant| {
             occupant.client.as_str() == to.as_str() && occupant.address.bare() == from.bare()
         };
-        let mut remote_occupants = self.rooms.remote_occupants.occupants.iter().filter(is_of).peekable();
+        let mut remote_occupants = self.rooms.remote_occupants.occupants.iter().filter(is_match).peekable();
         let is_anothers = |occupant: &RemoteOccupant| {
             occupant.address.as_str() != from.as_str()
-                && !self.resources.iter().any(|it| occupant.is_joining(it))
+                && !self.resources.iter().any(|resource| occupant.is_joining(resource))
         };
         matches!(presence.presence_type(), PresenceType::Available | PresenceType::Unavailable)
             && remote_occupants.peek().is_some()
@@ -237,23 +239,27 @@ impl User {
         effects: &mut Effects,
     ) -> bool {
         self.on_leave_echo(now, occupant_index, stanza, effects);
-        let Some(seat) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return false };
+        let Some(occupant) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else {
+            return false;
+        };
         match stanza.presence_type() {
-            // The room answers in order. So this ends an earlier stay, and the answer to the request follows.
-            PresenceType::Unavailable if self.resources.iter().any(|it| seat.is_joining(it)) => {
+            // The room responds in order. So this ends an earlier occupant session, and the join response follows.
+            PresenceType::Unavailable
+                if self.resources.iter().any(|resource| occupant.is_joining(resource)) =>
+            {
                 self.deliver_to_addressed(stanza.clone(), effects);
                 return true;
             }
             PresenceType::Unavailable => self.leave_remote_at(now, occupant_index, effects),
-            PresenceType::Error if seat.is_joined && is_unreachable(stanza) => {
+            PresenceType::Error if occupant.is_joined && is_unreachable(stanza) => {
                 // The client is not notified of an outage, since the server brings it back into the room.
-                seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+                occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
                 self.schedule_self_pings(now, effects);
                 return true;
             }
             PresenceType::Error => {
-                let client = seat.client.clone();
-                let address = seat.address.clone();
+                let client = occupant.client.clone();
+                let address = occupant.address.clone();
                 self.leave_remote_at(now, occupant_index, effects);
                 if is_ours(stanza) {
                     // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
@@ -263,11 +269,11 @@ impl User {
             }
             _ => {
                 // XEP-0045 7.1: a client's own presence comes last, after that of all other occupants.
-                seat.is_joined = true;
-                seat.next_ping = now.monotonic + SELF_PING_INTERVAL;
-                let client = seat.client.clone();
-                let unseen = std::mem::take(&mut seat.unseen);
-                let room = seat.address.to_bare();
+                occupant.is_joined = true;
+                occupant.next_ping = now.monotonic + SELF_PING_INTERVAL;
+                let client = occupant.client.clone();
+                let unseen = std::mem::take(&mut occupant.unseen);
+                let room = occupant.address.to_bare();
                 // These occupants left while the room could not be reached.
                 let gone = unseen.iter().filter_map(|nick| room.with_resource(nick).ok());
                 for address in gone {
@@ -279,24 +285,24 @@ impl User {
         false
     }
 
-    /// The client at this place waits no longer for the answer to its request to enter. Returns whether it did.
+    /// Ends this occupant's wait for the response to its join request. Returns whether it was waiting.
     fn end_joining(&mut self, occupant_index: usize, effects: &mut Effects) -> bool {
-        let Some(seat) = self.rooms.remote_occupants.occupants.get(occupant_index) else { return false };
-        let Some(resource) = self.resources.iter_mut().find(|it| seat.is_joining(it)) else {
+        let Some(occupant) = self.rooms.remote_occupants.occupants.get(occupant_index) else { return false };
+        let Some(resource) = self.resources.iter_mut().find(|resource| occupant.is_joining(resource)) else {
             return false;
         };
-        resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", seat.address), None);
+        resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", occupant.address), None);
         resource.send_snapshot(effects);
         true
     }
 
-    /// A connection to this domain has broken, or any connection may have. Its rooms are asked soon.
+    /// A connection to this domain has broken, or any connection may have. Its rooms are pinged soon.
     pub(crate) fn recheck_remote_rooms(&mut self, now: Now, domain: Option<&str>, effects: &mut Effects) {
         if !self.rooms.remote_occupants.is_empty() {
-            let is_of = |occupant: &&mut RemoteOccupant| {
+            let is_match = |occupant: &&mut RemoteOccupant| {
                 domain.is_none_or(|domain| occupant.address.domain() == domain)
             };
-            let remote_occupants = self.rooms.remote_occupants.occupants.iter_mut().filter(is_of);
+            let remote_occupants = self.rooms.remote_occupants.occupants.iter_mut().filter(is_match);
             for occupant in remote_occupants {
                 occupant.next_ping = now.monotonic + RECONNECT_PING_DELAY;
             }
@@ -304,7 +310,7 @@ impl User {
         }
     }
 
-    /// Takes a client out of all these rooms, because it has missed messages. It can enter again, and fetch them.
+    /// Takes a client out of all remote rooms, because it has missed messages. It can join again, and fetch them.
     pub(super) fn leave_remote_rooms(&mut self, now: Now, index: usize, effects: &mut Effects) {
         let Some(client) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return };
         let remote_occupants = self
@@ -313,9 +319,10 @@ impl User {
             .occupants
             .iter()
             .enumerate()
-            .filter(|(_, seat)| seat.client == client);
-        let remote_occupants: Vec<(usize, FullJid)> =
-            remote_occupants.map(|(occupant_index, seat)| (occupant_index, seat.address.clone())).collect();
+            .filter(|(_, occupant)| occupant.client == client);
+        let remote_occupants: Vec<(usize, FullJid)> = remote_occupants
+            .map(|(occupant_index, occupant)| (occupant_index, occupant.address.clone()))
+            .collect();
         for (occupant_index, address) in remote_occupants.into_iter().rev() {
             let presence = bare_presence(PresenceType::Unavailable, client.to_jid());
             self.route(presence.with_to(address.to_jid()), effects);
@@ -333,11 +340,11 @@ impl User {
         effects: &mut Effects,
     ) {
         let x = with_codes(absent(), codes);
-        let told = bare_presence(PresenceType::Unavailable, address.to_jid()).with_to(client.to_jid());
-        self.deliver_to_addressed(told.with(&x.build()), effects);
+        let presence = bare_presence(PresenceType::Unavailable, address.to_jid()).with_to(client.to_jid());
+        self.deliver_to_addressed(presence.with(&x.build()), effects);
     }
 
-    /// 3.2: handles the answer to a ping.
+    /// 3.2: handles the response to a ping.
     fn on_self_ping_response(
         &mut self,
         now: Now,
@@ -345,20 +352,20 @@ impl User {
         response: &Stanza,
         effects: &mut Effects,
     ) {
-        let Some(seat) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
-        let condition = condition_of(response).filter(|_| response.iq_type() == IqType::Error);
+        let Some(occupant) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
+        let condition = if response.iq_type() == IqType::Error { condition_of(response) } else { None };
         match condition {
             None | Some(StanzaCondition::ServiceUnavailable | StanzaCondition::FeatureNotImplemented) => {
-                seat.next_ping = now.monotonic + SELF_PING_INTERVAL;
+                occupant.next_ping = now.monotonic + SELF_PING_INTERVAL;
                 if self.end_joining(occupant_index, effects) {
-                    // The room has let the client in, but its answer was lost.
+                    // The room has let the client in, but its response was lost.
                     self.rejoin_remote(now, occupant_index, effects);
                 }
             }
             Some(condition)
                 if condition == StanzaCondition::ResourceConstraint || is_unreachable(response) =>
             {
-                seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+                occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
             }
             // This includes `item-not-found`. This server knows of changed nicknames, so the room does not exist any
             // more, for example after a restart.
@@ -367,42 +374,48 @@ impl User {
         self.schedule_self_pings(now, effects);
     }
 
-    /// Repeats a client's request to enter. The room sends the messages since it was last heard.
+    /// Resends a client's join request. The room sends the messages since the last stanza that was received from it.
     fn rejoin_remote(&mut self, now: Now, occupant_index: usize, effects: &mut Effects) {
-        let Some(seat) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
-        let Some(resource) = self.resources.iter().find(|resource| resource.jid == seat.client) else {
+        let Some(occupant) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
+        let Some(resource) = self.resources.iter().find(|resource| resource.jid == occupant.client) else {
             return;
         };
-        seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
-        seat.unseen.append(&mut seat.others);
+        occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+        occupant.unseen.append(&mut occupant.others);
         let shown = resource.presence.as_ref().map(|presence| presence.stanza.clone());
         let mut presence =
-            shown.unwrap_or_else(|| bare_presence(PresenceType::Available, seat.client.to_jid()));
+            shown.unwrap_or_else(|| bare_presence(PresenceType::Available, occupant.client.to_jid()));
         let mut x = ElementBuilder::new("x", ns::MUC);
-        let password =
-            resource.properties.get(&format!("{ROOM_PROPERTY_PREFIX}{}", seat.address)).unwrap_or_default();
+        let password = resource
+            .properties
+            .get(&format!("{ROOM_PROPERTY_PREFIX}{}", occupant.address))
+            .unwrap_or_default();
         if !password.is_empty() {
             x = x.open("password", ns::MUC).text(password).close();
         }
-        x = x.open("history", ns::MUC).attr("since", timestamp(seat.last_received)).close();
+        x = x.open("history", ns::MUC).attr("since", timestamp(occupant.last_received)).close();
         presence.remove(|child| child.is("x", ns::MUC));
         presence.push(&x.build());
-        presence.set_to(Some(seat.address.to_jid()));
+        presence.set_to(Some(occupant.address.to_jid()));
         presence.set_id(Some(&format!("{ID_PREFIX}{}", now.monotonic)));
         self.route(presence, effects);
     }
 
-    /// Asks the rooms that have been silent for too long.
+    /// Pings the rooms that have been silent for too long.
     pub(super) fn send_self_pings(&mut self, now: Now, effects: &mut Effects) {
         self.rooms.remote_occupants.due = None;
         let mut pings = Vec::new();
-        for seat in
-            self.rooms.remote_occupants.occupants.iter_mut().filter(|seat| seat.next_ping <= now.monotonic)
+        for occupant in self
+            .rooms
+            .remote_occupants
+            .occupants
+            .iter_mut()
+            .filter(|occupant| occupant.next_ping <= now.monotonic)
         {
-            seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+            occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
             let mut ping =
-                Stanza::iq(IqType::Get, &format!("{ID_PREFIX}{}", now.monotonic)).with_from(&seat.client);
-            ping.set_to(Some(seat.address.to_jid()));
+                Stanza::iq(IqType::Get, &format!("{ID_PREFIX}{}", now.monotonic)).with_from(&occupant.client);
+            ping.set_to(Some(occupant.address.to_jid()));
             ping.push(&ElementBuilder::new("ping", ns::PING).build());
             pings.push(ping);
         }
@@ -414,7 +427,7 @@ impl User {
     }
 
     fn schedule_self_pings(&mut self, now: Now, effects: &mut Effects) {
-        let next = self.rooms.remote_occupants.occupants.iter().map(|seat| seat.next_ping);
+        let next = self.rooms.remote_occupants.occupants.iter().map(|occupant| occupant.next_ping);
         let next =
             next.chain(self.rooms.remote_occupants.pending_leaves.iter().filter_map(PendingLeave::due)).min();
         if let Some(next) = next.filter(|next| self.rooms.remote_occupants.due.is_none_or(|due| *next < due))
@@ -436,7 +449,7 @@ fn is_unreachable(stanza: &Stanza) -> bool {
     )
 }
 
-/// True for the answer to a stanza that the account has sent for its client.
+/// True for the response to a stanza that the account has sent for its client.
 fn is_ours(stanza: &Stanza) -> bool {
     stanza.id().is_some_and(|id| id.starts_with(ID_PREFIX))
 }

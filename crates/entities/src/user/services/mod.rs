@@ -1,4 +1,4 @@
-//! Requests that the server answers without state of its own, such as service discovery and pings.
+//! Requests that the server handles without state of its own, such as service discovery and pings.
 
 mod on_behalf;
 mod xep_0030_disco;

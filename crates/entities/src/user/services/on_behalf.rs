@@ -1,4 +1,5 @@
-//! Requests that an operator or a backend sends in the name of an account or a host. They get the answer that a client would get.
+//! Requests that an operator or a backend sends in the name of an account or a host. They get the response that a
+//! client would get.
 
 use crate::user::User;
 use crate::user::feature::{IqTarget, StanzaDirection};
@@ -8,7 +9,7 @@ use stentor_engine::{CommandReply, Effects, EntityEvent, Now, RequestId};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
 
 impl User {
-    /// Answers the request, or sends it on.
+    /// Handles the request here, or forwards it to its recipient.
     pub(crate) fn request_on_behalf(
         &mut self,
         now: Now,
@@ -24,9 +25,10 @@ impl User {
         request.set_to(Some(to.clone()));
         let is_own = to.as_str() == self.jid.as_str();
         // A disabled account's data can still be changed, but it sends nothing.
-        let stopped = self.status().check_active().err().filter(|_| !is_own && self.jid.local().is_some());
+        let stopped =
+            if !is_own && self.jid.local().is_some() { self.status().check_active().err() } else { None };
         let refusal =
-            stopped.map(|it| StanzaError::new(StanzaCondition::NotAllowed).with_text(it.to_string()));
+            stopped.map(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()));
         let refusal = refusal.or(protocol::strip(&mut request).err().map(Into::into));
         let refusal = match (
             refusal.or_else(|| self.check_guards(StanzaDirection::Sent, &request)),

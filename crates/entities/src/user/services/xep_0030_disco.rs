@@ -29,7 +29,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 impl User {
     /// Some programs look for an administrator's commands at the administrator's own address.
     fn own_info(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
-        let node = request.payload.attribute("node").filter(|_| self.has_role);
+        let node = if self.has_role { request.payload.attribute("node") } else { None };
         let about = node.and_then(|node| commands::disco_info(self, request, node, effects));
         about.unwrap_or_else(|| self.account_info(request, effects))
     }
@@ -42,7 +42,7 @@ impl User {
         }
     }
 
-    /// The identity and features of the account. A stranger gets the same answer as for an account that does not
+    /// The identity and features of the account. A non-contact gets the same response as for an account that does not
     /// exist (XEP-0030 8).
     fn account_info(&mut self, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
         // XEP-0175 3: everybody may know that a guest is one.
@@ -62,8 +62,10 @@ impl User {
             identities.map(|(category, kind)| DiscoIdentity { category, kind, lang: "", name: "" });
         let identities = identities.collect();
         let features = of_host.iter().flat_map(|feature| feature.account_features).copied();
-        let features =
-            features.map(|it| it as &str).chain(self.hosts.script_namespaces(self.jid.domain())).collect();
+        let features = features
+            .map(|feature| feature as &str)
+            .chain(self.hosts.script_namespaces(self.jid.domain()))
+            .collect();
         info(request, DiscoInfo { identities, features, forms: Vec::new() }, None)
     }
 
@@ -93,7 +95,7 @@ impl User {
         }
         let host = self.hosts.get(request.to_domain).ok_or(StanzaCondition::ItemNotFound)?;
         let is_delegated = |feature: &ProtocolFeature| self.hosts.has_delegated(request.to_domain, feature);
-        // The stream features have no hash if the features of components belong to the answer.
+        // The stream features have no hash if the features of components belong to the response.
         let has_hash = self.hosts.delegations_of(request.to_domain).next().is_none();
         let node = has_hash.then(|| server_node(host));
         info(request, server_info(host, is_delegated), node)
@@ -131,13 +133,13 @@ pub(crate) fn server_info(
     DiscoInfo { identities, features, forms }
 }
 
-/// The answer to a request without a node, or with the only node that there is.
+/// The response to a request without a node, or with the only node that there is.
 fn info(request: &IqRequest<'_>, info: DiscoInfo<'_>, node: Option<String>) -> HandlerResult {
     require_get(request)?;
     let mut query = ElementBuilder::new("query", ns::DISCO_INFO);
     match request.payload.attribute("node") {
         None => {}
-        Some(asked) if Some(asked) == node.as_deref() => query = query.attr("node", asked),
+        Some(requested) if Some(requested) == node.as_deref() => query = query.attr("node", requested),
         Some(_) => return Err(StanzaCondition::ItemNotFound.into()),
     }
     for DiscoIdentity { category, kind, name, .. } in info.identities {
@@ -173,7 +175,7 @@ fn items(request: &IqRequest<'_>) -> HandlerResult {
     }
 }
 
-/// 8: a stranger gets no items of an account, whether or not it exists.
+/// 8: a non-contact gets no items of an account, whether or not it exists.
 pub(super) fn no_items(_: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
     require_get(request)?;
     Ok(HandlerResponse::Payload(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))

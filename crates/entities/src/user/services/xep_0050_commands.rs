@@ -28,7 +28,7 @@ pub(crate) struct AdHocCommand {
     pub node: &'static str,
     /// The name in the menu.
     pub name: &'static str,
-    /// The function that runs the command. It answers with [`completed`] or [`form_response`].
+    /// The function that runs the command. It responds with [`completed`] or [`form_response`].
     pub run: IqHandler,
 }
 
@@ -42,15 +42,15 @@ fn is_served(user: &User, request: &IqRequest<'_>) -> bool {
 pub(super) fn list_commands(user: &User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     require_get(request)?;
     let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
-    let commands = COMMANDS.iter().filter(|_| is_served(user, request));
-    let list_commands = commands.fold(query, |query, command| {
+    let commands: &[&AdHocCommand] = if is_served(user, request) { COMMANDS } else { &[] };
+    let menu = commands.iter().fold(query, |query, command| {
         let item = query.open("item", ns::DISCO_ITEMS).attr("jid", user.jid.domain());
         item.attr("node", command.node).attr("name", command.name).close()
     });
     if user.has_role && is_served(user, request) {
-        return administration::forward_to_server(user, request, Some(&list_commands.build()), effects);
+        return administration::forward_to_server(user, request, Some(&menu.build()), effects);
     }
-    Ok(HandlerResponse::Payload(list_commands.build()))
+    Ok(HandlerResponse::Payload(menu.build()))
 }
 
 /// 2.2: service discovery about the list of commands, or about one command. `None` for any other node.
@@ -75,12 +75,12 @@ pub(super) fn disco_info(
     Some(require_get(request).map(|()| HandlerResponse::Payload(query.build())).map_err(Into::into))
 }
 
-/// 2.4
+/// 2.4: executes a command.
 fn run(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     if !is_served(user, request) {
         return Err(StanzaCondition::Forbidden.into());
     }
-    let node = request.payload.attribute("node").filter(|_| request.kind == IqType::Set);
+    let node = if request.kind == IqType::Set { request.payload.attribute("node") } else { None };
     let node = node.ok_or(StanzaCondition::BadRequest)?;
     if administration::is_admin_node(node) {
         return administration::forward_to_server(user, request, None, effects);
@@ -101,17 +101,17 @@ pub(crate) fn command_error(what: &str) -> StanzaError {
         .with_application(format!("<{what} xmlns='{}'/>", ns::COMMANDS))
 }
 
-/// The answer when the command is done. `content` is shown to the person: a form of type `result`, or a note.
+/// The response when the command is done. `content` is shown to the person: a form of type `result`, or a note.
 pub(crate) fn completed(user: &mut User, request: &IqRequest<'_>, content: &Element) -> Element {
     response_builder(user, request, "completed").child(content.root()).build()
 }
 
-/// The answer that asks the client to fill in a form.
+/// The response that asks the client to fill in a form.
 pub(crate) fn form_response(user: &mut User, request: &IqRequest<'_>, form: &Element) -> Element {
-    let answer = response_builder(user, request, "executing")
+    let response = response_builder(user, request, "executing")
         .open("actions", ns::COMMANDS)
         .attr("execute", "complete");
-    answer.open("complete", ns::COMMANDS).close().close().child(form.root()).build()
+    response.open("complete", ns::COMMANDS).close().close().child(form.root()).build()
 }
 
 /// 4.3: a text for the person. `kind` is `info`, `warn` or `error`.
@@ -119,12 +119,12 @@ pub(crate) fn note(kind: &str, text: &str) -> Element {
     ElementBuilder::new("note", ns::COMMANDS).attr("type", kind).text(text).build()
 }
 
-/// Starts an answer. It has the session id that the client sent, or a new one.
+/// Starts a response. It has the session id that the client sent, or a new one.
 fn response_builder(user: &mut User, request: &IqRequest<'_>, status: &str) -> ElementBuilder {
     let given = |name| request.payload.attribute(name).filter(|value| !value.is_empty());
     let fresh = || user.client_of(request).map(crate::user::Resource::next_iq_id);
     let session = given("sessionid").map(str::to_owned).or_else(fresh).unwrap_or_default();
-    let response_builder =
+    let builder =
         ElementBuilder::new("command", ns::COMMANDS).attr("node", given("node").unwrap_or_default());
-    response_builder.attr("sessionid", &session).attr("status", status)
+    builder.attr("sessionid", &session).attr("status", status)
 }

@@ -1,7 +1,7 @@
 //! XEP-0133 Service Administration, version 1.3.1: the account's side. The crate `admin` has the commands.
 //!
 //! An account that an operator has given a role has a record, so the role ends with the account. Such an account passes
-//! its administrators' commands to the server, which checks the role, and answers the client.
+//! its administrators' commands to the server, which checks the role, and responds to the client.
 
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::SetRole;
@@ -42,7 +42,8 @@ pub(super) fn is_admin_node(node: &str) -> bool {
     node.starts_with(STANDARD_NODES) || node.starts_with(OPERATION_NODES)
 }
 
-/// Passes a request of one of the account's clients to the server. That for the menu carries the account's own one.
+/// Forwards a request of one of the account's clients to the server. A request for the command list carries the
+/// account's own `menu`.
 pub(super) fn forward_to_server(
     user: &User,
     request: &IqRequest<'_>,

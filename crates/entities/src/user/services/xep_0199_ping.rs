@@ -1,5 +1,5 @@
-//! XEP-0199 XMPP Ping, version 2.0.1: answers pings from the account's own clients, and pings from anybody to the
-//! server.
+//! XEP-0199 XMPP Ping, version 2.0.1: responds to pings from the account's own clients, and to pings from anybody to
+//! the server.
 
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, require_get};
@@ -14,7 +14,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0199", "XMPP Ping", "2.0.1")
 };
 
-/// 4.1, 4.2
+/// 4.1, 4.2: responds to a ping.
 fn pong(request: &IqRequest<'_>) -> HandlerResult {
     require_get(request)?;
     Ok(HandlerResponse::Empty)

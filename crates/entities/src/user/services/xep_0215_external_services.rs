@@ -21,7 +21,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// How long a password is valid. A call that begins with it may be long.
 const CREDENTIAL_TTL_SECONDS: u64 = 7 * 24 * 3_600;
-/// The same for a guest. Anybody can be one, so the password must not be worth taking away.
+/// How long a guest's password is valid. Anybody can be a guest, so the password must not be worth taking away.
 const GUEST_CREDENTIAL_TTL_SECONDS: u64 = 3_600;
 
 /// A server for calls.
@@ -67,45 +67,46 @@ fn handle_request(user: &User, request: &IqRequest<'_>) -> HandlerResult {
     }
     let all = &user.hosts.calls;
     let payload = &request.payload;
-    let (name, asked) = match payload.name() {
+    let (name, requested) = match payload.name() {
         "services" => ("services", payload.root()),
         "credentials" => {
             // 3.3: the request must have both.
             let service = payload.child("service", ns::EXTERNAL_SERVICES);
-            let service = service.filter(|it| it.attribute("host").and(it.attribute("type")).is_some());
+            let service =
+                service.filter(|service| service.attribute("host").and(service.attribute("type")).is_some());
             ("credentials", service.ok_or(StanzaCondition::BadRequest)?)
         }
         _ => return Err(StanzaCondition::BadRequest.into()),
     };
-    let is_asked = |server: &&IceServer| {
-        let is = |attribute, value: &str| asked.attribute(attribute).is_none_or(|asked| asked == value);
+    let is_requested = |server: &&IceServer| {
+        let is = |attribute, value: &str| requested.attribute(attribute).is_none_or(|wanted| wanted == value);
         is("type", &server.kind) && is("host", &server.host) && is("port", &server.port.to_string())
     };
-    let mut found = all.servers.iter().filter(is_asked).peekable();
+    let mut found = all.servers.iter().filter(is_requested).peekable();
     if name == "credentials" && found.peek().is_none() {
         return Err(StanzaCondition::ItemNotFound.into());
     }
-    let mut handle_request = ElementBuilder::new(name, ns::EXTERNAL_SERVICES);
+    let mut response = ElementBuilder::new(name, ns::EXTERNAL_SERVICES);
     if let Some(kind) = payload.attribute("type") {
-        handle_request = handle_request.attr("type", kind);
+        response = response.attr("type", kind);
     }
     for server in found {
         let IceServer { kind, host, port, transport } = server;
-        handle_request =
-            handle_request.open("service", ns::EXTERNAL_SERVICES).attr("type", kind).attr("host", host);
-        handle_request = handle_request.attr("port", port.to_string()).attr("transport", transport);
-        if let Some(secret) = all.secret.as_ref().filter(|_| server.has_passwords()) {
+        response = response.open("service", ns::EXTERNAL_SERVICES).attr("type", kind).attr("host", host);
+        response = response.attr("port", port.to_string()).attr("transport", transport);
+        if server.has_passwords()
+            && let Some(secret) = &all.secret
+        {
             let valid_for =
                 if is_guest(&user.jid) { GUEST_CREDENTIAL_TTL_SECONDS } else { CREDENTIAL_TTL_SECONDS };
             let expires = request.now.unix / 1_000 + valid_for;
             let (name, password) = credentials(secret, expires, user.jid.as_str());
-            handle_request = handle_request.attr("username", &name).attr("password", &password);
-            handle_request =
-                handle_request.attr("expires", timestamp(expires * 1_000)).attr("restricted", "true");
+            response = response.attr("username", &name).attr("password", &password);
+            response = response.attr("expires", timestamp(expires * 1_000)).attr("restricted", "true");
         }
-        handle_request = handle_request.close();
+        response = response.close();
     }
-    Ok(HandlerResponse::Payload(handle_request.build()))
+    Ok(HandlerResponse::Payload(response.build()))
 }
 
 /// The username has the time at which it expires, and the password is its signature. coturn calls this the TURN REST

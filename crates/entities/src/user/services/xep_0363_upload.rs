@@ -41,8 +41,9 @@ impl Hosts {
     }
 }
 
-/// The files of an account go with it. The proof is the record that its host keeps of each removed name, so the files
-/// are found even if the process dies. A missing account proves nothing: the store may be empty before a restore.
+/// Finds the files to remove together with their account. The proof of a removal is the record that the host keeps of
+/// each removed name, so the files are found even if the process dies. A missing account proves nothing: the store may
+/// be empty before a restore.
 #[derive(Debug)]
 pub struct UploadCleanup;
 
@@ -57,7 +58,7 @@ impl UploadCleanup {
         })
     }
 
-    /// The questions whose answers [`Self::removed_until`] reads, by owner. `None` if the address is a domain.
+    /// The queries whose results [`Self::removed_until`] reads, by owner. `None` if the address is a domain.
     pub fn removal_queries(account: &BareJid) -> Option<[(EntityKey, Vec<StoreQuery>); 2]> {
         let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
         Some([
@@ -102,21 +103,22 @@ fn disco_info(user: &User, request: &IqRequest<'_>) -> HandlerResult {
     Ok(HandlerResponse::Payload(query.open("value", ns::DATA_FORMS).text(&bytes_max.to_string()).build()))
 }
 
-/// 4
+/// 4: responds to a request for an upload slot.
 fn slot(user: &mut User, request: &IqRequest<'_>) -> HandlerResult {
     require_get(request)?;
     let hosts = Arc::clone(&user.hosts);
     let (served, web) = hosts.uploads(request.to_domain).ok_or(StanzaCondition::ItemNotFound)?;
     let host = &*served.host.domain;
     let bytes_max = served.profile.uploads.file_bytes_max;
-    let is_component = || hosts.components.get(request.from.domain()).is_some_and(|it| *it.host == *host);
+    let is_component =
+        || hosts.components.get(request.from.domain()).is_some_and(|component| *component.host == *host);
     if request.from.domain() != host && !is_component() {
         return Err(StanzaCondition::Forbidden.into());
     }
-    let asked = &request.payload;
+    let payload = &request.payload;
     let bytes =
-        asked.attribute("size").and_then(|size| size.trim().parse::<u64>().ok()).filter(|size| *size > 0);
-    let (Some(bytes), Some(name)) = (bytes, asked.attribute("filename").and_then(file_name)) else {
+        payload.attribute("size").and_then(|size| size.trim().parse::<u64>().ok()).filter(|size| *size > 0);
+    let (Some(bytes), Some(name)) = (bytes, payload.attribute("filename").and_then(file_name)) else {
         let text = "A file needs a name, and a size of at least one byte.";
         return Err(StanzaError::new(StanzaCondition::BadRequest).with_text(text));
     };
@@ -148,7 +150,7 @@ fn slot(user: &mut User, request: &IqRequest<'_>) -> HandlerResult {
     Ok(HandlerResponse::Payload(slot.open("get", ns::UPLOAD).attr("url", &url).build()))
 }
 
-/// 6
+/// 6: the error for a file that is too large.
 fn too_large(bytes_max: u64) -> StanzaError {
     StanzaError::new(StanzaCondition::NotAcceptable)
         .with_text(format!("File too large. The maximum file size is {bytes_max} bytes."))

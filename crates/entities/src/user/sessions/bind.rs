@@ -65,17 +65,17 @@ impl User {
     /// has given up. It must not take the resource from the client's current connection. So the session is asked to
     /// send the request again, which only an existing session does.
     fn check_session(&mut self, session: SessionKey, effects: &mut Effects) -> bool {
-        let asked_again = self.unknown_sessions.iter().position(|unknown| *unknown == session);
-        match asked_again {
+        let position = self.unknown_sessions.iter().position(|unknown| *unknown == session);
+        match position {
             Some(at) => {
                 self.unknown_sessions.swap_remove(at);
             }
             None => self.request_reattach(session, effects),
         }
-        asked_again.is_some()
+        position.is_some()
     }
 
-    /// The text for a client that finds no room.
+    /// The error text for a client that is refused because the account has too many resources.
     pub(super) fn resource_limit_text(&self) -> String {
         format!("an account can have {} clients connected", self.hosts.limits.resources_max)
     }

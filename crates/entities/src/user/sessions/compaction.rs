@@ -1,4 +1,4 @@
-//! Removes stanzas that wait for a sleeping client and tell it nothing any more: typing notices, and presence that
+//! Removes stanzas that wait for a sleeping client and have become irrelevant: typing notices, and presence that
 //! later presence replaces. Nothing that a person has written is removed.
 
 use super::unacknowledged::{StanzaSource, UnackedStanza};
@@ -15,15 +15,16 @@ pub(super) fn without_outdated(mut stanzas: Vec<UnackedStanza>) -> Vec<UnackedSt
     let mut replaced = BTreeSet::new();
     stanzas.reverse();
     stanzas.retain(|unacked_stanza| {
-        let is_passing = matches!(unacked_stanza.source, StanzaSource::Transient);
-        let stanza = is_passing.then(|| Stanza::from_bytes(&unacked_stanza.bytes)).flatten();
+        let is_transient = matches!(unacked_stanza.source, StanzaSource::Transient);
+        let stanza = if is_transient { Stanza::from_bytes(&unacked_stanza.bytes) } else { None };
         stanza.is_none_or(|stanza| !check_outdated(&stanza, &mut replaced))
     });
     stanzas.reverse();
     stanzas
 }
 
-/// Sees the stanzas from the newest to the oldest. `replaced` has the senders whose earlier presence is not needed.
+/// True if the stanza is outdated. Call it from the newest stanza to the oldest. `replaced` has the senders whose
+/// earlier presence is not needed.
 fn check_outdated(stanza: &Stanza, replaced: &mut BTreeSet<Jid>) -> bool {
     let Some(from) = stanza.from() else { return false };
     match stanza.kind() {
@@ -33,7 +34,11 @@ fn check_outdated(stanza: &Stanza, replaced: &mut BTreeSet<Jid>) -> bool {
             // Status codes report an event, such as a new nickname, or the client's own place in the room.
             let room = stanza.child("x", ns::ROOM_USER);
             let is_event = room.is_some_and(|x| x.child("status", ns::ROOM_USER).is_some());
-            is_state && !replaced.insert(from.clone()) && !is_event
+            if !is_state {
+                return false;
+            }
+            let is_replaced = !replaced.insert(from.clone());
+            is_replaced && !is_event
         }
         StanzaKind::Message if is_typing(stanza) => true,
         StanzaKind::Message if stanza.message_type() == MessageType::Groupchat => {

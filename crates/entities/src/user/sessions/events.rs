@@ -17,8 +17,8 @@ use stentor_xmpp::{Stanza, StanzaCondition, StanzaCounter, StreamCondition, Stre
 /// For a connected client, the limits of unacknowledged stanzas are this many times higher. The occupants of a big
 /// room, a page of the archive or a few pictures arrive at once, before the client can acknowledge anything.
 const BURST_FACTOR: usize = 16;
-/// The most stanzas and bytes that these times allow. Another member must get them in one frame, and the store in one
-/// value.
+/// The most stanzas and bytes that `BURST_FACTOR` allows. Another member must get them in one frame, and the store in
+/// one value.
 const BURST_MAX: (usize, usize) = (32_768, 8 * 1024 * 1024);
 
 impl User {
@@ -31,7 +31,7 @@ impl User {
         effects: &mut Effects,
     ) {
         match event {
-            // The session has repeated its question. The answer is already under way.
+            // The session has retried its request. The response is already in flight.
             FromSession::Bind { .. } | FromSession::Resume { .. } if self.has_session(session) => {}
             FromSession::Bind { resource, peer } => self.bind(now, session, &resource, peer, effects),
             FromSession::Resume { stream, h, peer } => self.resume(now, (session, peer), stream, h, effects),
@@ -77,8 +77,8 @@ impl User {
         attachment: u64,
         effects: &mut Effects,
     ) -> Option<usize> {
-        let is_it = |r: &Resource| r.attachment == attachment && r.session == Some(session);
-        let index = self.resources.iter().position(is_it);
+        let is_match = |r: &Resource| r.attachment == attachment && r.session == Some(session);
+        let index = self.resources.iter().position(is_match);
         if index.is_none() {
             self.on_unknown_session(session, attachment, effects);
         }
@@ -135,7 +135,11 @@ impl User {
             snapshot: Box::new(resource.snapshot()),
             handled: resource.handled,
             acknowledged: management.queue.acknowledged(),
-            resend: management.queue.iter().map(UnackedStanza::copy).filter(|_| resends).collect(),
+            resend: if resends {
+                management.queue.iter().map(UnackedStanza::copy).collect()
+            } else {
+                Default::default()
+            },
             delivered,
         };
         self.record_superseded(now, index, attachment, effects);
@@ -147,7 +151,7 @@ impl User {
     /// The stream cannot be resumed. Returns how many of its stanzas were handled, if that is known. The client sends
     /// the others again, so no more of them may be handled. In a cluster, an old session of the stream may still try
     /// to attach, from a member that could not be reached. So the store must know that it is refused, before the
-    /// client gets the answer.
+    /// client gets the response.
     fn close_stream(&mut self, now: Now, stream: StreamId, effects: &mut Effects) -> Option<StanzaCounter> {
         let ended_stream = self.streams.get(&stream).copied().unwrap_or_default();
         if self.hosts.is_clustered && self.account.is_some() {
@@ -204,26 +208,25 @@ impl User {
 
     /// Stores how many stanzas of a managed stream were handled, if the log does not show it.
     pub(crate) fn persist_handled(&mut self, now: Now, index: usize, effects: &mut Effects) {
-        let keeps = self.stores_messages();
+        let stores_messages = self.stores_messages();
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some((stream, count)) = resource.counter() else { return };
         let Some(management) = &mut resource.management else { return };
-        if keeps && management.durable < count {
+        if stores_messages && management.durable < count {
             management.durable = count;
             self.record_handled(now, stream, count, effects);
         }
     }
 
     /// Another session has resumed the stream, or bound its resource. In a cluster, this is stored before the client
-    /// gets the answer. Otherwise, if this member and the new session were lost, an old session that could not be
+    /// gets the response. Otherwise, if this member and the new session were lost, an old session that could not be
     /// reached might attach in its place. Its counts differ from the client's.
     pub(crate) fn record_superseded(&mut self, now: Now, index: usize, by: u64, effects: &mut Effects) {
         self.persist_handled(now, index, effects);
-        let keeps = self.stores_messages();
-        let Some(resource) = self.resources.get_mut(index).filter(|_| keeps && self.hosts.is_clustered)
-        else {
+        if !self.stores_messages() || !self.hosts.is_clustered {
             return;
-        };
+        }
+        let Some(resource) = self.resources.get_mut(index) else { return };
         let stream_position = resource.counter();
         if let (Some((stream, count)), Some(management)) = (stream_position, &mut resource.management) {
             management.superseded_by = by;
@@ -274,7 +277,12 @@ impl User {
         let index = self.resources.iter().position(|resource| resource.session == Some(session));
         let Some(index) = index else { return };
         self.emit(now, AccountFact::ClientDetached { client: index, is_closed: !resumable }, effects);
-        if !resumable && self.resources.get(index).is_some_and(|it| it.is_silent && it.management.is_none()) {
+        if !resumable
+            && self
+                .resources
+                .get(index)
+                .is_some_and(|resource| resource.is_silent && resource.management.is_none())
+        {
             // A client that only listens has closed its stream, so its connection worked.
             self.confirm_read(index);
         }
@@ -289,8 +297,8 @@ impl User {
         }
     }
 
-    /// All sessions of a member were lost with it. `was_previous_owner`: the member had just given this slot away, so some of its
-    /// last messages may be lost.
+    /// All sessions of a member were lost with it. `was_previous_owner`: the member had just handed this slot over, so
+    /// some of its last messages may be lost.
     pub(crate) fn on_member_lost(
         &mut self,
         now: Now,
@@ -304,9 +312,9 @@ impl User {
         for session in gone {
             self.on_detached(now, session, true, effects);
         }
-        let is_recent =
-            |at: &mut u64| was_previous_owner && now.monotonic < at.saturating_add(RECENT_HANDOVER_WINDOW);
-        if self.handover_at.take_if(is_recent).is_some() {
+        let is_recent = |at: u64| now.monotonic < at.saturating_add(RECENT_HANDOVER_WINDOW);
+        if was_previous_owner && self.handover_at.is_some_and(is_recent) {
+            self.handover_at = None;
             self.schedule_full_resync(effects);
         }
     }
@@ -317,9 +325,9 @@ impl User {
         let limits = &self.hosts.limits;
         let Some(resource) = self.resources.get_mut(index) else { return };
         // The queue of a sleeping client is compacted first, and has its limit there.
-        let times = if resource.session.is_some() || resource.is_sleeping() { BURST_FACTOR } else { 1 };
+        let factor = if resource.session.is_some() || resource.is_sleeping() { BURST_FACTOR } else { 1 };
         let Some(management) = &mut resource.management else { return };
-        let max = |limit: usize, burst: usize| limit.saturating_mul(times).min(burst.max(limit));
+        let max = |limit: usize, burst: usize| limit.saturating_mul(factor).min(burst.max(limit));
         let is_over = |stanzas, bytes| {
             stanzas > max(limits.unacknowledged_stanzas_max, BURST_MAX.0)
                 || bytes > max(limits.unacknowledged_bytes_max, BURST_MAX.1)
@@ -400,7 +408,7 @@ impl User {
         for unacked_stanza in queue {
             match unacked_stanza.source {
                 StanzaSource::Log(id) | StanzaSource::ArchivePage(id) => self.release_entry(id),
-                StanzaSource::Memory(is_taken) if StanzaSource::is_last(&is_taken) => {
+                StanzaSource::Memory(is_delivered) if StanzaSource::is_last(&is_delivered) => {
                     self.store_returned(now, &unacked_stanza.bytes, effects);
                 }
                 StanzaSource::Memory(_) => {}
@@ -413,7 +421,7 @@ impl User {
     /// if the client had been offline.
     pub(crate) fn bounce_request(&self, bytes: &[u8], effects: &mut Effects) {
         let stanza = Some(bytes).filter(|bytes| bytes.starts_with(b"<iq")).and_then(Stanza::from_bytes);
-        // The account's own requests, such as roster pushes, need no answer when the stream ends.
+        // The account's own requests, such as roster pushes, need no response when the stream ends.
         let is_of_other =
             |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() != self.jid.as_str());
         if let Some(request) = stanza.filter(is_of_other) {

@@ -3,7 +3,7 @@
 //!
 //! Until all expected sessions have attached, or the time is over, all other events wait. Otherwise, decisions that
 //! depend on the resources would be wrong. If another member owned the user before, nobody knows which sessions to
-//! expect. Then the user waits until every member has answered for the slot.
+//! expect. Then the user waits until every member has responded for the slot.
 
 use super::replay::InboundReplay;
 use super::resource::{DeliveryMode, Resource, StreamManagementState};
@@ -22,8 +22,8 @@ use stentor_engine::{
 };
 use stentor_xmpp::{Stanza, StanzaCounter, StreamCondition, StreamError, UnackedQueue, ns};
 
-/// Sessions that were asked to attach, and have not. A session that drops out of this list is asked again with its
-/// next event.
+/// The maximum number of sessions that were asked to attach, and have not. A session that drops out of this list is
+/// asked again with its next event.
 const UNKNOWN_SESSIONS_MAX: usize = 32;
 
 /// The sessions and events that have arrived since the user was loaded again.
@@ -108,7 +108,7 @@ impl User {
         self.finish_reattach_if_complete(now, effects);
     }
 
-    /// The time is over. Sessions that have not attached are not expected any more.
+    /// Called when the timeout expires. Sessions that have not attached are not expected any more.
     pub(crate) fn on_reattach_timeout(&mut self, now: Now, effects: &mut Effects) {
         if let Some(reattach) = &mut self.reattach {
             if let left @ 1.. = reattach.deadline.saturating_sub(now.monotonic) {
@@ -141,7 +141,9 @@ impl User {
         // A resource that was not attached to the previous owner, because its member could not be reached, has missed
         // events there.
         let is_of_before = |resource: &Resource| epoch_of(resource.original_attachment) >= before;
-        self.handover_at = self.handover_at.filter(|_| self.resources.iter().all(is_of_before));
+        if !self.resources.iter().all(is_of_before) {
+            self.handover_at = None;
+        }
         for index in 0..self.resources.len() {
             self.record_online(now, index, false, effects);
             self.continue_catch_up(index, effects);
@@ -171,7 +173,7 @@ impl User {
         }
     }
 
-    /// Asks a session to attach again, or to repeat its question.
+    /// Asks a session to attach again, or to retry its request.
     pub(crate) fn request_reattach(&mut self, session: SessionKey, effects: &mut Effects) {
         if self.unknown_sessions.len() >= UNKNOWN_SESSIONS_MAX {
             self.unknown_sessions.remove(0);
@@ -225,8 +227,8 @@ impl User {
             return refuse(StreamCondition::NotAuthorized);
         }
         let managed = handover.snapshot.management.as_ref();
-        let over = managed.and_then(|managed| self.streams.get(&managed.stream));
-        if over.is_some_and(|over| over.superseded_by > handover.attachment) {
+        let ended_stream = managed.and_then(|managed| self.streams.get(&managed.stream));
+        if ended_stream.is_some_and(|ended_stream| ended_stream.superseded_by > handover.attachment) {
             // Another session has resumed the stream since, or bound the resource.
             return refuse(StreamCondition::Conflict);
         }
@@ -270,10 +272,10 @@ impl User {
         let mut resource = Resource::new(handover.jid, Some(session), attachment, now.unix);
         resource.original_attachment = handover.attachment;
         resource.peer = handover.peer;
-        let has_spoken = handover.snapshot.management.is_some()
+        let has_sent = handover.snapshot.management.is_some()
             || handover.confirmed > 0
             || !handover.unconfirmed.is_empty();
-        match has_spoken {
+        match has_sent {
             true => resource.delivery_mode = DeliveryMode::CatchingUp(None),
             false => resource.begin_silent(effects),
         }
@@ -289,10 +291,10 @@ impl User {
                 managed.max,
                 managed.unmanaged,
             );
-            if let Some(over) = self.streams.remove(&managed.stream) {
-                management.durable = over.handled.unwrap_or(0);
-                management.recorded = over.recorded;
-                management.superseded_by = over.superseded_by;
+            if let Some(ended_stream) = self.streams.remove(&managed.stream) {
+                management.durable = ended_stream.handled.unwrap_or(0);
+                management.recorded = ended_stream.recorded;
+                management.superseded_by = ended_stream.superseded_by;
             }
             management.queue = self.restore_queue(handover.acknowledged, handover.unacknowledged);
             // Stanzas that were handled according to the store must not be handled again: `h` never decreases.
@@ -308,15 +310,15 @@ impl User {
         Some((attachment, InboundReplay { first: handover.confirmed + 1, copies: handover.unconfirmed }))
     }
 
-    /// The same attachment is handed over twice: by the previous owner, as a stream that waits to be resumed, and by
-    /// the member of its session, which did not know that. The later state is used.
+    /// True if `handover` is a later state than `known`. An attachment can be handed over twice: by the previous owner,
+    /// as a stream that waits to be resumed, and by the member of its session, which did not know that.
     fn is_ahead_of(handover: &SessionHandover, known: &Resource) -> bool {
         let queue = known.management.as_deref().map(|management| &management.queue);
         let sent =
             queue.map_or_else(StanzaCounter::default, |queue| queue.acknowledged().plus(queue.len() as u32));
-        let told = handover.acknowledged.plus(handover.unacknowledged.len() as u32);
+        let handed_over = handover.acknowledged.plus(handover.unacknowledged.len() as u32);
         // Counters wrap around.
-        let is_behind = sent != told && told.since(sent) < u32::MAX / 2;
+        let is_behind = sent != handed_over && handed_over.since(sent) < u32::MAX / 2;
         known.handled < handover.confirmed || known.handled == handover.confirmed && is_behind
     }
 
@@ -361,8 +363,9 @@ impl User {
         }
         let Some(management) = resource.management else { return };
         let StreamManagementState { durable, recorded, superseded_by, .. } = *management;
-        let over = crate::user::load::EndedStream { handled: Some(durable), at: 0, recorded, superseded_by };
-        self.streams.insert(management.stream, over);
+        let ended_stream =
+            crate::user::load::EndedStream { handled: Some(durable), at: 0, recorded, superseded_by };
+        self.streams.insert(management.stream, ended_stream);
         for id in management.queue.iter().filter_map(|pending| pending.source.pending_entry()) {
             self.release_entry(id);
         }
@@ -392,15 +395,19 @@ fn is_last_of(expected: &ExpectedResource, event: &EntityEvent) -> bool {
     }
 }
 
-/// Carbons and the events of our rooms are no such messages. They were made for one client, and no other needs them.
+/// True for a message that must be stored. Carbons and the events of our rooms do not count: they were made for one
+/// client, and no other needs them.
 fn is_storable_message(bytes: &[u8], hosts: &Hosts) -> bool {
     let is_copy = |stanza: &Stanza| {
         let Some(from) = stanza.from().filter(|from| from.is_bare()) else { return false };
         stanza.child_in(ns::CARBONS).is_some_and(|(_, child)| child.name != "private")
             || hosts.is_room_service(from.domain()) && stanza.has_child("event", ns::PUBSUB_EVENT)
     };
-    let stanza = bytes.starts_with(b"<message").then(|| std::str::from_utf8(bytes).ok()).flatten();
-    stanza
+    if !bytes.starts_with(b"<message") {
+        return false;
+    }
+    std::str::from_utf8(bytes)
+        .ok()
         .and_then(|text| Stanza::parse(text).ok())
         .is_some_and(|stanza| xep_0334_hints::must_store(&stanza) && !is_copy(&stanza))
 }

@@ -15,8 +15,8 @@ pub(crate) struct InboundReplay {
 impl User {
     /// Handles the unconfirmed stanzas of a session. If the stored count includes a message, the log has it, or its
     /// refusal, so it is skipped. Other stanzas leave no log entry. The count shows that they were handled, but not
-    /// that their effects left. So they are handled again, which is harmless. If there are several presence stanzas
-    /// to all contacts, only the last is repeated. Otherwise contacts would see the client leave and return.
+    /// that their effects were sent. So they are handled again, which is harmless. If there are several presence
+    /// stanzas to all contacts, only the last is replayed. Otherwise contacts would see the client leave and return.
     pub(crate) fn replay(&mut self, now: Now, attachment: u64, replay: InboundReplay, effects: &mut Effects) {
         let last = replay.copies.iter().rposition(is_broadcast);
         let last = last.map_or(0, |last| replay.first + last as u64);
@@ -40,8 +40,8 @@ impl User {
             }
             if self.is_held_back(attachment, number) {
                 let event = |(number, copy)| match copy {
-                    UnconfirmedStanza::Stanza(it) => {
-                        FromSession::Inbound { attachment, first: number, stanzas: vec![it] }
+                    UnconfirmedStanza::Stanza(stanza) => {
+                        FromSession::Inbound { attachment, first: number, stanzas: vec![stanza] }
                     }
                     UnconfirmedStanza::HandledLocally(response) => {
                         FromSession::HandledLocally { attachment, number, response }

@@ -16,7 +16,8 @@ use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCounter, StreamManagementError, U
 /// session has caught up.
 const UNFLUSHED_MAX: u64 = 256;
 
-/// Their size in bytes. It is far below what a session keeps for a client that does not read.
+/// The limit in bytes of the outbound stanzas that a session has not passed to the kernel. It is far below what a
+/// session keeps for a client that does not read.
 const UNFLUSHED_BYTES_MAX: usize = 256 * 1024;
 
 /// A client of the user.
@@ -74,11 +75,11 @@ pub(crate) struct Resource {
     /// True if its client has sent nothing since it was bound. It may only listen, or its connection may be dead.
     pub is_silent: bool,
     /// Log entries that it got without stream management, and that wait until its client shows that it reads: those in
-    /// pages of the archive, and those that it got while it was unheard.
+    /// pages of the archive, and those that it got while it was silent.
     pub unread: LazyBox<Vec<LogId>>,
     /// Data that features remember for it.
     pub properties: ResourceProperties,
-    /// Its stays in rooms of this server. `None` if it was in no room yet.
+    /// Its occupant sessions in rooms of this server. `None` if it was in no room yet.
     pub room_cursors: Option<RoomCursors>,
 }
 
@@ -101,7 +102,7 @@ pub(crate) enum DeliveryMode {
     AwaitingPresence,
     /// Live, as they arrive.
     Live,
-    /// From the log, until nothing waits there. This has the first entry of the page that was asked for, if there is
+    /// From the log, until nothing waits there. This has the first entry of the page that was queried, if there is
     /// one.
     CatchingUp(Option<LogId>),
 }
@@ -209,14 +210,14 @@ impl Resource {
         }
     }
 
-    /// It has got this entry, so that is not offered to it any more.
+    /// Stops offering an entry to the resource, since it has received it.
     pub(crate) fn end_offer(&mut self, id: LogId) {
         if self.offered.contains(&id) {
             self.offered.remove(&id);
         }
     }
 
-    /// Its name.
+    /// The resourcepart of its address.
     pub(crate) fn name(&self) -> &str {
         self.jid.resource()
     }
@@ -241,8 +242,8 @@ impl Resource {
         self.deliver_entry(bytes, source, LogId::default(), effects);
     }
 
-    /// The same for a stanza that may be a log entry. The log has no entry before `waiting` any more. Returns whether
-    /// this settles the entry. It does if the stream is not managed.
+    /// Sends the client a stanza that may be a log entry, or keeps it until the stream is resumed. The log has no entry
+    /// before `waiting` any more. Returns whether this settles the entry. It does if the stream is not managed.
     pub(crate) fn deliver_entry(
         &mut self,
         bytes: Bytes,
@@ -316,7 +317,7 @@ impl Resource {
         self.unflushed = VecDeque::new();
         self.unflushed_bytes = 0;
         if self.delivery_mode != DeliveryMode::Live {
-            // A page that is under way belongs to the old attachment.
+            // A page that is in flight belongs to the old attachment.
             self.delivery_mode = DeliveryMode::CatchingUp(None);
         }
     }
@@ -360,10 +361,11 @@ impl Resource {
     /// Remembers a recipient of directed presence. Returns false if there is no room.
     pub(crate) fn add_directed(&mut self, to: Jid, max: usize) -> bool {
         let directed = Arc::make_mut(self.directed.get_or_insert_default());
-        (directed.len() < max || directed.contains(&to)) && {
-            directed.insert(to);
-            true
+        if directed.len() >= max && !directed.contains(&to) {
+            return false;
         }
+        directed.insert(to);
+        true
     }
 
     /// Forgets a recipient of directed presence. Returns whether it was one.

@@ -48,10 +48,10 @@ impl User {
         }
         for index in 0..self.resources.len() {
             self.persist_handled(now, index, effects);
-            let Some((stream, resting)) = self.resources.get(index).and_then(|r| suspended(now, r)) else {
+            let Some((stream, record)) = self.resources.get(index).and_then(|r| suspended(now, r)) else {
                 continue;
             };
-            effects.put(SUSPENDED, stream.to_string(), stored::encode(&resting));
+            effects.put(SUSPENDED, stream.to_string(), stored::encode(&record));
         }
     }
 
@@ -98,7 +98,7 @@ impl User {
         resource.mark_missed_until(self.delivery.tail());
         let mut management = StreamManagementState::new(stream, true, suspended.max, suspended.unmanaged);
         management.durable = suspended.handled.saturating_sub(suspended.unmanaged);
-        management.recorded = self.streams.remove(&stream).map_or(0, |over| over.recorded);
+        management.recorded = self.streams.remove(&stream).map_or(0, |ended| ended.recorded);
         let copies = suspended.unacknowledged.into_iter();
         let copies =
             copies.map(|(stanza, entry)| OutboundCopy { stanza: stanza.into(), entry: entry.map(LogId) });

@@ -14,7 +14,7 @@ use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{IqType, Stanza, StanzaCounter, UnackedQueue};
 
-/// The switch of a sleeping client. As a switch, it moves with the stream to the next member or process.
+/// The property of a sleeping client. As a property, it moves with the stream to the next member or process.
 const ASLEEP: &str = "asleep";
 /// A client is woken when this part of its time is left, but not earlier than so many milliseconds before the end.
 const FINAL_WAKE_MARGIN: (u64, u64) = (5, 3_600_000);
@@ -34,8 +34,10 @@ struct SleepStart {
 
 impl Resource {
     fn sleep_start(&self) -> Option<SleepStart> {
-        let (since, sent) =
-            self.properties.get(ASLEEP).filter(|_| self.session.is_none())?.split_once(' ')?;
+        if self.session.is_some() {
+            return None;
+        }
+        let (since, sent) = self.properties.get(ASLEEP)?.split_once(' ')?;
         Some(SleepStart { since: since.parse().ok()?, sent: StanzaCounter(sent.parse().ok()?) })
     }
 
@@ -75,11 +77,14 @@ fn percent(stanzas: usize, bytes: usize, limits: &UserLimits) -> usize {
 
 impl User {
     fn can_wake(&self, name: &str) -> bool {
-        self.all_listeners().wakeable().iter().any(|it| it.client == name && !it.is_disabled)
+        self.all_listeners()
+            .wakeable()
+            .iter()
+            .any(|wakeable| wakeable.client == name && !wakeable.is_disabled)
     }
 
     /// Seconds for which the stream of this resource waits. `max` is its time without push. With push, the client's
-    /// wish for less does not count: it would have to be woken that often to stay in its rooms.
+    /// request for less is ignored: it would have to be woken that often to stay in its rooms.
     pub(super) fn resumption_seconds(&self, name: &str, max: u32) -> u32 {
         let limits = &self.hosts.limits;
         if self.can_wake(name) { max.max(limits.resume_seconds).max(limits.push_resume_seconds) } else { max }
@@ -121,14 +126,14 @@ impl User {
         Some((left, (whole / FINAL_WAKE_MARGIN.0).min(FINAL_WAKE_MARGIN.1)))
     }
 
-    /// Milliseconds until the next look at a sleeping client: at the last call, at the end, and after each time for
-    /// which a stream without push waits.
+    /// Milliseconds until the next check of a sleeping client: at the final wake-up, at the end, and after each period
+    /// for which a stream without push waits.
     fn next_check_delay(&self, left: u64, wake_margin: u64) -> u64 {
         let ordinary = u64::from(self.hosts.limits.resume_seconds.max(1)) * 1_000;
         if left > wake_margin { (left - wake_margin).min(ordinary) } else { left }
     }
 
-    /// The timer of a stream without a connection has run out. The stream ends, unless its client sleeps.
+    /// Called when the timer of a stream without a connection fires. The stream ends, unless its client sleeps.
     pub(crate) fn on_resumption_timer(&mut self, now: Now, attachment: u64, effects: &mut Effects) {
         let index = self.resources.iter().position(|r| r.attachment == attachment && r.session.is_none());
         let Some(index) = index else { return };
@@ -152,8 +157,8 @@ impl User {
         let is_request = |unacked_stanza: &mut UnackedStanza| {
             let iq = Some(&unacked_stanza.bytes).filter(|bytes| bytes.starts_with(b"<iq"));
             iq.and_then(|bytes| Stanza::from_bytes(bytes)).is_some_and(|iq| {
-                let is_asking = matches!(iq.iq_type(), IqType::Get | IqType::Set);
-                is_asking && iq.from().is_some_and(|from| from.as_str() != own)
+                let is_get_or_set = matches!(iq.iq_type(), IqType::Get | IqType::Set);
+                is_get_or_set && iq.from().is_some_and(|from| from.as_str() != own)
             })
         };
         let mut requests = Vec::new();
@@ -170,7 +175,8 @@ impl User {
     pub(crate) fn check_sleeping_clients(&mut self, now: Now, effects: &mut Effects) {
         for index in (0..self.resources.len()).rev() {
             let limits = &self.hosts.limits;
-            let Some(resource) = self.resources.get_mut(index).filter(|it| it.is_sleeping()) else {
+            let Some(resource) = self.resources.get_mut(index).filter(|resource| resource.is_sleeping())
+            else {
                 continue;
             };
             let Some(management) = &resource.management else { continue };

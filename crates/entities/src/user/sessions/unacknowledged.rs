@@ -29,7 +29,7 @@ pub(crate) enum StanzaSource {
     ArchivePage(LogId),
     /// A message that is only in memory, and whether a client has it. If none has, it is stored in the log.
     Memory(Arc<AtomicBool>),
-    /// Presence, an answer or a push. It is dropped with the stream.
+    /// Presence, a response or a push. It is dropped with the stream.
     Transient,
 }
 

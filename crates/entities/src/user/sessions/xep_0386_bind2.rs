@@ -1,8 +1,8 @@
 //! XEP-0386 Bind 2, version 1.1.0, section 3.2: starts the session of a client that asked for one in its
-//! authentication. If the client wants carbon copies, it gets them from the start. The answer says where the
+//! authentication. If the client wants carbon copies, it gets them from the start. The response says where the
 //! account's archive begins and ends.
 //!
-//! Waiting messages are not deleted. Clients that do not read the archive get them on the stream. Other clients
+//! Offline messages are not deleted. Clients that do not read the archive get them on the stream. Other clients
 //! recognise them by their archive ids.
 
 use crate::archive::{ArchiveQuery, ArchiveStep};

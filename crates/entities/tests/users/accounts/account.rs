@@ -75,14 +75,8 @@ fn recreated_account_does_not_repeat_log_ids() {
     let second = send(&mut user, at(1_001), 1);
     assert!(second.first() > first.last(), "made again at once: {second:?} after {first:?}");
 
-    let third = send(
-        &mut {
-            let mut user = new_user(at(1_002));
-            command(&mut user, at(1_002), create());
-            user
-        },
-        at(1_002),
-        1,
-    );
+    let mut reloaded = new_user(at(1_002));
+    command(&mut reloaded, at(1_002), create());
+    let third = send(&mut reloaded, at(1_002), 1);
     assert!(third.first() > second.first(), "made again after it was dropped: {third:?} after {second:?}");
 }

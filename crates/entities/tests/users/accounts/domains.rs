@@ -19,7 +19,7 @@ fn message(to: &str, id: &str) -> String {
     format!("<message to='{to}' type='chat' id='{id}'><body>{id}</body></message>")
 }
 
-/// Asks the account to erase itself until it has. Returns the number of requests.
+/// Sends the erase command until the account is erased. Returns the number of requests.
 fn erases(scenario: &mut Scenario, account: &str) -> usize {
     (1..10)
         .find(|_| scenario.command(account, erasure::erase_all_command()) == CommandReply::Done)
@@ -28,111 +28,111 @@ fn erases(scenario: &mut Scenario, account: &str) -> usize {
 
 #[test]
 fn only_a_removal_erases() {
-    let mut scene = scenario(&[ANNA, BOB]);
+    let mut scenario = scenario(&[ANNA, BOB]);
     for state in [DomainState::Adding, DomainState::Open, DomainState::Closed, DomainState::Removed] {
-        scene.stores_domain("t.example", state);
+        scenario.stores_domain("t.example", state);
         for account in ["anna@t.example", "bob@b.example"] {
             assert_eq!(
-                scene.command(account, erasure::erase_all_command()),
+                scenario.command(account, erasure::erase_all_command()),
                 CommandReply::Failed,
                 "{state:?}"
             );
-            assert_eq!(scene.records(account, Collection("account")), 1);
+            assert_eq!(scenario.records(account, Collection("account")), 1);
         }
     }
 }
 
 #[test]
 fn erasure_waits_until_sent_messages_arrive() {
-    let mut scene = scenario(&[ANNA, BOB]);
-    scene.loses_forwards = true;
-    scene.sends(ANNA, &message("bob@b.example", "last"));
-    scene.stores_domain("t.example", REMOVING);
+    let mut scenario = scenario(&[ANNA, BOB]);
+    scenario.loses_forwards = true;
+    scenario.sends(ANNA, &message("bob@b.example", "last"));
+    scenario.stores_domain("t.example", REMOVING);
     for _ in 0..5 {
-        assert_eq!(scene.command("anna@t.example", erasure::erase_all_command()), CommandReply::Exists);
+        assert_eq!(scenario.command("anna@t.example", erasure::erase_all_command()), CommandReply::Exists);
     }
-    assert_eq!(scene.log("anna@t.example").len(), 1);
-    scene.loses_forwards = false;
-    scene.advance_time(6);
-    scene.assert_received(BOB, &["<message…<body>last</body>…"]);
-    erases(&mut scene, "anna@t.example");
+    assert_eq!(scenario.log("anna@t.example").len(), 1);
+    scenario.loses_forwards = false;
+    scenario.advance_time(6);
+    scenario.assert_received(BOB, &["<message…<body>last</body>…"]);
+    erases(&mut scenario, "anna@t.example");
     assert_eq!(
-        (scene.log("anna@t.example").len(), scene.records("anna@t.example", Collection("account"))),
+        (scenario.log("anna@t.example").len(), scenario.records("anna@t.example", Collection("account"))),
         (0, 0)
     );
 }
 
-/// The account is lost after each request. Each waiting message causes one error all the same.
+/// The account is reloaded after each request. Each offline message still causes exactly one error.
 #[test]
 fn waiting_messages_return_once() {
-    let mut scene = scenario(&[BOB]);
-    scene.account("away@t.example");
-    scene.sends(BOB, &message("away@t.example", "near"));
-    scene.arrives("<message from='romeo@far.example/z' to='away@t.example' type='chat' id='far'><body>far</body></message>");
-    scene.stores_domain("t.example", REMOVING);
-    assert_eq!(scene.command("away@t.example", erasure::erase_all_command()), CommandReply::Exists);
-    scene.reaches("far.example");
-    let sent = scene.sent_to_remote();
+    let mut scenario = scenario(&[BOB]);
+    scenario.account("away@t.example");
+    scenario.sends(BOB, &message("away@t.example", "near"));
+    scenario.arrives("<message from='romeo@far.example/z' to='away@t.example' type='chat' id='far'><body>far</body></message>");
+    scenario.stores_domain("t.example", REMOVING);
+    assert_eq!(scenario.command("away@t.example", erasure::erase_all_command()), CommandReply::Exists);
+    scenario.reaches("far.example");
+    let sent = scenario.sent_to_remote();
     assert!(
         matches!(&sent[..], [error] if error.contains("id='far'") && error.contains("<gone")),
         "{sent:?}"
     );
     for _ in 0..3 {
-        scene.reloads("away@t.example");
-        scene.command("away@t.example", erasure::erase_all_command());
+        scenario.reloads("away@t.example");
+        scenario.command("away@t.example", erasure::erase_all_command());
     }
-    assert_eq!(erases(&mut scene, "away@t.example"), 1);
-    scene.assert_received(BOB, &["<message…id='near'…<gone…"]);
-    assert_eq!(scene.sent_to_remote(), [""; 0]);
+    assert_eq!(erases(&mut scenario, "away@t.example"), 1);
+    scenario.assert_received(BOB, &["<message…id='near'…<gone…"]);
+    assert_eq!(scenario.sent_to_remote(), [""; 0]);
 }
 
 /// Between its removal and its erasure, the store still lists the account.
 #[test]
 fn half_erased_account_stays_listed() {
-    let mut scene = scenario(&[ANNA]);
-    scene.stores_domain("t.example", REMOVING);
-    assert_eq!(scene.command("anna@t.example", erasure::erase_all_command()), CommandReply::Exists);
-    let listed = |scene: &Scenario| {
-        scene
+    let mut scenario = scenario(&[ANNA]);
+    scenario.stores_domain("t.example", REMOVING);
+    assert_eq!(scenario.command("anna@t.example", erasure::erase_all_command()), CommandReply::Exists);
+    let listed = |scenario: &Scenario| {
+        scenario
             .memory
             .index_entries(&stentor_store::OwnerList::AccountsOf("t.example".into()), None, usize::MAX)
             .len()
     };
     assert_eq!(
-        (scene.command("anna@t.example", stentor_engine::EntityCommand::Describe), listed(&scene)),
+        (scenario.command("anna@t.example", stentor_engine::EntityCommand::Describe), listed(&scenario)),
         (CommandReply::NotFound, 1)
     );
-    erases(&mut scene, "anna@t.example");
-    assert_eq!(listed(&scene), 0);
+    erases(&mut scenario, "anna@t.example");
+    assert_eq!(listed(&scenario), 0);
 }
 
 #[test]
 fn closed_domain_returns_errors_to_other_servers() {
-    let mut scene = scenario(&[ANNA]);
-    scene.stores_domain("t.example", DomainState::Closed);
-    scene.arrives("<message from='romeo@far.example/z' to='anna@t.example' type='chat' id='1'><body>far</body></message>");
-    scene.reaches("far.example");
-    let sent = scene.sent_to_remote();
+    let mut scenario = scenario(&[ANNA]);
+    scenario.stores_domain("t.example", DomainState::Closed);
+    scenario.arrives("<message from='romeo@far.example/z' to='anna@t.example' type='chat' id='1'><body>far</body></message>");
+    scenario.reaches("far.example");
+    let sent = scenario.sent_to_remote();
     assert!(matches!(&sent[..], [error] if error.contains("<recipient-unavailable")), "{sent:?}");
 }
 
 /// Another member may already know that the domain is open.
 #[test]
 fn domain_that_is_being_added_is_local() {
-    let mut scene = scenario(&[BOB]);
-    scene.stores_domain("new.example", DomainState::Adding);
-    scene.come_online(&["nina@new.example/x"]);
-    scene.sends(BOB, &message("nina@new.example", "hello"));
-    scene.assert_received("nina@new.example/x", &["<message…<body>hello</body>…"]);
+    let mut scenario = scenario(&[BOB]);
+    scenario.stores_domain("new.example", DomainState::Adding);
+    scenario.come_online(&["nina@new.example/x"]);
+    scenario.sends(BOB, &message("nina@new.example", "hello"));
+    scenario.assert_received("nina@new.example/x", &["<message…<body>hello</body>…"]);
 }
 
 #[test]
 fn other_tenants_are_strangers() {
-    let mut scene = scenario(&[ANNA, BOB, "alice@a.example/z"]);
-    scene.hosts_mut().federation.as_mut().unwrap().accepts_non_contacts = false;
-    scene.reconfigures();
-    scene.sends(ANNA, &message("bob@b.example", "tenant"));
-    scene.assert_received(ANNA, &["<message…<service-unavailable…"]);
-    scene.sends("alice@a.example/z", &message("bob@b.example", "host"));
-    scene.assert_received(BOB, &["<message…<body>host</body>…"]);
+    let mut scenario = scenario(&[ANNA, BOB, "alice@a.example/z"]);
+    scenario.hosts_mut().federation.as_mut().unwrap().accepts_non_contacts = false;
+    scenario.reconfigures();
+    scenario.sends(ANNA, &message("bob@b.example", "tenant"));
+    scenario.assert_received(ANNA, &["<message…<service-unavailable…"]);
+    scenario.sends("alice@a.example/z", &message("bob@b.example", "host"));
+    scenario.assert_received(BOB, &["<message…<body>host</body>…"]);
 }

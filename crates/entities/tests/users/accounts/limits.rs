@@ -1,4 +1,4 @@
-//! Limits of an account that no request is refused for. The person gets a notice, or else the operator a warning.
+//! Account limits that reject no request. The user gets a notice, or else the operator gets a warning.
 
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
@@ -10,11 +10,11 @@ const A2: &str = "alice@a.example/y";
 const B: &str = "bob@b.example/x";
 const MARKERS: &str = "urn:xmpp:mds:displayed:0";
 
-/// A request of the operator about Alice, and its answer.
+/// Sends an operator's request to Alice's account, and returns the response.
 fn operates(scenario: &mut Scenario, payload: &str) -> String {
     let request = Stanza::parse(&format!("<iq type='set' id='o'>{payload}</iq>")).unwrap();
     match scenario.command(ALICE, EntityCommand::Request(request)) {
-        CommandReply::Response(answer) => String::from_utf8(answer.to_bytes().to_vec()).unwrap(),
+        CommandReply::Response(response) => String::from_utf8(response.to_bytes().to_vec()).unwrap(),
         other => panic!("{other:?}"),
     }
 }
@@ -25,7 +25,7 @@ fn logs_in(scenario: &mut Scenario, id: &str, has_token: bool) {
     scenario.advance_time(1);
 }
 
-/// The JSON of a list with so many entries.
+/// Builds the comma-separated JSON of `count` list entries.
 fn list(count: usize, entry: impl Fn(usize) -> String) -> String {
     (0..count).map(entry).collect::<Vec<_>>().join(",")
 }
@@ -120,7 +120,7 @@ fn limit_of_watched_rooms_is_named() {
     );
 }
 
-/// XEP-0490 3.5: no client waits for the answer to this publication.
+/// XEP-0490 3.5: no client waits for the response to this publication.
 #[test]
 fn full_node_takes_a_read_marker_or_says_why() {
     for (choice, is_taken) in [("", true), (r#","publish_node_full":["reject"]"#, false)] {

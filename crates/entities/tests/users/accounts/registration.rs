@@ -54,7 +54,7 @@ fn password_change_ends_other_sessions() {
     }
 }
 
-/// Requests that were under way when the account was removed must not store anything for the next owner of the name.
+/// Requests that were in flight when the account was removed must not store anything for the next owner of the name.
 #[test]
 fn nothing_is_written_after_removal() {
     let mut scenario = Scenario::online(&[A]);

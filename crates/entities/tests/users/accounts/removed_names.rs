@@ -9,7 +9,7 @@ pub(crate) fn grants(scenario: &mut Scenario, name: &str, attributes: &str) -> b
     let request =
         format!("<iq type='set' id='1'><{name} xmlns='urn:stentor:invitations:1' {attributes}/></iq>");
     match scenario.command("a.example", EntityCommand::Request(Stanza::parse(&request).unwrap())) {
-        CommandReply::Response(answer) => !answer.is_error(),
+        CommandReply::Response(response) => !response.is_error(),
         other => panic!("{other:?}"),
     }
 }

@@ -1,4 +1,4 @@
-//! Stored data that cannot be used is never skipped in silence.
+//! Unusable stored data is never skipped silently.
 
 use crate::Scenario;
 use stentor_engine::{Collection, CommandReply, DecodeError, EntityCommand};
@@ -11,7 +11,7 @@ fn message(to: &str, body: &str) -> String {
     format!("<message to='{to}' type='chat' id='{body}'><body>{body}</body></message>")
 }
 
-/// A message waits for Alice.
+/// A scenario in which Alice has one offline message.
 fn waiting() -> Scenario {
     let mut scenario = Scenario::online(&[B]);
     scenario.account(ALICE);

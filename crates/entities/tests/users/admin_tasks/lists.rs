@@ -12,13 +12,13 @@ const HOST: &str = "a.example";
 
 fn invitations(
     scenario: &mut Scenario,
-    whom: &str,
+    target: &str,
     contact: Option<&str>,
     after: Option<String>,
 ) -> InvitationPage {
     scenario
         .admin_command(
-            whom,
+            target,
             AdminCommand::InvitationPage { contact: contact.map(str::to_owned), after, limit: 7 },
         )
         .unwrap()
@@ -45,12 +45,12 @@ fn valid_invitations_are_listed_in_pages() {
     ];
     for (contact, tokens) in cases {
         let mut page = invitations(&mut scenario, HOST, contact, None);
-        let mut ids: Vec<String> = page.entries.iter().map(|it| it.id.clone()).collect();
+        let mut ids: Vec<String> = page.entries.iter().map(|entry| entry.id.clone()).collect();
         while page.next.is_some() {
             scenario.records_read = 0;
             page = invitations(&mut scenario, HOST, contact, page.next);
             assert!(scenario.records_read <= 8, "{}", scenario.records_read);
-            ids.extend(page.entries.iter().map(|it| it.id.clone()));
+            ids.extend(page.entries.iter().map(|entry| entry.id.clone()));
         }
         let mut expected: Vec<String> = tokens.iter().map(|token| invitation_id(token)).collect();
         expected.sort();
@@ -73,12 +73,12 @@ fn revoked_invitation_frees_its_name_and_token() {
         );
         scenario.command(ALICE, EntityCommand::Request(Stanza::parse(&expect).unwrap()));
     }
-    for whom in [HOST, ALICE] {
+    for target in [HOST, ALICE] {
         for expected in [1, 0] {
             let ids = vec![invitation_id("one"), "no id".to_owned()];
             assert_eq!(
                 scenario
-                    .admin_command::<InvitationPage>(whom, AdminCommand::Revoke(ids))
+                    .admin_command::<InvitationPage>(target, AdminCommand::Revoke(ids))
                     .unwrap()
                     .entries
                     .len(),
@@ -86,9 +86,12 @@ fn revoked_invitation_frees_its_name_and_token() {
             );
         }
         scenario.restarts();
-        let left: Vec<String> =
-            invitations(&mut scenario, whom, None, None).entries.into_iter().map(|it| it.id).collect();
-        assert_eq!(left, [invitation_id("two")], "{whom}");
+        let left: Vec<String> = invitations(&mut scenario, target, None, None)
+            .entries
+            .into_iter()
+            .map(|entry| entry.id)
+            .collect();
+        assert_eq!(left, [invitation_id("two")], "{target}");
     }
     assert!(!grants(&mut scenario, "show", "token='one'") && grants(&mut scenario, "claim", "name='one'"));
 }
@@ -114,7 +117,7 @@ fn reports_are_listed_until_dismissed_or_expired() {
         scenario.advance_time(1);
     }
     reports_address(&mut scenario, BOB, "z@spam.example");
-    // The account has not stored that its reports have arrived, and sends them again.
+    // The account has not stored the confirmation of its reports, so it retransmits them.
     scenario.restarts();
     scenario.come_online(&[ALICE]);
     let all = listed(&scenario, None);

@@ -1,4 +1,4 @@
-//! The chores of operators: announcements, lists of invitations and reports, bans, traces, space, and rules.
+//! Admin tasks: announcements, lists of invitations and reports, bans, traces, storage usage, and rules.
 
 mod lists;
 mod purge;
@@ -16,7 +16,8 @@ const BOB: &str = "bob@b.example/x";
 const SPAMMER: &str = "spam@a.example/x";
 
 fn writes(scenario: &mut Scenario, client: &str, to: &str, id: &str) {
-    let (to, kind) = (to.trim_end_matches("/x"), if to == ROOM { "groupchat" } else { "chat" });
+    let kind = if to == ROOM { "groupchat" } else { "chat" };
+    let to = to.trim_end_matches("/x");
     scenario.sends(
         client,
         &format!("<message to='{to}' type='{kind}' id='{id}'><body>text of {id}</body></message>"),
@@ -39,7 +40,7 @@ fn configures(scenario: &mut Scenario, client: &str, fields: &str) {
     scenario.sends(client, &format!("<iq type='set' id='c' to='{ROOM}'>{query}</iq>"));
 }
 
-/// Everything that a client gets when it logs in.
+/// Logs the client in, and returns everything that it receives.
 fn returns(scenario: &mut Scenario, client: &str) -> String {
     scenario.connects(client);
     scenario.sends(client, "<presence/>");
@@ -81,8 +82,8 @@ fn announcement_arrives_once_also_after_a_crash() {
 fn refused_announcement_can_be_repeated() {
     let mut scenario = Scenario::with_limits(UserLimits { offline_messages_max: 1, ..UserLimits::default() });
     scenario.account("bob@b.example");
-    let answers = ["one", "two"].map(|key| announces(&mut scenario, BOB, key, false));
-    assert_eq!(answers, [Some(AnnouncementOutcome::Sent), Some(AnnouncementOutcome::Refused)]);
+    let outcomes = ["one", "two"].map(|key| announces(&mut scenario, BOB, key, false));
+    assert_eq!(outcomes, [Some(AnnouncementOutcome::Sent), Some(AnnouncementOutcome::Refused)]);
     returns(&mut scenario, BOB);
     assert_eq!(announces(&mut scenario, BOB, "two", false), Some(AnnouncementOutcome::Sent));
 }

@@ -1,11 +1,11 @@
-//! What a spammer has sent is removed, and nothing else.
+//! A purge removes a spammer's stanzas, and nothing else.
 
 use super::{ALICE, BOB, ROOM, SPAMMER, configures, enters, returns, writes};
 use crate::Scenario;
 use stentor_entities::admin_tasks::AdminCommand;
 use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult, WithholdResult};
 
-/// Removes all portions. Returns the numbers of waiting messages, archived messages and requests.
+/// Purges batch by batch. Returns the numbers of offline messages, archived messages and requests.
 fn purges(scenario: &mut Scenario, jid: &str, sender: &str, since: u64, is_dry: bool) -> [u64; 3] {
     let sender = sender.trim_end_matches("/x").to_owned();
     let mut admin_command = PurgeCommand { sender, since, before: None, retractions: 3, is_dry };
@@ -45,13 +45,8 @@ fn waiting_and_archived_spam_is_removed() {
         scenario
             .sends(SPAMMER, "<presence to='bob@b.example' type='subscribe'><status>spam</status></presence>");
         assert!(scenario.is_probed_for(BOB, SPAMMER) && !scenario.is_probed_for(ALICE, SPAMMER));
-        for is_dry in [true, false] {
-            assert_eq!(
-                purges(&mut scenario, BOB, SPAMMER, since, is_dry),
-                [130, archived, 1],
-                "dry: {is_dry}"
-            );
-        }
+        assert_eq!(purges(&mut scenario, BOB, SPAMMER, since, true), [130, archived, 1], "dry: true");
+        assert_eq!(purges(&mut scenario, BOB, SPAMMER, since, false), [130, archived, 1], "dry: false");
         assert_eq!(purges(&mut scenario, BOB, SPAMMER, since, false), [0; 3], "a repeat");
         scenario.advance_time(20);
         scenario.restarts();
@@ -142,17 +137,17 @@ fn room_forgets_spam_with_and_without_archive() {
 #[test]
 fn room_says_who_owns_it_alone() {
     let mut scenario = Scenario::online(&[ALICE, SPAMMER]);
-    let asks = |scenario: &mut Scenario, sender: &str| {
+    let is_sole_owner_of_room = |scenario: &mut Scenario, sender: &str| {
         let admin_command =
             PurgeCommand { sender: sender.to_owned(), since: 0, before: None, retractions: 0, is_dry: true };
         scenario
             .admin_command::<PurgeResult>(ROOM, AdminCommand::Purge(admin_command))
             .map(|purge_result| purge_result.is_sole_owner)
     };
-    assert_eq!(asks(&mut scenario, "spam@a.example"), None);
+    assert_eq!(is_sole_owner_of_room(&mut scenario, "spam@a.example"), None);
     enters(&mut scenario, SPAMMER);
     assert_eq!(
-        ["spam@a.example", "alice@a.example"].map(|it| asks(&mut scenario, it)),
+        ["spam@a.example", "alice@a.example"].map(|sender| is_sole_owner_of_room(&mut scenario, sender)),
         [Some(true), Some(false)]
     );
 }

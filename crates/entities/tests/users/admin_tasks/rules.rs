@@ -114,7 +114,7 @@ fn ban_at_one_host_stops_an_account_of_another() {
     for client in [SPAMMER, ALICE] {
         scenario.sends(client, "<presence><status>here</status></presence>");
     }
-    for client in [SPAMMER, ALICE].iter() {
+    for client in [SPAMMER, ALICE] {
         scenario.assert_received(client, &[&format!("<presence…from='{client}'…")]);
     }
     scenario.sends(SPAMMER, "<message to='carol@b.example' type='chat'><body>hello</body></message>");

@@ -1,4 +1,4 @@
-//! What became of messages: from the logs, and from a watch.
+//! Message traces, built from the logs and from a watch.
 
 use super::{ALICE, BOB, ROOM, enters, returns, writes};
 use crate::Scenario;
@@ -8,7 +8,7 @@ use stentor_entities::admin_tasks::trace::{TraceCommand, TraceStep, TraceView, W
 
 const START: u64 = 1_700_000_000_000;
 
-/// A line for each message: its id, and each step with its second and its reason.
+/// Returns one line per message: its id, and each step with its time in seconds and its reason.
 fn traces(scenario: &mut Scenario, one: &str, other: &str) -> Vec<String> {
     let mut view = |own: &str, peer: &str| {
         let admin_command =
@@ -20,13 +20,13 @@ fn traces(scenario: &mut Scenario, one: &str, other: &str) -> Vec<String> {
     assert!(!serde_json::to_string(&views).unwrap().contains("text of"), "{views:?}");
     let step = |TraceStep { stage, at, reason }: &TraceStep| {
         let at = at.map(|at| format!(" {}", (at - START) / 1_000)).unwrap_or_default();
-        format!("{stage:?}{at}{}", reason.as_ref().map(|it| format!(" ({it})")).unwrap_or_default())
+        format!("{stage:?}{at}{}", reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default())
     };
     let (message_traces, _) = merge(views[0].as_ref(), views[1].as_ref(), 5);
     let line = |steps: &[TraceStep]| steps.iter().map(step).collect::<Vec<_>>().join(", ");
     message_traces
         .iter()
-        .map(|it| format!("{}: {}", it.id.as_deref().unwrap_or_default(), line(&it.steps)))
+        .map(|trace| format!("{}: {}", trace.id.as_deref().unwrap_or_default(), line(&trace.steps)))
         .collect()
 }
 

@@ -1,4 +1,4 @@
-//! Presence on other servers, after the only server of a domain has ended. They cannot notice it by themselves.
+//! Presence on remote servers after the only server of a domain has stopped. They cannot detect that by themselves.
 
 use crate::scene::{Scenario, bare};
 use stentor_engine::{CommandReply, EntityCommand};
@@ -6,7 +6,7 @@ use stentor_engine::{CommandReply, EntityCommand};
 const A: &str = "alice@a.example/x";
 const ALICE: &str = "alice@a.example";
 
-/// Alice is online. The people are her contacts.
+/// A scenario in which Alice is online and has these contacts.
 fn online(contacts: &[&str]) -> Scenario {
     let mut scenario = Scenario::federated(&[]);
     scenario.account(ALICE);

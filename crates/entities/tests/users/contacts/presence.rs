@@ -22,7 +22,7 @@ fn presence_reaches_contacts_and_own_resources() {
         &[
             &format!("<presence to='alice@a.example' {initial}"),
             "<presence to='alice@a.example' from='alice@a.example/x'/>",
-            // 4.3: the answer to the probe that was sent to Bob.
+            // 4.3: the response to the probe that was sent to Bob.
             "<presence to='alice@a.example/y' from='bob@b.example/x'/>",
         ],
     );
@@ -117,7 +117,7 @@ fn invalid_priority_is_refused() {
 #[test]
 fn subscription_decides_the_answer_to_a_probe() {
     // Columns: description, whether Bob is subscribed, Alice's presence if she exists, the address that Bob probes,
-    // and the answer.
+    // and the response.
     let gone = "<delay xmlns='urn:xmpp:delay' from='alice@a.example' stamp='2023-11-14T22:13:20.000Z'/>";
     let unsubscribed =
         |of: &str| format!("<presence to='bob@b.example/x' from='{of}' type='unsubscribed' id='p'/>");
@@ -172,7 +172,7 @@ fn subscription_decides_the_answer_to_a_probe() {
             if *is_contact {
                 scenario.befriends("alice@a.example", "bob@b.example");
             } else {
-                // Bob has asked for a subscription. So his client gets the answer to the probe.
+                // Bob has requested a subscription, so his client gets the response to the probe.
                 scenario.sends(B, "<presence to='alice@a.example' type='subscribe'/>");
             }
         } else {
@@ -211,23 +211,23 @@ fn unavailable_follows_directed_presence() {
             &[unavailable],
         ),
     ];
-    for (row, said, expected) in rows {
+    for (row, stanzas, expected) in rows {
         let mut scenario = Scenario::online(&[A, B]);
         scenario.sends(A, "<presence to='bob@b.example/x'><show>chat</show></presence>");
         let shown = "<presence to='bob@b.example/x' from='alice@a.example/x'><show>chat</show></presence>";
         scenario.assert_received(B, &[shown]);
-        for stanza in said.iter() {
+        for stanza in stanzas.iter() {
             scenario.sends(A, stanza);
         }
         assert_eq!(scenario.take(B), *expected, "RFC 6121 4.6: {row}");
     }
-    // 4.6.3: the same holds for a resource that is not available, and for a stream that ends without `unavailable`.
+    // 4.6.3: `unavailable` also follows if the resource is not available, and if the stream just ends.
     let mut scenario = Scenario::online(&[B]);
     scenario.account("alice@a.example");
     scenario.connects(A);
     scenario.sends(A, "<presence to='bob@b.example/x'/>");
     scenario.take(B);
-    // 4.6.6: Bob may probe this resource. The answer only says that it is available.
+    // 4.6.6: Bob may probe this resource. The response only says that it is available.
     scenario.sends(B, "<presence to='alice@a.example/x' type='probe' id='p'/>");
     scenario.assert_received(B, &["<presence to='bob@b.example/x' from='alice@a.example/x' id='p'/>"]);
     scenario.closes(A);
@@ -257,8 +257,8 @@ fn subscriber_gets_unavailable_once() {
     );
 }
 
-/// S109: a stranger sends requests to the bare and the full address of an account. Except for the address, each
-/// answer has the same bytes as for an account that does not exist.
+/// S109: a non-contact sends requests to the bare and the full address of an account. Except for the address, each
+/// response has the same bytes as for an account that does not exist.
 #[test]
 fn stranger_cannot_detect_an_account() {
     let requests = [
@@ -282,20 +282,20 @@ fn stranger_cannot_detect_an_account() {
     ];
     for request in requests {
         for resource in ["", "/x"] {
-            let answers = |name: &str| {
+            let responses = |name: &str| {
                 let mut scenario = Scenario::online(&[A, B]);
                 let to = format!("{name}@a.example{resource}");
                 scenario.sends(B, &request.replace("TO", &to));
-                let answers = scenario.take(B).into_iter().map(|answer| answer.replace(name, "NAME"));
-                answers.collect::<Vec<_>>()
+                let responses = scenario.take(B).into_iter().map(|response| response.replace(name, "NAME"));
+                responses.collect::<Vec<_>>()
             };
-            let alice = answers("alice");
-            let nobody = answers("nobody");
+            let alice = responses("alice");
+            let nobody = responses("nobody");
             if request.starts_with("<presence ") || resource.is_empty() {
                 assert_eq!(alice, nobody, "S109: {request} to …{resource}");
             } else {
                 // The resource exists, so the stanza is delivered to it, as file transfer and ad-hoc commands need.
-                // The server itself answers nothing.
+                // The server itself does not respond.
                 assert!(alice.is_empty() || alice == nobody, "S109: {request} to …{resource}: {alice:?}");
             }
         }

@@ -1,4 +1,4 @@
-//! Contacts on another server that was lost and can be reached again (RFC 6121 4.3).
+//! Contacts on a remote server that was unreachable and is reachable again (RFC 6121 4.3).
 
 use crate::scene::{Scenario, bare};
 use stentor_engine::{CommandReply, EntityCommand, PeerDisconnect, PeerEvent};
@@ -7,7 +7,7 @@ use stentor_xmpp::StanzaCondition;
 const A: &str = "alice@a.example/x";
 const THERE: &str = "there.example";
 
-/// Alice sees two clients of Romeo. Then his server is lost, and returns.
+/// Alice sees two clients of Romeo. Then the connection to his server is lost and re-established.
 fn returned() -> Scenario {
     let mut scenario = Scenario::federated(&[]);
     scenario.account("alice@a.example");
@@ -46,7 +46,7 @@ fn contact_who_did_not_return_is_shown_offline() {
     }
 }
 
-/// The server has restarted, and does not know the client of before.
+/// The remote server has restarted, and no longer knows the earlier client.
 #[test]
 fn client_that_did_not_return_is_shown_offline() {
     let mut scenario = returned();

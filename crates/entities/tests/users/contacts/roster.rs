@@ -132,7 +132,7 @@ fn errors() {
 }
 
 /// S101: nobody can read or change another person's roster, or get its pushes. A set is always forbidden (2.1.5),
-/// whether the account exists or not. A stranger's get has the same answer as for a missing account.
+/// whether the account exists or not. A non-contact's get has the same response as for a missing account.
 #[test]
 fn roster_of_another_account_is_inaccessible() {
     const BOB: &str = "bob@b.example/x";
@@ -141,22 +141,22 @@ fn roster_of_another_account_is_inaccessible() {
         if is_contact {
             scenario.befriends("alice@a.example", "bob@b.example");
         }
-        for asked in ["get", "set"] {
+        for iq_type in ["get", "set"] {
             let query = "<query xmlns='jabber:iq:roster'><item jid='eve@b.example'/></query>";
-            scenario.sends(BOB, &format!("<iq to='alice@a.example' type='{asked}' id='1'>{query}</iq>"));
+            scenario.sends(BOB, &format!("<iq to='alice@a.example' type='{iq_type}' id='1'>{query}</iq>"));
             let head = "<iq to='bob@b.example/x' from='alice@a.example' type='error' id='1'>";
-            let answer = |is_known: bool| match is_known || asked == "set" {
+            let expected_error = |is_known: bool| match is_known || iq_type == "set" {
                 true => ("auth", "forbidden"),
                 false => ("cancel", "service-unavailable"),
             };
-            let (kind, condition) = answer(is_contact);
+            let (kind, condition) = expected_error(is_contact);
             scenario.assert_received(BOB, &[&error(head, kind, condition)]);
-            scenario.sends(BOB, &format!("<iq to='alice@a.example/x' type='{asked}' id='2'>{query}</iq>"));
+            scenario.sends(BOB, &format!("<iq to='alice@a.example/x' type='{iq_type}' id='2'>{query}</iq>"));
             let head = "<iq to='bob@b.example/x' from='alice@a.example/x' type='error' id='2'>";
             scenario.assert_received(BOB, &[&error(head, "cancel", "service-unavailable")]);
-            scenario.sends(BOB, &format!("<iq to='nobody@a.example' type='{asked}' id='3'>{query}</iq>"));
+            scenario.sends(BOB, &format!("<iq to='nobody@a.example' type='{iq_type}' id='3'>{query}</iq>"));
             let head = "<iq to='bob@b.example/x' from='nobody@a.example' type='error' id='3'>";
-            let (kind, condition) = answer(false);
+            let (kind, condition) = expected_error(false);
             scenario.assert_received(BOB, &[&error(head, kind, condition)]);
             scenario.assert_received(X, &[]);
         }

@@ -62,7 +62,7 @@ fn request_approve_unsubscribe() {
             &push(A, "jid='bob@b.example' subscription='both'"),
         ],
     );
-    // 3.3: Bob's presence to Alice is taken back. His client gets the `unsubscribe` before the push (3.3.3).
+    // 3.3: Bob's presence to Alice is withdrawn. His client gets the `unsubscribe` before the push (3.3.3).
     tells(&mut scenario, A, "bob@b.example", "unsubscribe");
     scenario.assert_received(
         B,
@@ -153,7 +153,7 @@ fn subscription_request_waits_for_an_answer() {
     scenario.assert_received("bob@b.example/y", &[&format!("{own}y'/>"), &format!("{own}x'/>")]);
 }
 
-/// 2.2: requests go to available resources. Answers and pushes go to interested ones.
+/// 2.2: requests go to available resources. Responses and pushes go to interested ones.
 #[test]
 fn only_interested_resources_get_roster_pushes() {
     let mut scenario = Scenario::online(&[A]);
@@ -237,7 +237,7 @@ fn removed_contact_loses_both_subscriptions() {
     );
 }
 
-/// S110: answers without a request change nothing, and are not shown.
+/// S110: responses without a request change nothing, and are not shown.
 #[test]
 fn answers_without_a_request_change_nothing() {
     for kind in ["subscribed", "unsubscribe", "unsubscribed"] {
@@ -258,7 +258,7 @@ fn answers_without_a_request_change_nothing() {
     }
 }
 
-/// A crash between request and answer loses neither.
+/// A crash between request and response loses neither.
 #[test]
 fn subscription_survives_a_restart() {
     let mut scenario = Scenario::online(&[A, B]);
@@ -316,7 +316,7 @@ fn presence_follows_a_late_approval() {
 fn request_beyond_a_limit_gets_an_error() {
     let mut scenario = Scenario::new();
     scenario.account("star@a.example");
-    let mut asks = |number: usize, status: &str| {
+    let mut subscribe = |number: usize, status: &str| {
         let fan = format!("fan{number}@b.example/x");
         scenario.account(crate::scene::bare(&fan).as_str());
         scenario.connects(&fan);
@@ -327,9 +327,9 @@ fn request_beyond_a_limit_gets_an_error() {
         );
         scenario.take(&fan).into_iter().find(|stanza| stanza.contains("type='error'"))
     };
-    assert!(asks(0, &"x".repeat(9_000)).unwrap().contains("8192 bytes"));
+    assert!(subscribe(0, &"x".repeat(9_000)).unwrap().contains("8192 bytes"));
     for number in 1..=500 {
-        assert_eq!(asks(number, "hi"), None);
+        assert_eq!(subscribe(number, "hi"), None);
     }
-    assert!(asks(501, "hi").unwrap().contains("500 requests"));
+    assert!(subscribe(501, "hi").unwrap().contains("500 requests"));
 }

@@ -1,6 +1,6 @@
 //! The directories of rooms and nodes, at two sizes, and while their index is built.
 //!
-//! Unlike a scene, the bench has no users, counts the rows that it reads, and can stop between any two events.
+//! Unlike a scenario, the harness has no users, counts the rows that it reads, and can stop between any two events.
 
 mod nodes;
 mod rooms;
@@ -25,7 +25,7 @@ struct DirectoryHarness {
     timers: BTreeMap<(u64, usize), (EntityKey, u64)>,
     serial: usize,
     now: Now,
-    /// The stanzas for people and the operator.
+    /// The stanzas sent to users and to the operator.
     responses: Vec<String>,
     /// Other events for rooms and people.
     others: Vec<EntityEvent>,
@@ -33,7 +33,7 @@ struct DirectoryHarness {
     rows: usize,
     commits: BTreeMap<EntityKey, usize>,
     nodes_loaded: usize,
-    /// True if questions to the store fail, once their entity is loaded.
+    /// True if store queries fail once their entity is loaded.
     fails: bool,
 }
 
@@ -108,21 +108,21 @@ impl DirectoryHarness {
         self.memory.rows().filter_map(|row| record(row.row)).collect()
     }
 
-    /// Only the store is left.
+    /// Simulates a crash: drops everything except the store.
     fn crashes(&mut self) {
         self.shells.clear();
         self.events.clear();
         self.timers.clear();
     }
 
-    /// Queues a request of a person.
+    /// Queues a user's request.
     fn sends(&mut self, from: &str, to: &EntityKey, kind: &str, payload: &str) {
         let service = to.jid().domain();
         let xml = format!("<iq type='{kind}' id='1' from='{from}/r' to='{service}'>{payload}</iq>");
         self.events.push_back((to.clone(), EntityEvent::Relay(Stanza::parse(&xml).unwrap())));
     }
 
-    /// Sends a request, and returns the answer as soon as it is there.
+    /// Sends a request, and returns the response as soon as it arrives.
     fn request(&mut self, from: &str, to: &EntityKey, kind: &str, payload: &str) -> String {
         self.responses.clear();
         self.sends(from, to, kind, payload);
@@ -132,7 +132,7 @@ impl DirectoryHarness {
         self.responses.remove(0)
     }
 
-    /// The rows that services read for something, from their loading on.
+    /// Counts the rows that services read for `work`, including those read to load them.
     fn cost(&mut self, work: impl FnOnce(&mut Self)) -> usize {
         self.crashes();
         self.rows = 0;
@@ -212,12 +212,12 @@ impl DirectoryHarness {
     }
 
     fn read(&mut self, key: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
-        let answers: Vec<QueryResult> = queries.iter().map(|query| self.memory.query(key, query)).collect();
-        for query_result in &answers {
+        let results: Vec<QueryResult> = queries.iter().map(|query| self.memory.query(key, query)).collect();
+        for query_result in &results {
             if let (EntityKey::Service(_), QueryResult::Records(records)) = (key, query_result) {
                 self.rows += records.len();
             }
         }
-        answers
+        results
     }
 }

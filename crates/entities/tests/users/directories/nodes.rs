@@ -61,9 +61,9 @@ fn starts(harness: &mut DirectoryHarness) {
 }
 
 fn creates(harness: &mut DirectoryHarness, who: &str, name: &str) -> bool {
-    let answer = harness.request(who, &service(), "set", &pubsub(&format!("<create node='{name}'/>")));
-    assert!(answer.contains("type='result'") || answer.contains("An account can have"), "{answer}");
-    answer.contains("type='result'")
+    let response = harness.request(who, &service(), "set", &pubsub(&format!("<create node='{name}'/>")));
+    assert!(response.contains("type='result'") || response.contains("An account can have"), "{response}");
+    response.contains("type='result'")
 }
 
 fn subscribes(harness: &mut DirectoryHarness, who: &str, name: &str) {
@@ -71,7 +71,7 @@ fn subscribes(harness: &mut DirectoryHarness, who: &str, name: &str) {
     harness.run();
 }
 
-/// The nodes in the answer to a request.
+/// The nodes in the response to a request.
 fn nodes(harness: &mut DirectoryHarness, who: &str, payload: &str) -> String {
     all_after(&harness.request(who, &service(), "get", payload), " node='", '\'').join(" ")
 }
@@ -104,25 +104,25 @@ fn cost_does_not_depend_on_the_size() {
 
 #[test]
 fn limit_holds_during_the_build() {
-    let mut bench = stored(1_000, 1_000);
-    assert_eq!(nodes(&mut bench, BOB, &items("<max>1</max>")), "p000000");
-    bench.crashes();
-    assert!(bench.records("directory")[0].contains(r#""is_built":false"#));
-    assert!(!creates(&mut bench, "p9@a.example", "more"));
-    let counts = bench.records("created");
+    let mut harness = stored(1_000, 1_000);
+    assert_eq!(nodes(&mut harness, BOB, &items("<max>1</max>")), "p000000");
+    harness.crashes();
+    assert!(harness.records("directory")[0].contains(r#""is_built":false"#));
+    assert!(!creates(&mut harness, "p9@a.example", "more"));
+    let counts = harness.records("created");
     assert!(counts.len() == 20 && counts.iter().all(|count| count.contains(r#""nodes":100,"#)), "{counts:?}");
 }
 
 #[test]
 fn limit_holds_in_a_burst() {
-    let mut bench = stored(0, 0);
+    let mut harness = stored(0, 0);
     for name in 0..300 {
-        bench.sends(BOB, &service(), "set", &pubsub(&format!("<create node='n{name}'/>")));
+        harness.sends(BOB, &service(), "set", &pubsub(&format!("<create node='n{name}'/>")));
     }
-    bench.run();
-    assert_eq!(bench.responses.iter().filter(|answer| answer.contains("type='result'")).count(), 100);
-    assert_eq!(bench.records("created"), [r#"bob@a.example={"nodes":100,"v":1}"#]);
-    assert!(bench.commits[&service()] < 10, "{} commits", bench.commits[&service()]);
+    harness.run();
+    assert_eq!(harness.responses.iter().filter(|response| response.contains("type='result'")).count(), 100);
+    assert_eq!(harness.records("created"), [r#"bob@a.example={"nodes":100,"v":1}"#]);
+    assert!(harness.commits[&service()] < 10, "{} commits", harness.commits[&service()]);
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn subscriptions_are_not_written_by_the_service() {
     assert_eq!(nodes(&mut harness, "u7@a.example", &pubsub("<subscriptions/>")), "news");
 }
 
-/// The report must find its part again from the node's log.
+/// After a crash, the report in the node's log must still be routed to the right part of the service.
 #[test]
 fn subscription_is_listed_after_a_crash() {
     let mut harness = DirectoryHarness::new();
@@ -157,11 +157,11 @@ fn subscription_is_listed_after_a_crash() {
 #[test]
 fn earlier_and_new_nodes_make_one_list() {
     let mut harness = DirectoryHarness::new();
-    for name in ["a", "c"].iter() {
+    for name in ["a", "c"] {
         stores_node(&mut harness, name);
     }
     assert!(creates(&mut harness, ALICE, "b") && creates(&mut harness, ALICE, "d"));
-    for name in ["a", "b", "c", "d"].iter() {
+    for name in ["a", "b", "c", "d"] {
         subscribes(&mut harness, BOB, name);
     }
     let page = |inner| pubsub(&format!("<subscriptions/>{}", set(inner)));
@@ -191,7 +191,7 @@ fn only_due_nodes_are_loaded() {
     for n in 0..150 {
         stores_node(&mut harness, &format!("late{n}"));
     }
-    // Each node of the earlier version is asked once.
+    // Each node that the earlier version stored is queried once.
     starts(&mut harness);
     harness.advance_time(10);
     assert_eq!((harness.nodes_loaded, harness.records("due").len()), (300, 300));

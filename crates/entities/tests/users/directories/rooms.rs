@@ -29,7 +29,7 @@ fn indexed(hidden: usize, public: usize) -> DirectoryHarness {
     harness
 }
 
-/// Queues the report of a room. It is empty if the room has ended.
+/// Queues the report of a room. `listing` is empty if the room was destroyed.
 fn reports(harness: &mut DirectoryHarness, room: &str, id: u64, listing: &str) {
     let xml = format!("<message><listing xmlns='urn:stentor:rooms:1'>{listing}</listing></message>");
     let name = ForwardId { sender: EntityKey::Room(jid(&format!("{room}@rooms.a.example"))), id: LogId(id) };
@@ -42,9 +42,9 @@ fn page(harness: &mut DirectoryHarness, inner: &str) -> String {
     shown(&harness.request(ALICE, &service(), "get", &items(inner)))
 }
 
-fn shown(answer: &str) -> String {
+fn shown(response: &str) -> String {
     let [rooms, index, count] = [("<item jid='", '@'), (" index='", '\''), ("<count>", '<')]
-        .map(|(start, end)| all_after(answer, start, end).join(" "));
+        .map(|(start, end)| all_after(response, start, end).join(" "));
     format!("{rooms} [{index}/{count}]")
 }
 
@@ -75,9 +75,9 @@ fn finds_all(harness: &mut DirectoryHarness, field: &str, value: &str) -> Vec<St
     let mut found = Vec::new();
     let mut after = String::new();
     loop {
-        let answer = harness.request(ALICE, &service(), "get", &search(field, value, &after));
-        found.extend(all_after(&answer, "<item address='", '@').into_iter().map(str::to_owned));
-        let Some(last) = all_after(&answer, "<last>", '<').pop() else { return found };
+        let response = harness.request(ALICE, &service(), "get", &search(field, value, &after));
+        found.extend(all_after(&response, "<item address='", '@').into_iter().map(str::to_owned));
+        let Some(last) = all_after(&response, "<last>", '<').pop() else { return found };
         after = format!("<after>{last}</after>");
     }
 }
@@ -103,7 +103,7 @@ fn cost_does_not_depend_on_the_size() {
             &|harness| operator_page(harness, "<max>1</max><before/>"),
             &format!("{last} [{}/{all}]", all - 1),
         );
-        // It has no people, so it is not among the first rooms.
+        // This room has no occupants, so it is not among the top-ranked rooms.
         check(&|harness| finds(harness, "chat n000693"), "p000693");
         check(&|harness| finds(harness, "p000693@rooms.a.example"), "p000693");
         check(&|harness| finds(harness, "nothing"), "");
@@ -138,24 +138,24 @@ fn pages_go_both_ways() {
     }
 }
 
-/// Each room comes once, although some have two words that begin alike.
+/// Each room is returned once, although some have two words with the same prefix.
 #[test]
 fn search_reaches_every_room() {
-    let mut bench = indexed(10, 1_200);
+    let mut harness = indexed(10, 1_200);
     for (field, value, count) in
         [("all", "1", 1_200), ("q", "chat", 1_200), ("q", "chatter n00", 300), ("q", "n0011", 100)]
     {
-        let found = finds_all(&mut bench, field, value);
+        let found = finds_all(&mut harness, field, value);
         let users = |room: &String| room[1..].parse::<usize>().unwrap() % 7;
         assert_eq!((found.len(), found.iter().collect::<BTreeSet<_>>().len()), (count, count), "{value}");
         assert!(found[..100].is_sorted_by_key(|room| 7 - users(room)), "{value}: {found:?}");
     }
-    let mut refusal = |inner| bench.request(ALICE, &service(), "get", &search("q", "chat", inner));
+    let mut refusal = |inner| harness.request(ALICE, &service(), "get", &search("q", "chat", inner));
     assert!(refusal("<before/>").contains("can only be read forwards"));
     assert!(refusal("<after>word wine wine x</after>").contains("item-not-found"));
 }
 
-/// Rooms change before and behind the position of the build. The server dies after each few portions.
+/// Rooms change on both sides of the index build's position. The server crashes every few batches.
 #[test]
 fn build_survives_crashes_and_changes() {
     let changes =
@@ -163,32 +163,32 @@ fn build_survives_crashes_and_changes() {
     let changes = changes
         .into_iter()
         .chain([("p000590", listing("Wine", true, 2)), ("p000591", listing("", false, 0))]);
-    let mut bench = stored(4_000, 600);
-    let mut calm = indexed(4_000, 600);
-    assert_eq!(page(&mut bench, "<max>1</max>"), "p000000 [0/]");
-    bench.crashes();
+    let mut harness = stored(4_000, 600);
+    let mut reference = indexed(4_000, 600);
+    assert_eq!(page(&mut harness, "<max>1</max>"), "p000000 [0/]");
+    harness.crashes();
     for (room, listing) in changes {
-        for bench in [&mut bench, &mut calm] {
-            reports(bench, room, 1, &listing);
-            while bench.others.pop().is_none() {
-                assert!(bench.step());
+        for harness in [&mut harness, &mut reference] {
+            reports(harness, room, 1, &listing);
+            while harness.others.pop().is_none() {
+                assert!(harness.step());
             }
-            bench.crashes();
+            harness.crashes();
         }
     }
     assert!(
-        bench.records("directory")[0].contains(r#""is_built":false"#),
+        harness.records("directory")[0].contains(r#""is_built":false"#),
         "{:?}",
-        bench.records("directory")
+        harness.records("directory")
     );
-    bench.sends(ALICE, &service(), "get", &search("q", "wine", ""));
-    assert!(page(&mut bench, "<max>3</max>").starts_with("a h000001 p000000 "));
-    bench.run();
-    assert_eq!(all_after(&bench.responses.concat(), "<item address='", '@'), ["p000590"]);
+    harness.sends(ALICE, &service(), "get", &search("q", "wine", ""));
+    assert!(page(&mut harness, "<max>3</max>").starts_with("a h000001 p000000 "));
+    harness.run();
+    assert_eq!(all_after(&harness.responses.concat(), "<item address='", '@'), ["p000590"]);
     for collection in ["listed", "public", "ranked", "words", "directory"] {
-        assert_eq!(bench.records(collection), calm.records(collection), "{collection}");
+        assert_eq!(harness.records(collection), reference.records(collection), "{collection}");
     }
-    assert_eq!(page(&mut bench, "<max>0</max>"), " [/600]");
+    assert_eq!(page(&mut harness, "<max>0</max>"), " [/600]");
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn ended_room_stays_unlisted_after_a_repeat() {
     let mut harness = DirectoryHarness::new();
     reports(&mut harness, "cave", 1, &listing("The Cave", true, 1));
     reports(&mut harness, "cave", 2, &listing("Grotto", true, 2));
-    // The request is answered after the reports before it.
+    // The request is handled after the reports that precede it.
     assert_eq!(finds(&mut harness, "grotto"), "cave");
     reports(&mut harness, "cave", 3, "");
     harness.run();
@@ -208,33 +208,33 @@ fn ended_room_stays_unlisted_after_a_repeat() {
 
 #[test]
 fn failed_store_gives_an_error_and_recovers() {
-    let mut bench = stored(0, 300);
-    bench.fails = true;
-    reports(&mut bench, "cave", 1, &listing("", true, 1));
-    assert!(bench.request(ALICE, &service(), "get", &items("")).contains("type='wait'"));
-    bench.run();
-    assert!(bench.others.is_empty(), "the report is not confirmed");
-    bench.fails = false;
-    bench.advance_time(60);
-    assert_eq!(page(&mut bench, "<max>0</max>"), " [/300]");
+    let mut harness = stored(0, 300);
+    harness.fails = true;
+    reports(&mut harness, "cave", 1, &listing("", true, 1));
+    assert!(harness.request(ALICE, &service(), "get", &items("")).contains("type='wait'"));
+    harness.run();
+    assert!(harness.others.is_empty(), "the report is not confirmed");
+    harness.fails = false;
+    harness.advance_time(60);
+    assert_eq!(page(&mut harness, "<max>0</max>"), " [/300]");
 }
 
 /// S131
 #[test]
 fn flood_of_searches_leaves_room_for_others() {
-    let mut bench = indexed(0, 1);
+    let mut harness = indexed(0, 1);
     for _ in 0..2_000 {
-        bench.sends("mallory@a.example", &service(), "get", &search("q", "zz", ""));
+        harness.sends("mallory@a.example", &service(), "get", &search("q", "zz", ""));
     }
-    bench.sends(ALICE, &service(), "get", &search("q", "chat", ""));
-    bench.run();
-    let count = |text| bench.responses.iter().filter(|answer| answer.contains(text)).count();
+    harness.sends(ALICE, &service(), "get", &search("q", "chat", ""));
+    harness.run();
+    let count = |text| harness.responses.iter().filter(|response| response.contains(text)).count();
     assert_eq!((count("<rate-limit "), count("p000000")), (2_000 - 32, 1));
 }
 
 #[test]
 fn index_zero_and_empty_max_give_the_first_page() {
-    let mut bench = indexed(0, 3);
-    assert_eq!(page(&mut bench, "<max>2</max><index>0</index>"), "p000000 p000001 [0/3]");
-    assert_eq!(page(&mut bench, "<max/>"), "p000000 p000001 p000002 [0/3]");
+    let mut harness = indexed(0, 3);
+    assert_eq!(page(&mut harness, "<max>2</max><index>0</index>"), "p000000 p000001 [0/3]");
+    assert_eq!(page(&mut harness, "<max/>"), "p000000 p000001 p000002 [0/3]");
 }

@@ -43,16 +43,16 @@ fn privileged_component_adds_its_contacts_to_rosters() {
              <item jid='{jid}' subscription='both'/></query></iq>"
         )
     };
-    let mut scene = scenario(ComponentPrivileges::BRIDGE);
+    let mut scenario = scenario(ComponentPrivileges::BRIDGE);
     for (jid, subscription) in [("friend@irc.a.example", "both"), ("bob@b.example", "none")] {
-        relay(&mut scene, &set(jid));
-        let got = scene.take(A).concat();
+        relay(&mut scenario, &set(jid));
+        let got = scenario.take(A).concat();
         let item = format!("jid='{jid}' subscription='{subscription}'");
         assert!(got.contains(&item), "{item}: {got}");
     }
-    let mut scene = scenario(ComponentPrivileges::default());
-    relay(&mut scene, &set("friend@irc.a.example"));
-    scene.assert_received(A, &[]);
+    let mut scenario = self::scenario(ComponentPrivileges::default());
+    relay(&mut scenario, &set("friend@irc.a.example"));
+    scenario.assert_received(A, &[]);
 }
 
 /// 4.1, 4.3.
@@ -65,17 +65,17 @@ fn privileged_component_sends_messages_for_users() {
              to='bob@b.example' type='chat'><body>Hi</body></message></forwarded></privilege></message>"
         )
     };
-    for (is_privileged, from, is_said) in
+    for (is_privileged, from, is_sent) in
         [(true, ALICE, true), (true, A, false), (true, "bob@b.example", false), (false, ALICE, false)]
     {
-        let mut scene = scenario(if is_privileged {
+        let mut scenario = scenario(if is_privileged {
             ComponentPrivileges::BRIDGE
         } else {
             ComponentPrivileges::default()
         });
-        scene.delivers(ALICE, &message(from));
-        let got = scene.take(B).concat();
-        assert_eq!(got.contains("from='alice@a.example'"), is_said, "{is_privileged} {from}: {got}");
+        scenario.delivers(ALICE, &message(from));
+        let got = scenario.take(B).concat();
+        assert_eq!(got.contains("from='alice@a.example'"), is_sent, "{is_privileged} {from}: {got}");
     }
 }
 
@@ -85,29 +85,26 @@ fn component_is_stopped_like_the_account() {
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block></iq>";
     let disable = stentor_entities::protocol::accounts::DisableAccount { reason: None };
     for is_disabled in [false, true] {
-        let mut scene = scenario(ComponentPrivileges::BRIDGE);
-        scene.component_comes();
-        match is_disabled {
-            true => drop(scene.command(
-                ALICE,
-                stentor_engine::EntityCommand::Request(stentor_entities::protocol::InternalElement::to_iq(
-                    &disable,
-                )),
-            )),
-            false => scene.sends(A, block),
+        let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+        scenario.component_comes();
+        if is_disabled {
+            let request = stentor_entities::protocol::InternalElement::to_iq(&disable);
+            scenario.command(ALICE, stentor_engine::EntityCommand::Request(request));
+        } else {
+            scenario.sends(A, block);
         }
-        scene.sent_to_components();
-        scene.arrives(&format!(
+        scenario.sent_to_components();
+        scenario.arrives(&format!(
             "<message from='irc.a.example' to='a.example' id='1'><privilege xmlns='urn:xmpp:privilege:2'>\
              <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' from='{ALICE}' \
              to='bob@b.example' type='chat'><body>Hi</body></message></forwarded></privilege></message>"
         ));
-        assert!(!scene.take(B).concat().contains("<body>Hi"), "{is_disabled}");
-        assert!(scene.sent_to_components().concat().contains("type='error'"), "{is_disabled}");
+        assert!(!scenario.take(B).concat().contains("<body>Hi"), "{is_disabled}");
+        assert!(scenario.sent_to_components().concat().contains("type='error'"), "{is_disabled}");
     }
 }
 
-/// 4.1: a component may speak for the server and for its accounts, and for nobody else.
+/// 4.1: a component may send on behalf of the server and its accounts, and of nobody else.
 #[test]
 fn component_speaks_for_server_and_accounts_only() {
     const FORBIDDEN: &str = "<forbidden";
@@ -120,15 +117,15 @@ fn component_speaks_for_server_and_accounts_only() {
         ("b.example", "bob@b.example", "", FORBIDDEN),
         ("bob@b.example", "bob@b.example", "", FORBIDDEN),
     ] {
-        let mut scene = scenario(ComponentPrivileges::BRIDGE);
-        scene.component_comes();
-        scene.sent_to_components();
-        scene.arrives(&format!(
+        let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+        scenario.component_comes();
+        scenario.sent_to_components();
+        scenario.arrives(&format!(
             "<message from='irc.a.example' to='a.example' id='1'><privilege xmlns='urn:xmpp:privilege:2'>\
              <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' from='{from}' to='{to}' \
              type='chat'><body>Hi</body></message></forwarded></privilege></message>"
         ));
-        let got = if client.is_empty() { scene.sent_to_components() } else { scene.take(client) };
+        let got = if client.is_empty() { scenario.sent_to_components() } else { scenario.take(client) };
         let count = got.iter().filter(|got| got.contains(expected)).count();
         assert_eq!(count, 1, "{from} to {to}: {got:?}");
     }
@@ -144,21 +141,21 @@ fn wrong_requests_in_users_names_are_forbidden() {
         ("a.example", "jabber:client", "get"),
         ("nobody@a.example", "jabber:client", "get"),
     ] {
-        let mut scene = scenario(ComponentPrivileges::BRIDGE);
-        scene.component_comes();
-        scene.sent_to_components();
-        scene.arrives(&format!(
+        let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+        scenario.component_comes();
+        scenario.sent_to_components();
+        scenario.arrives(&format!(
             "<iq type='get' id='1' from='irc.a.example' to='{to}'><privileged_iq xmlns='urn:xmpp:privilege:2'>\
              <iq xmlns='{namespace}' type='{kind}' id='2'><pubsub xmlns='http://jabber.org/protocol/pubsub'>\
              <items node='n'/></pubsub></iq></privileged_iq></iq>"
         ));
-        let got = scene.sent_to_components().concat();
+        let got = scenario.sent_to_components().concat();
         assert!(got.contains("<forbidden"), "{to} {namespace} {kind}: {got}");
-        scene.assert_received(A, &[]);
+        scenario.assert_received(A, &[]);
     }
 }
 
-/// 4.3: a request without the right for it gets `forbidden`.
+/// 4.3: a request without the required privilege gets `forbidden`.
 #[test]
 fn components_have_the_rights_that_were_granted() {
     let iq = |kind: &str, payload: &str| {
@@ -168,39 +165,39 @@ fn components_have_the_rights_that_were_granted() {
     let inner = "<privileged_iq xmlns='urn:xmpp:privilege:2'><iq xmlns='jabber:client' type='get' id='2'>\
                  <pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='n'/></pubsub></iq></privileged_iq>";
     let read = ComponentPrivileges { roster: IqAccess::Get, ..ComponentPrivileges::default() };
-    let ask = ComponentPrivileges { iq: IqAccess::Get, ..ComponentPrivileges::default() };
+    let iq_get = ComponentPrivileges { iq: IqAccess::Get, ..ComponentPrivileges::default() };
     for (privileges, kind, payload, expected) in [
         (read, "get", "<query xmlns='jabber:iq:roster'/>", "type='result'"),
         (read, "set", change, "<forbidden"),
         (read, "get", inner, "<forbidden"),
-        (ask, "get", "<query xmlns='jabber:iq:roster'/>", "<forbidden"),
-        (ask, "get", inner, "forwarded"),
+        (iq_get, "get", "<query xmlns='jabber:iq:roster'/>", "<forbidden"),
+        (iq_get, "get", inner, "forwarded"),
     ] {
-        let mut scene = scenario(privileges);
-        scene.component_comes();
-        scene.sent_to_components();
-        relay(&mut scene, &iq(kind, payload));
-        let got = scene.sent_to_components().concat();
+        let mut scenario = scenario(privileges);
+        scenario.component_comes();
+        scenario.sent_to_components();
+        relay(&mut scenario, &iq(kind, payload));
+        let got = scenario.sent_to_components().concat();
         assert!(got.contains(expected), "{privileges:?} {kind}: {got}");
     }
 }
 
-/// 7.4: a component with this right gets the presence of contacts, also while the user is offline.
+/// 7.4: a component with this privilege gets the presence of contacts, also while the user is offline.
 #[test]
 fn components_get_the_presence_of_contacts() {
     let presence = "<presence from='bob@b.example/y' to='alice@a.example'/>";
     for (access, expected) in [(PresenceAccess::Contacts, 1), (PresenceAccess::Users, 0)] {
-        let mut scene = scenario(ComponentPrivileges {
+        let mut scenario = scenario(ComponentPrivileges {
             roster: IqAccess::Get,
             presence: access,
             ..ComponentPrivileges::default()
         });
-        scene.befriends(A, B);
-        scene.component_comes();
-        scene.sent_to_components();
-        relay(&mut scene, presence);
-        relay(&mut scene, "<presence from='stranger@b.example/y' to='alice@a.example'/>");
-        let got = scene.sent_to_components();
+        scenario.befriends(A, B);
+        scenario.component_comes();
+        scenario.sent_to_components();
+        relay(&mut scenario, presence);
+        relay(&mut scenario, "<presence from='stranger@b.example/y' to='alice@a.example'/>");
+        let got = scenario.sent_to_components();
         assert_eq!(
             got.iter().filter(|got| got.contains("from='bob@b.example/y'")).count(),
             expected,
@@ -210,7 +207,7 @@ fn components_get_the_presence_of_contacts() {
     }
 }
 
-/// Bridges upload pictures. They request upload slots for themselves and in users' names.
+/// Bridges upload pictures. They request upload slots for themselves and on behalf of users.
 #[test]
 fn components_upload_files() {
     let mut scenario = Scenario::new();
@@ -224,7 +221,7 @@ fn components_upload_files() {
     scenario.come_online(&["carol@memory.example/x"]);
     scenario.component_comes();
     scenario.sent_to_components();
-    let ask = |to: &str, payload: &str| {
+    let iq_get = |to: &str, payload: &str| {
         format!("<iq type='get' id='1' from='irc.a.example' to='{to}'>{payload}</iq>")
     };
     let request = "<request xmlns='urn:xmpp:http:upload:0' filename='a.png' size='10'/>";
@@ -232,27 +229,28 @@ fn components_upload_files() {
         "<privileged_iq xmlns='urn:xmpp:privilege:2'><iq xmlns='jabber:client' type='get' id='2' \
          to='upload.memory.example'>{request}</iq></privileged_iq>"
     );
-    let mut places = std::collections::BTreeSet::new();
-    let asked = [ask("upload.memory.example", request), ask("carol@memory.example", &inner)];
-    for asked in asked.iter().chain(&asked) {
-        scenario.arrives(asked);
+    let mut urls = std::collections::BTreeSet::new();
+    let requests = [iq_get("upload.memory.example", request), iq_get("carol@memory.example", &inner)];
+    for stanza in requests.iter().chain(&requests) {
+        scenario.arrives(stanza);
         let got = scenario.sent_to_components().concat();
-        let place = got.split("<get url='").nth(1).and_then(|rest| rest.split('\'').next());
+        let url = got.split("<get url='").nth(1).and_then(|rest| rest.split('\'').next());
         assert!(
-            places.insert(place.unwrap_or_else(|| panic!("{asked}: {got}")).to_owned()),
+            urls.insert(url.unwrap_or_else(|| panic!("{stanza}: {got}")).to_owned()),
             "twice the same place"
         );
     }
 }
 
-/// Bridges learn from a private node what a user has read (XEP-0490): they make themselves members of it, in the user's name.
+/// Bridges learn from a private node what a user has read (XEP-0490).
+/// They make themselves members of the node on the user's behalf.
 #[test]
 fn components_hear_what_users_have_read() {
     const NODE: &str = "urn:xmpp:mds:displayed:0";
-    let mut scene = scenario(ComponentPrivileges::BRIDGE);
-    scene.component_comes();
+    let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+    scenario.component_comes();
     let item = "<query xmlns='jabber:iq:roster'><item jid='irc.a.example' subscription='both'/></query>";
-    relay(&mut scene, &format!("<iq type='set' id='1' from='irc.a.example' to='{ALICE}'>{item}</iq>"));
+    relay(&mut scenario, &format!("<iq type='set' id='1' from='irc.a.example' to='{ALICE}'>{item}</iq>"));
     let member = format!(
         "<affiliations node='{NODE}'><affiliation jid='irc.a.example' affiliation='member'/></affiliations>"
     );
@@ -260,19 +258,22 @@ fn components_hear_what_users_have_read() {
         let inner = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub{owner}'>{verb}</pubsub>");
         let inner = format!("<iq xmlns='jabber:client' type='set' id='2'>{inner}</iq>");
         let outer = format!("<privileged_iq xmlns='urn:xmpp:privilege:2'>{inner}</privileged_iq>");
-        relay(&mut scene, &format!("<iq type='set' id='3' from='irc.a.example' to='{ALICE}'>{outer}</iq>"));
-        let got = scene.sent_to_components().concat();
+        relay(
+            &mut scenario,
+            &format!("<iq type='set' id='3' from='irc.a.example' to='{ALICE}'>{outer}</iq>"),
+        );
+        let got = scenario.sent_to_components().concat();
         assert!(got.contains("type='result'") && !got.contains("type='error'"), "{got}");
     }
     let publish = format!(
         "<publish node='{NODE}'><item id='bob@b.example'><displayed xmlns='{NODE}'/></item></publish>"
     );
-    scene.sends(
+    scenario.sends(
         A,
         &format!(
             "<iq type='set' id='4'><pubsub xmlns='http://jabber.org/protocol/pubsub'>{publish}</pubsub></iq>"
         ),
     );
-    let got = scene.sent_to_components().concat();
+    let got = scenario.sent_to_components().concat();
     assert!(got.contains("bob@b.example"), "{got}");
 }

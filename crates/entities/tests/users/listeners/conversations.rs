@@ -33,17 +33,18 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
     text.split_once(start).and_then(|(_, rest)| rest.split_once(end)).map_or("", |(inner, _)| inner)
 }
 
-/// What Alice's phone gets for a request.
+/// Sends a request from Alice's phone, and returns the stanzas that it receives.
 fn asks(scenario: &mut Scenario, kind: &str, payload: &str) -> Vec<String> {
     scenario.clear();
     scenario.sends(ALICE, &format!("<iq type='{kind}' id='q'>{payload}</iq>"));
     scenario.take(ALICE)
 }
 
-/// The text and the count of each chat, and the answer to the request.
+/// The text and the unread count of each chat, and the final response to the request.
 fn summed(mut got: Vec<String>) -> (Vec<String>, String) {
     let end = got.pop().unwrap();
-    let chat = |it: &String| format!("{} {}", between(it, "<body>", "<"), between(it, " unread='", "'"));
+    let chat =
+        |stanza: &String| format!("{} {}", between(stanza, "<body>", "<"), between(stanza, " unread='", "'"));
     (got.iter().map(chat).collect(), end)
 }
 
@@ -71,20 +72,21 @@ fn sets(scenario: &mut Scenario, jid: &str, properties: &str) -> Vec<String> {
 
 fn by_api(scenario: &mut Scenario, after: Option<String>) -> ListChatsResponse {
     let request = ListChats { after, limit: Some(1), is_only_unread: false }.to_iq();
-    let CommandReply::Response(answer) = scenario.command("alice@a.example", EntityCommand::Request(request))
+    let CommandReply::Response(response) =
+        scenario.command("alice@a.example", EntityCommand::Request(request))
     else {
         panic!()
     };
-    ListChatsResponse::from_stanza(&answer).unwrap()
+    ListChatsResponse::from_stanza(&response).unwrap()
 }
 
 #[test]
 fn each_chat_has_its_last_message_and_its_count() {
-    let mut scene = scenario();
-    assert_eq!(chats(&mut scene), [""; 0]);
-    writes(&mut scene, BOB, &["b1", "b2"]);
-    writes(&mut scene, CAROL, &["c1"]);
-    let got = asks(&mut scene, "get", "<inbox xmlns='urn:xmpp:inbox:1'/>");
+    let mut scenario = scenario();
+    assert_eq!(chats(&mut scenario), [""; 0]);
+    writes(&mut scenario, BOB, &["b1", "b2"]);
+    writes(&mut scenario, CAROL, &["c1"]);
+    let got = asks(&mut scenario, "get", "<inbox xmlns='urn:xmpp:inbox:1'/>");
     let id = between(&got[1], "jid='bob@b.example' id='", "'");
     assert!(
         got[1].contains(&format!("<result xmlns='urn:xmpp:mam:2' queryid='q' id='{id}'><forwarded")),
@@ -93,88 +95,88 @@ fn each_chat_has_its_last_message_and_its_count() {
     let (listed, end) = summed(got);
     assert_eq!(listed, ["c1 1", "b2 2"]);
     assert!(end.contains("total='2' unread='2' all-unread='3'"), "{end}");
-    writes(&mut scene, LAPTOP, &["answer"]);
-    assert_eq!(chats(&mut scene), ["answer 0", "c1 1"]);
+    writes(&mut scenario, LAPTOP, &["answer"]);
+    assert_eq!(chats(&mut scenario), ["answer 0", "c1 1"]);
     let unread =
-        asks(&mut scene, "get", "<inbox xmlns='urn:xmpp:inbox:1' unread-only='true' messages='false'/>");
+        asks(&mut scenario, "get", "<inbox xmlns='urn:xmpp:inbox:1' unread-only='true' messages='false'/>");
     assert_eq!(summed(unread).0, [" 1"]);
 }
 
 #[test]
 fn account_that_never_asks_stores_nothing() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1"]);
-    says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
-    scene.advance_time(60);
-    assert_eq!(scene.records("alice@a.example", Collection("chats")), 0);
-    chats(&mut scene);
-    writes(&mut scene, CAROL, &["c1"]);
-    assert_eq!(scene.records("alice@a.example", Collection("chats")), 1);
-    scene.advance_time(60);
-    assert_eq!(scene.records("alice@a.example", Collection("chats")), 2);
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1"]);
+    says(&mut scenario, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
+    scenario.advance_time(60);
+    assert_eq!(scenario.records("alice@a.example", Collection("chats")), 0);
+    chats(&mut scenario);
+    writes(&mut scenario, CAROL, &["c1"]);
+    assert_eq!(scenario.records("alice@a.example", Collection("chats")), 1);
+    scenario.advance_time(60);
+    assert_eq!(scenario.records("alice@a.example", Collection("chats")), 2);
 }
 
 #[test]
 fn half_read_chat_counts_from_its_mark_on_all_devices() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1", "b2", "b3"]);
-    let third = between(scene.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
-    writes(&mut scene, BOB, &["b4"]);
-    assert_eq!(chats(&mut scene), ["b4 4"]);
-    says(&mut scene, LAPTOP, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b2'/>");
-    // A slower device takes nothing back.
-    says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
-    scene.moves("alice@a.example");
-    scene.gathered("alice@a.example");
-    scene.come_online(&[ALICE, LAPTOP]);
-    assert_eq!(chats(&mut scene), ["b4 2"]);
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1", "b2", "b3"]);
+    let third = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
+    writes(&mut scenario, BOB, &["b4"]);
+    assert_eq!(chats(&mut scenario), ["b4 4"]);
+    says(&mut scenario, LAPTOP, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b2'/>");
+    // An older marker from a slower device does not move the read position back.
+    says(&mut scenario, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
+    scenario.moves("alice@a.example");
+    scenario.gathered("alice@a.example");
+    scenario.come_online(&[ALICE, LAPTOP]);
+    assert_eq!(chats(&mut scenario), ["b4 2"]);
     says(
-        &mut scene,
+        &mut scenario,
         LAPTOP,
         "m",
         &format!("<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id{third}/></displayed>"),
     );
-    assert_eq!(chats(&mut scene), ["b4 1"]);
+    assert_eq!(chats(&mut scenario), ["b4 1"]);
     // The other side's marker says nothing about Alice.
     says(
-        &mut scene,
+        &mut scenario,
         BOB,
         "m",
         "<displayed xmlns='urn:xmpp:chat-markers:0' id='b4'/><store xmlns='urn:xmpp:hints'/>",
     );
-    assert_eq!(chats(&mut scene), ["b4 1"]);
+    assert_eq!(chats(&mut scenario), ["b4 1"]);
 }
 
 #[test]
 fn first_list_knows_the_marks_from_before() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1"]);
-    let first = between(scene.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1"]);
+    let first = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
     says(
-        &mut scene,
+        &mut scenario,
         LAPTOP,
         "m",
         &format!("<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id{first}/></displayed>"),
     );
-    writes(&mut scene, BOB, &["b2"]);
-    assert_eq!(chats(&mut scene), ["b2 1"]);
+    writes(&mut scenario, BOB, &["b2"]);
+    assert_eq!(chats(&mut scenario), ["b2 1"]);
 }
 
 #[test]
 fn reactions_corrections_and_retractions_are_not_unread() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1", "b2"]);
-    says(&mut scene, BOB, "r", "<reactions xmlns='urn:xmpp:reactions:0' id='x'/><body>like</body>");
-    says(&mut scene, BOB, "c", "<replace xmlns='urn:xmpp:message-correct:0' id='b2'/><body>better</body>");
-    assert_eq!(chats(&mut scene), ["better 2"]);
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1", "b2"]);
+    says(&mut scenario, BOB, "r", "<reactions xmlns='urn:xmpp:reactions:0' id='x'/><body>like</body>");
+    says(&mut scenario, BOB, "c", "<replace xmlns='urn:xmpp:message-correct:0' id='b2'/><body>better</body>");
+    assert_eq!(chats(&mut scenario), ["better 2"]);
     let retract =
         |id: &str| format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/><body>gone</body>");
-    // Nobody retracts the other's message.
-    says(&mut scene, ALICE, "x", &retract("b1"));
-    says(&mut scene, BOB, "x", &retract("b2"));
-    assert_eq!(chats(&mut scene), ["b1 1"]);
-    says(&mut scene, BOB, "y", &retract("b1"));
-    let (listed, end) = inbox(&mut scene, "");
+    // A user cannot retract the other side's message.
+    says(&mut scenario, ALICE, "x", &retract("b1"));
+    says(&mut scenario, BOB, "x", &retract("b2"));
+    assert_eq!(chats(&mut scenario), ["b1 1"]);
+    says(&mut scenario, BOB, "y", &retract("b1"));
+    let (listed, end) = inbox(&mut scenario, "");
     assert!(listed.is_empty() && end.contains("total='0' unread='0' all-unread='0'"), "{listed:?} {end}");
 }
 
@@ -201,35 +203,35 @@ fn deleted_and_expired_messages_leave_the_list() {
 
 #[test]
 fn long_archive_is_summed_up_in_portions_and_counted_to_999() {
-    let mut scene = scenario();
-    writes(&mut scene, CAROL, &["c1"]);
+    let mut scenario = scenario();
+    writes(&mut scenario, CAROL, &["c1"]);
     for number in 0..1_010 {
-        writes(&mut scene, BOB, &[&format!("b{number}")]);
-        scene.clear();
+        writes(&mut scenario, BOB, &[&format!("b{number}")]);
+        scenario.clear();
     }
-    assert_eq!(chats(&mut scene), ["b1009 999", "c1 1"]);
-    says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b509'/>");
-    assert_eq!(chats(&mut scene), ["b1009 500", "c1 1"]);
+    assert_eq!(chats(&mut scenario), ["b1009 999", "c1 1"]);
+    says(&mut scenario, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b509'/>");
+    assert_eq!(chats(&mut scenario), ["b1009 500", "c1 1"]);
 }
 
 #[test]
 fn pages_go_both_ways() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1"]);
-    writes(&mut scene, CAROL, &["c1"]);
-    scene.sends(ALICE, "<message type='chat' to='alice@a.example'><body>note</body></message>");
-    let (first, end) = inbox(&mut scene, "<max>2</max>");
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1"]);
+    writes(&mut scenario, CAROL, &["c1"]);
+    scenario.sends(ALICE, "<message type='chat' to='alice@a.example'><body>note</body></message>");
+    let (first, end) = inbox(&mut scenario, "<max>2</max>");
     assert_eq!(first, ["note 0", "c1 1"]);
-    let (second, end) = inbox(&mut scene, &format!("<after>{}</after>", between(&end, "<last>", "<")));
+    let (second, end) = inbox(&mut scenario, &format!("<after>{}</after>", between(&end, "<last>", "<")));
     assert_eq!(second, ["b1 1"]);
-    assert_eq!(inbox(&mut scene, &format!("<before>{}</before>", between(&end, "<first>", "<"))).0, first);
-    assert_eq!(inbox(&mut scene, "<max>1</max><before/>").0, second);
-    assert!(inbox(&mut scene, "<after>invented</after>").1.contains("<item-not-found"));
+    assert_eq!(inbox(&mut scenario, &format!("<before>{}</before>", between(&end, "<first>", "<"))).0, first);
+    assert_eq!(inbox(&mut scenario, "<max>1</max><before/>").0, second);
+    assert!(inbox(&mut scenario, "<after>invented</after>").1.contains("<item-not-found"));
 
     let mut after = None;
     let mut listed = Vec::new();
     for _ in 0..3 {
-        let page = by_api(&mut scene, after);
+        let page = by_api(&mut scenario, after);
         listed.extend(page.chats.into_iter().map(|chat| (chat.with, chat.unread)));
         after = page.next;
     }
@@ -239,64 +241,64 @@ fn pages_go_both_ways() {
 
 #[test]
 fn mongooseim_form_filters_and_orders() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1", "b2"]);
-    writes(&mut scene, CAROL, &["c1"]);
-    let (listed, end) = filtered(&mut scene, &[("order", "asc")]);
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1", "b2"]);
+    writes(&mut scenario, CAROL, &["c1"]);
+    let (listed, end) = filtered(&mut scenario, &[("order", "asc")]);
     assert_eq!(listed, ["b2 2", "c1 1"]);
     let totals =
         "<count>2</count><unread-messages>3</unread-messages><active-conversations>2</active-conversations>";
     assert!(end.contains(totals), "{end}");
-    asks(&mut scene, "set", &format!("<reset xmlns='{MONGOOSE}' jid='carol@a.example'/>"));
-    assert_eq!(filtered(&mut scene, &[("hidden_read", "true")]).0, ["b2 2"]);
-    assert_eq!(filtered(&mut scene, &[("start", "2001-01-01T00:00:00Z")]).0.len(), 2);
-    assert_eq!(filtered(&mut scene, &[("start", "2999-01-01T00:00:00Z")]).0, [""; 0]);
-    assert_eq!(filtered(&mut scene, &[("end", "2001-01-01T00:00:00Z")]).0, [""; 0]);
+    asks(&mut scenario, "set", &format!("<reset xmlns='{MONGOOSE}' jid='carol@a.example'/>"));
+    assert_eq!(filtered(&mut scenario, &[("hidden_read", "true")]).0, ["b2 2"]);
+    assert_eq!(filtered(&mut scenario, &[("start", "2001-01-01T00:00:00Z")]).0.len(), 2);
+    assert_eq!(filtered(&mut scenario, &[("start", "2999-01-01T00:00:00Z")]).0, [""; 0]);
+    assert_eq!(filtered(&mut scenario, &[("end", "2001-01-01T00:00:00Z")]).0, [""; 0]);
     for field in [("order", "up"), ("box", "attic"), ("start", "today"), ("colour", "red")] {
-        let end = filtered(&mut scene, &[field]).1;
+        let end = filtered(&mut scenario, &[field]).1;
         assert!(end.contains("<bad-request") && end.contains(&format!("`{}`", field.0)), "{end}");
     }
     assert!(
-        asks(&mut scene, "get", &format!("<query xmlns='{MONGOOSE}'/>"))[0].contains("var='hidden_read'")
+        asks(&mut scenario, "get", &format!("<query xmlns='{MONGOOSE}'/>"))[0].contains("var='hidden_read'")
     );
 }
 
 #[test]
 fn properties_are_the_same_on_all_devices() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1"]);
-    writes(&mut scene, CAROL, &["c1"]);
-    sets(&mut scene, "bob@b.example", "<read>true</read><box>archive</box><mute>3600</mute>");
-    let told = format!(
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1"]);
+    writes(&mut scenario, CAROL, &["c1"]);
+    sets(&mut scenario, "bob@b.example", "<read>true</read><box>archive</box><mute>3600</mute>");
+    let notification = format!(
         "…<x xmlns='{MONGOOSE}#conversation' jid='bob@b.example'><read>true</read><box>archive</box><archive>true</archive><mute>2…</mute></x>…"
     );
-    scene.assert_received(LAPTOP, &[&told]);
-    sets(&mut scene, "carol@a.example", "<box>bin</box>");
-    assert_eq!(filtered(&mut scene, &[]).0, ["b1 0"]);
-    assert_eq!(filtered(&mut scene, &[("box", "all")]).0, ["c1 1", "b1 0"]);
-    sets(&mut scene, "bob@b.example", "<read>false</read>");
-    assert_eq!(filtered(&mut scene, &[("archive", "true")]).0, ["b1 1"]);
-    writes(&mut scene, BOB, &["b2", "b3"]);
-    assert_eq!(filtered(&mut scene, &[("box", "inbox")]).0, ["b3 2"]);
-    scene.advance_time(3_601);
-    assert!(sets(&mut scene, "bob@b.example", "")[1].contains("<mute>0</mute>"));
-    assert!(sets(&mut scene, "nobody@b.example", "<read>true</read>")[0].contains("<item-not-found"));
-    assert!(sets(&mut scene, "bob@b.example", "<mute>-1</mute>")[0].contains("<bad-request"));
+    scenario.assert_received(LAPTOP, &[&notification]);
+    sets(&mut scenario, "carol@a.example", "<box>bin</box>");
+    assert_eq!(filtered(&mut scenario, &[]).0, ["b1 0"]);
+    assert_eq!(filtered(&mut scenario, &[("box", "all")]).0, ["c1 1", "b1 0"]);
+    sets(&mut scenario, "bob@b.example", "<read>false</read>");
+    assert_eq!(filtered(&mut scenario, &[("archive", "true")]).0, ["b1 1"]);
+    writes(&mut scenario, BOB, &["b2", "b3"]);
+    assert_eq!(filtered(&mut scenario, &[("box", "inbox")]).0, ["b3 2"]);
+    scenario.advance_time(3_601);
+    assert!(sets(&mut scenario, "bob@b.example", "")[1].contains("<mute>0</mute>"));
+    assert!(sets(&mut scenario, "nobody@b.example", "<read>true</read>")[0].contains("<item-not-found"));
+    assert!(sets(&mut scenario, "bob@b.example", "<mute>-1</mute>")[0].contains("<bad-request"));
 }
 
 #[test]
 fn list_is_private_and_ends_with_its_account() {
-    let mut scene = scenario();
-    writes(&mut scene, BOB, &["b1"]);
-    assert_eq!(chats(&mut scene), ["b1 1"]);
-    scene.sends(BOB, "<iq type='get' id='q' to='alice@a.example'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
-    scene.assert_received(BOB, &["…<service-unavailable…"]);
-    writes(&mut scene, BOB, &["b2"]);
-    scene.command("alice@a.example", EntityCommand::RemoveAccount);
-    scene.advance_time(60);
-    assert_eq!(scene.rows("alice@a.example"), 0);
-    scene.come_online(&[ALICE]);
-    assert_eq!(chats(&mut scene), [""; 0]);
+    let mut scenario = scenario();
+    writes(&mut scenario, BOB, &["b1"]);
+    assert_eq!(chats(&mut scenario), ["b1 1"]);
+    scenario.sends(BOB, "<iq type='get' id='q' to='alice@a.example'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
+    scenario.assert_received(BOB, &["…<service-unavailable…"]);
+    writes(&mut scenario, BOB, &["b2"]);
+    scenario.command("alice@a.example", EntityCommand::RemoveAccount);
+    scenario.advance_time(60);
+    assert_eq!(scenario.rows("alice@a.example"), 0);
+    scenario.come_online(&[ALICE]);
+    assert_eq!(chats(&mut scenario), [""; 0]);
 }
 
 #[test]

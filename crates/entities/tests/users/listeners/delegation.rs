@@ -1,4 +1,4 @@
-//! XEP-0355 as a transcript: a component answers requests in place of its host and the accounts there.
+//! XEP-0355 as a transcript: a component handles requests on behalf of its host and the host's accounts.
 
 use crate::scene::{Scenario, bare};
 use stentor_engine::{EntityEvent, EntityKey, FromSession, MemberId, SessionKey};
@@ -31,14 +31,14 @@ fn scenario(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
     scenario
 }
 
-/// Like [`scenario`], with connected components.
+/// Builds a [`scenario`] and connects its components.
 fn connected(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
-    let mut scene = scenario(namespaces, privileges);
+    let mut scenario = scenario(namespaces, privileges);
     for domain in ["pubsub.c.example", "people.c.example", "other.c.example"] {
-        scene.binds(domain);
+        scenario.binds(domain);
     }
-    scene.sent_to_components();
-    scene
+    scenario.sent_to_components();
+    scenario
 }
 
 impl Scenario {
@@ -57,7 +57,7 @@ impl Scenario {
         sent.concat()
     }
 
-    /// The component sends this reply to a question.
+    /// The component sends this reply to a delegated request.
     fn replies(&mut self, request: &str, reply: &str) {
         let text = format!(
             "<iq from='pubsub.c.example' to='a.example' id='{}' type='result'>\
@@ -77,16 +77,16 @@ fn id(stanza: &str) -> &str {
 /// 4.2.
 #[test]
 fn component_learns_its_namespaces() {
-    let mut scene = scenario(&["urn:xmpp:mam:2", PUBSUB], ComponentPrivileges::default());
-    scene.binds("pubsub.c.example");
+    let mut scenario = scenario(&["urn:xmpp:mam:2", PUBSUB], ComponentPrivileges::default());
+    scenario.binds("pubsub.c.example");
     assert_eq!(
-        scene.asked(),
+        scenario.asked(),
         "<message to='pubsub.c.example' from='a.example'><delegation xmlns='urn:xmpp:delegation:2'>\
          <delegated namespace='urn:xmpp:mam:2'/><delegated namespace='http://jabber.org/protocol/pubsub'/>\
          </delegation></message>"
     );
-    scene.binds("other.c.example");
-    assert!(scene.sent_to_components().is_empty(), "it has no namespace");
+    scenario.binds("other.c.example");
+    assert!(scenario.sent_to_components().is_empty(), "it has no namespace");
 }
 
 /// 4.3: the examples of the specification.
@@ -112,7 +112,7 @@ fn component_answers_for_the_account() {
     scenario.assert_received(JULIET, &[]);
 }
 
-/// 4.3: a reply with a wrong address, id or type is not sent on. An error of the component becomes one of the server.
+/// 4.3: a reply with a wrong address, id or type is not forwarded. A component's error becomes a server error.
 #[test]
 fn wrong_reply_becomes_an_error() {
     let to = format!("to='{JULIET}'");
@@ -147,27 +147,27 @@ fn wrong_reply_becomes_an_error() {
 #[test]
 fn request_fails_without_the_component() {
     let request = format!("<iq id='1' type='set'>{MOOD}</iq>");
-    let mut scene = scenario(&[PUBSUB], ComponentPrivileges::default());
-    scene.sends(JULIET, &request);
-    let got = scene.take(JULIET).concat();
+    let mut scenario = scenario(&[PUBSUB], ComponentPrivileges::default());
+    scenario.sends(JULIET, &request);
+    let got = scenario.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "it is away: {got}");
 
-    let mut scene = connected(&[PUBSUB], ComponentPrivileges::default());
-    scene.sends(JULIET, &request);
-    let question = scene.asked();
+    let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
+    scenario.sends(JULIET, &request);
+    let delegated = scenario.asked();
     let error =
-        |from: &str| format!("<iq from='{from}' to='a.example' id='{}' type='error'/>", id(&question));
-    scene.arrives(&error("other.c.example"));
-    scene.assert_received(JULIET, &[]);
-    scene.arrives(&error("pubsub.c.example"));
-    let got = scene.take(JULIET).concat();
+        |from: &str| format!("<iq from='{from}' to='a.example' id='{}' type='error'/>", id(&delegated));
+    scenario.arrives(&error("other.c.example"));
+    scenario.assert_received(JULIET, &[]);
+    scenario.arrives(&error("pubsub.c.example"));
+    let got = scenario.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "it has refused: {got}");
 
-    scene.sends(JULIET, &request);
-    scene.advance_time(59);
-    scene.assert_received(JULIET, &[]);
-    scene.advance_time(1);
-    let got = scene.take(JULIET).concat();
+    scenario.sends(JULIET, &request);
+    scenario.advance_time(59);
+    scenario.assert_received(JULIET, &[]);
+    scenario.advance_time(1);
+    let got = scenario.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "it does not answer: {got}");
 }
 
@@ -208,7 +208,7 @@ fn only_requests_to_the_host_and_its_accounts_are_forwarded() {
     }
 }
 
-/// 4.3.1: the server itself answers what the component sends, also in a user's name or from its other domain.
+/// 4.3.1: the server itself handles the component's requests, also those on a user's behalf or from its other domain.
 #[test]
 fn component_does_not_get_its_own_requests() {
     let nodes = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='n'/></pubsub>";
@@ -238,7 +238,7 @@ fn component_does_not_get_its_own_requests() {
     }
 }
 
-/// 4.3.1: the component changes the roster, for which it has the right. Then the client gets the change.
+/// 4.3.1: the component changes the roster, for which it has the privilege. Then the client gets the change.
 #[test]
 fn component_filters_the_roster() {
     let mut scenario = connected(&["jabber:iq:roster"], ComponentPrivileges::BRIDGE);
@@ -311,14 +311,15 @@ fn client_gets_the_answer_to_its_own_request() {
 fn discovery_shows_the_features_of_the_component() {
     let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
     for (to, node) in [("a.example", "::"), ("juliet@a.example", ":bare:")] {
-        let ask = format!("<iq id='disco1' type='get' to='{to}'>{query}</iq>");
+        let disco_request = format!("<iq id='disco1' type='get' to='{to}'>{query}</iq>");
         let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
-        scenario.sends(JULIET, &ask);
+        scenario.sends(JULIET, &disco_request);
         scenario.assert_received(JULIET, &[]);
         let request = scenario.asked();
         let node = format!("urn:xmpp:delegation:2{node}http://jabber.org/protocol/pubsub");
-        let asked = format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{node}'/></iq>");
-        assert!(request.ends_with(&asked), "{request}");
+        let expected_query =
+            format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{node}'/></iq>");
+        assert!(request.ends_with(&expected_query), "{request}");
         scenario.arrives(&format!(
             "<iq from='pubsub.c.example' to='a.example' id='{}' type='result'>\
              <query xmlns='http://jabber.org/protocol/disco#info' node='{node}'><identity category='pubsub' \
@@ -335,12 +336,12 @@ fn discovery_shows_the_features_of_the_component() {
         }
         assert!(!got.contains("pubsub#auto-create") && !got.contains("urn:xmpp:bookmarks:1#compat"), "{got}");
 
-        scenario.sends(JULIET, &ask);
+        scenario.sends(JULIET, &disco_request);
         scenario.advance_time(5);
         let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it does not answer: {got}");
         let mut scenario = self::scenario(&[PUBSUB], ComponentPrivileges::default());
-        scenario.sends(JULIET, &ask);
+        scenario.sends(JULIET, &disco_request);
         let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it is away: {got}");
     }

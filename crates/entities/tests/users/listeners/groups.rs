@@ -64,12 +64,13 @@ fn answer(scenario: &mut Scenario, client: &str, request: &str) -> String {
 
 /// The items of the roster, each as `localpart subscription name groups`.
 fn roster(scenario: &mut Scenario, client: &str) -> Vec<String> {
-    let answer = answer(scenario, client, "<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
-    let query = Stanza::parse(&answer).unwrap().payload().unwrap();
+    let response = answer(scenario, client, "<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
+    let query = Stanza::parse(&response).unwrap().payload().unwrap();
     let item = |item: stentor_xml::ElementRef<'_>| {
         let attributes = ["jid", "subscription", "name"].into_iter().filter_map(|name| item.attribute(name));
-        let words =
-            attributes.map(|it| it.replace("@a.example", "")).chain(item.children().map(|it| it.text()));
+        let words = attributes
+            .map(|value| value.replace("@a.example", ""))
+            .chain(item.children().map(|group| group.text()));
         words.collect::<Vec<_>>().join(" ")
     };
     query.children().map(item).collect()
@@ -117,9 +118,11 @@ fn members_get_a_push_and_then_presence() {
         let got = scenario.take(client);
         let item = format!("<item jid='{other}@a.example' subscription='both'><group>SALES</group></item>");
         assert!(got[0].contains(&item) && got.len() > 1, "{got:?}");
-        let is_presence = |it: &String| it.starts_with("<presence") && !it.contains("type=");
+        let is_presence = |stanza: &String| stanza.starts_with("<presence") && !stanza.contains("type=");
         assert!(
-            got[1..].iter().all(|it| is_presence(it) && it.contains(&format!("from='{other}@a.example/x'")))
+            got[1..]
+                .iter()
+                .all(|stanza| is_presence(stanza) && stanza.contains(&format!("from='{other}@a.example/x'")))
         );
     }
     scenario.assert_received(CARL, &[]);
@@ -200,7 +203,7 @@ fn client_cannot_break_the_group() {
     scenario.sends(ANNA, "<presence><show>away</show></presence>");
     scenario.assert_received(BERT, &["<presence…away…"]);
 
-    // Their own friendship has ended, so nothing is left of it after the group.
+    // Their own subscriptions have ended, so none remains once the group is deleted.
     edits(&mut scenario, "sales", GroupEdit::Delete);
     assert_eq!(roster(&mut scenario, ANNA), ["bert none"]);
     assert_eq!(roster(&mut scenario, BERT), ["anna none"]);
@@ -388,7 +391,7 @@ fn room_and_bookmark_follow_the_group() {
     assert!(
         ["name='Trade'", "muc_membersonly", "muc_nonanonymous", "muc_hidden"]
             .iter()
-            .all(|it| info.contains(it))
+            .all(|expected| info.contains(expected))
     );
 
     edits(&mut scenario, "sales", GroupEdit::Remove(vec!["bert".into()]));
@@ -412,7 +415,7 @@ fn destroyed_room_returns_with_all_members() {
     scenario.hosts_mut().level = FormatLevel::V2;
     sets(&mut scenario, "sales", true, &[ANNA]);
     orders(&mut scenario, "owner", "<destroy/>");
-    // At this level the room cannot ask, so it waits for the group's next change.
+    // At this format level the room cannot send the group a request, so it waits for the group's next change.
     assert!(!enters(&mut scenario, ANNA) && stored(&scenario, "sales").head.created.is_none());
     sets(&mut scenario, "sales", true, &[ANNA, BERT]);
     assert!(enters(&mut scenario, ANNA) && enters(&mut scenario, BERT));

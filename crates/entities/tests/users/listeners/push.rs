@@ -31,12 +31,12 @@ fn says(scenario: &mut Scenario, id: &str, payload: &str) {
         .sends(ROMEO, &format!("<message to='juliet@a.example' type='chat' id='{id}'>{payload}</message>"));
 }
 
-/// The notifications that the push service got. It answers each of them with `answer`.
-pub(crate) fn pushes(scenario: &mut Scenario, answer: &str) -> Vec<String> {
+/// Returns the notifications that the push service received. It replies to each of them with `response`.
+pub(crate) fn pushes(scenario: &mut Scenario, response: &str) -> Vec<String> {
     let got: Vec<String> =
-        scenario.take(SERVICE).into_iter().filter(|it| it.contains("urn:xmpp:push:0")).collect();
+        scenario.take(SERVICE).into_iter().filter(|stanza| stanza.contains("urn:xmpp:push:0")).collect();
     for _ in &got {
-        scenario.sends(SERVICE, &format!("<iq to='juliet@a.example' id='push-0' {answer}</iq>"));
+        scenario.sends(SERVICE, &format!("<iq to='juliet@a.example' id='push-0' {response}</iq>"));
     }
     got
 }
@@ -54,25 +54,25 @@ fn report(scenario: &mut Scenario) -> String {
     let mut request = Stanza::iq(IqType::Get, "1");
     request.push(&stentor_xml::ElementBuilder::new("clients", "urn:xmpp:push:0").build());
     match scenario.command("juliet@a.example", EntityCommand::Request(request)) {
-        CommandReply::Response(answer) => String::from_utf8(answer.to_bytes().to_vec()).unwrap(),
+        CommandReply::Response(response) => String::from_utf8(response.to_bytes().to_vec()).unwrap(),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
 fn user_is_told_of_a_displaced_registration() {
-    let mut scene = scenario();
+    let mut scenario = scenario();
     for number in 2..=21 {
-        scene.sends(DESKTOP, &ENABLE.replace("push@", &format!("push{number}@")));
-        let got = scene.take(DESKTOP).concat();
+        scenario.sends(DESKTOP, &ENABLE.replace("push@", &format!("push{number}@")));
+        let got = scenario.take(DESKTOP).concat();
         assert_eq!(got.contains("of the client phone, was removed"), number == 21, "{got}");
     }
 }
 
 #[test]
 fn thousand_stanzas_wake_a_sleeping_client_once() {
-    let mut scene = scenario();
-    scene.loses_connection(PHONE);
+    let mut scenario = scenario();
+    scenario.loses_connection(PHONE);
     let mixed = [
         "<composing xmlns='http://jabber.org/protocol/chatstates'/>",
         "<body>Wherefore art thou?</body>",
@@ -82,137 +82,137 @@ fn thousand_stanzas_wake_a_sleeping_client_once() {
     ];
     for number in 0..1_000 {
         match number % 6 {
-            5 => scene.sends(ROMEO, "<presence><show>away</show></presence>"),
-            kind => says(&mut scene, &number.to_string(), mixed[kind]),
+            5 => scenario.sends(ROMEO, "<presence><show>away</show></presence>"),
+            kind => says(&mut scenario, &number.to_string(), mixed[kind]),
         }
     }
-    let got = pushes(&mut scene, DONE);
+    let got = pushes(&mut scenario, DONE);
     assert_eq!(got.len(), 1, "{got:?}");
     // 7, 10: the notification has neither the sender nor the text. It has the data that the service asked for.
     let notification = &got[0];
     assert!(notification.contains("<publish node='n1'>") && notification.contains("<value>s3cret</value>"));
     assert!(!notification.contains("romeo") && !notification.contains("Wherefore"), "{notification}");
     // A call is announced at once, every time.
-    says(&mut scene, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
-    assert!(matches!(&*pushes(&mut scene, DONE), [call] if call.contains("Incoming call")));
+    says(&mut scenario, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
+    assert!(matches!(&*pushes(&mut scenario, DONE), [call] if call.contains("Incoming call")));
     // The client returns and goes to sleep again.
-    scene.resumes(PHONE, 0);
-    scene.loses_connection(PHONE);
-    says(&mut scene, "later", "<body>Good night!</body>");
-    says(&mut scene, "later still", "<body>Good night!</body>");
-    assert_eq!(pushes(&mut scene, DONE).len(), 1);
+    scenario.resumes(PHONE, 0);
+    scenario.loses_connection(PHONE);
+    says(&mut scenario, "later", "<body>Good night!</body>");
+    says(&mut scenario, "later still", "<body>Good night!</body>");
+    assert_eq!(pushes(&mut scenario, DONE).len(), 1);
 }
 
 #[test]
 fn client_that_only_seems_connected_is_woken() {
-    let mut scene = scenario();
-    let sent = |scene: &mut Scenario| scene.take(PHONE).len() as u32;
-    says(&mut scene, "1", "<body>hi</body>");
-    // The first stanza was the answer to its registration.
-    let count = 1 + sent(&mut scene);
-    scene.acks(PHONE, count);
-    scene.advance_time(60);
-    assert!(pushes(&mut scene, DONE).is_empty(), "it is awake");
-    says(&mut scene, "2", "<body>hello?</body>");
-    assert!(pushes(&mut scene, DONE).is_empty(), "it has some seconds");
-    scene.advance_time(60);
-    assert_eq!(pushes(&mut scene, DONE).len(), 1);
+    let mut scenario = scenario();
+    let sent = |scenario: &mut Scenario| scenario.take(PHONE).len() as u32;
+    says(&mut scenario, "1", "<body>hi</body>");
+    // The first stanza was the response to its registration.
+    let count = 1 + sent(&mut scenario);
+    scenario.acks(PHONE, count);
+    scenario.advance_time(60);
+    assert!(pushes(&mut scenario, DONE).is_empty(), "it is awake");
+    says(&mut scenario, "2", "<body>hello?</body>");
+    assert!(pushes(&mut scenario, DONE).is_empty(), "it has some seconds");
+    scenario.advance_time(60);
+    assert_eq!(pushes(&mut scenario, DONE).len(), 1);
     // A call does not wait for that time to pass.
-    says(&mut scene, "3", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
-    assert_eq!(pushes(&mut scene, DONE).len(), 1);
-    let count = count + sent(&mut scene);
-    scene.acks(PHONE, count);
-    scene.loses_connection(PHONE);
-    says(&mut scene, "4", "<body>Are you there?</body>");
-    assert_eq!(pushes(&mut scene, DONE).len(), 1, "it was back");
+    says(&mut scenario, "3", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
+    assert_eq!(pushes(&mut scenario, DONE).len(), 1);
+    let count = count + sent(&mut scenario);
+    scenario.acks(PHONE, count);
+    scenario.loses_connection(PHONE);
+    says(&mut scenario, "4", "<body>Are you there?</body>");
+    assert_eq!(pushes(&mut scenario, DONE).len(), 1, "it was back");
 }
 
 #[test]
 fn registration_survives_failures_and_restarts() {
-    let mut scene = scenario();
-    scene.loses_connection(PHONE);
+    let mut scenario = scenario();
+    scenario.loses_connection(PHONE);
     for number in 0..20 {
-        says(&mut scene, &format!("w{number}"), "<body>hi</body>");
-        assert_eq!(pushes(&mut scene, &refusal("wait", "resource-constraint")).len(), 1, "{number}");
+        says(&mut scenario, &format!("w{number}"), "<body>hi</body>");
+        assert_eq!(pushes(&mut scenario, &refusal("wait", "resource-constraint")).len(), 1, "{number}");
     }
-    assert!(report(&mut scene).contains("error='resource-constraint'"));
-    scene.restarts();
+    assert!(report(&mut scenario).contains("error='resource-constraint'"));
+    scenario.restarts();
     // The push service cannot be reached. This does not count as a refusal.
     for number in 0..5 {
-        says_again(&mut scene, &format!("n{number}"));
+        says_again(&mut scenario, &format!("n{number}"));
     }
-    assert!(!report(&mut scene).contains("off='true'"));
-    scene.connects(SERVICE);
+    assert!(!report(&mut scenario).contains("off='true'"));
+    scenario.connects(SERVICE);
     for number in 0..3 {
-        says_again(&mut scene, &format!("r{number}"));
-        assert_eq!(pushes(&mut scene, &refusal("cancel", "item-not-found")).len(), 1, "{number}");
+        says_again(&mut scenario, &format!("r{number}"));
+        assert_eq!(pushes(&mut scenario, &refusal("cancel", "item-not-found")).len(), 1, "{number}");
     }
-    says_again(&mut scene, "r3");
-    assert_eq!(pushes(&mut scene, DONE).len(), 1, "the fault was short");
+    says_again(&mut scenario, "r3");
+    assert_eq!(pushes(&mut scenario, DONE).len(), 1, "the fault was short");
 }
 
 #[test]
 fn only_hours_of_refusals_turn_push_off() {
-    let mut scene = scenario();
-    scene.closes(PHONE);
+    let mut scenario = scenario();
+    scenario.closes(PHONE);
     let refused = refusal("cancel", "item-not-found");
     for hour in 0..7 {
-        assert!(!report(&mut scene).contains("off='true'"), "{hour}");
-        says(&mut scene, &format!("h{hour}"), "<body>hi</body>");
-        assert_eq!(pushes(&mut scene, &refused).len(), 1, "{hour}");
-        scene.advance_time(3_600);
-        scene.take(SERVICE);
+        assert!(!report(&mut scenario).contains("off='true'"), "{hour}");
+        says(&mut scenario, &format!("h{hour}"), "<body>hi</body>");
+        assert_eq!(pushes(&mut scenario, &refused).len(), 1, "{hour}");
+        scenario.advance_time(3_600);
+        scenario.take(SERVICE);
     }
-    assert!(report(&mut scene).contains("off='true'"));
-    says(&mut scene, "off", "<body>hi</body>");
-    assert!(pushes(&mut scene, DONE).is_empty());
-    // 7.1: a new try after a day.
-    scene.advance_time(24 * 3_600);
-    says(&mut scene, "again", "<body>hi</body>");
-    assert_eq!(pushes(&mut scene, DONE).len(), 1);
-    assert!(!report(&mut scene).contains("off='true'"));
+    assert!(report(&mut scenario).contains("off='true'"));
+    says(&mut scenario, "off", "<body>hi</body>");
+    assert!(pushes(&mut scenario, DONE).is_empty());
+    // 7.1: a retry after a day.
+    scenario.advance_time(24 * 3_600);
+    says(&mut scenario, "again", "<body>hi</body>");
+    assert_eq!(pushes(&mut scenario, DONE).len(), 1);
+    assert!(!report(&mut scenario).contains("off='true'"));
 }
 
 #[test]
 fn notification_is_repeated_until_the_service_accepts() {
-    let mut scene = scenario();
-    scene.closes(PHONE);
-    says(&mut scene, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
-    assert_eq!(pushes(&mut scene, &refusal("wait", "recipient-unavailable")).len(), 1);
-    scene.advance_time(30);
-    assert!(matches!(&*scene.take(SERVICE), [late] if late.contains("New message")), "it does not ring");
-    scene.advance_time(120);
-    assert_eq!(scene.take(SERVICE).len(), 1, "there was no answer");
-    scene.restarts();
-    scene.connects(SERVICE);
-    report(&mut scene);
-    scene.advance_time(20);
-    assert_eq!(pushes(&mut scene, DONE).len(), 1, "the next process goes on");
-    scene.advance_time(24 * 3_600);
-    assert!(pushes(&mut scene, DONE).is_empty());
+    let mut scenario = scenario();
+    scenario.closes(PHONE);
+    says(&mut scenario, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
+    assert_eq!(pushes(&mut scenario, &refusal("wait", "recipient-unavailable")).len(), 1);
+    scenario.advance_time(30);
+    assert!(matches!(&*scenario.take(SERVICE), [late] if late.contains("New message")), "it does not ring");
+    scenario.advance_time(120);
+    assert_eq!(scenario.take(SERVICE).len(), 1, "there was no answer");
+    scenario.restarts();
+    scenario.connects(SERVICE);
+    report(&mut scenario);
+    scenario.advance_time(20);
+    assert_eq!(pushes(&mut scenario, DONE).len(), 1, "the next process goes on");
+    scenario.advance_time(24 * 3_600);
+    assert!(pushes(&mut scenario, DONE).is_empty());
 }
 
 #[test]
 fn repeats_for_a_silent_service_end() {
-    let mut scene = scenario();
-    scene.closes(PHONE);
-    says(&mut scene, "1", "<body>hi</body>");
-    scene.advance_time(24 * 3_600);
-    assert_eq!(scene.take(SERVICE).len(), 8);
+    let mut scenario = scenario();
+    scenario.closes(PHONE);
+    says(&mut scenario, "1", "<body>hi</body>");
+    scenario.advance_time(24 * 3_600);
+    assert_eq!(scenario.take(SERVICE).len(), 8);
     assert_eq!(
-        scene.limits_reached,
+        scenario.limits_reached,
         [format!("The push service {SERVICE} has not accepted a notification in 8 tries.")]
     );
 }
 
 #[test]
 fn new_message_wakes_again_after_some_minutes() {
-    let mut scene = scenario();
-    scene.closes(PHONE);
+    let mut scenario = scenario();
+    scenario.closes(PHONE);
     for (number, expected) in [1, 0, 1].into_iter().enumerate() {
-        says(&mut scene, &number.to_string(), "<body>hi</body>");
-        assert_eq!(pushes(&mut scene, DONE).len(), expected, "{number}");
-        scene.advance_time(200);
+        says(&mut scenario, &number.to_string(), "<body>hi</body>");
+        assert_eq!(pushes(&mut scenario, DONE).len(), expected, "{number}");
+        scenario.advance_time(200);
     }
 }
 
@@ -223,50 +223,50 @@ fn says_again(scenario: &mut Scenario, id: &str) {
 
 #[test]
 fn blocked_people_and_muted_chats_wake_nobody() {
-    let mut scene = scenario();
-    scene.sends(
+    let mut scenario = scenario();
+    scenario.sends(
         DESKTOP,
         "<iq type='set' id='m'><pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='urn:xmpp:bookmarks:1'>\
          <item id='romeo@b.example'><conference xmlns='urn:xmpp:bookmarks:1'><extensions>\
          <notify xmlns='urn:xmpp:notification-settings:1'><always identity-category='client' identity-type='pc'/>\
          <never/></notify></extensions></conference></item></publish></pubsub></iq>",
     );
-    assert!(scene.take(DESKTOP).concat().contains("type='result' id='m'"));
-    scene.loses_connection(PHONE);
-    says(&mut scene, "1", "<body>hi</body>");
-    assert!(pushes(&mut scene, DONE).is_empty(), "it is muted");
-    scene.sends(
+    assert!(scenario.take(DESKTOP).concat().contains("type='result' id='m'"));
+    scenario.loses_connection(PHONE);
+    says(&mut scenario, "1", "<body>hi</body>");
+    assert!(pushes(&mut scenario, DONE).is_empty(), "it is muted");
+    scenario.sends(
         DESKTOP,
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='push@b.example'/></block></iq>",
     );
-    scene.sends(SERVICE, "<message to='juliet@a.example' type='chat' id='2'><body>hi</body></message>");
-    assert!(pushes(&mut scene, DONE).is_empty(), "he is blocked");
+    scenario.sends(SERVICE, "<message to='juliet@a.example' type='chat' id='2'><body>hi</body></message>");
+    assert!(pushes(&mut scenario, DONE).is_empty(), "he is blocked");
 }
 
 #[test]
 fn client_has_one_registration() {
-    let mut scene = scenario();
+    let mut scenario = scenario();
     for number in 0..20 {
-        scene.sends(PHONE, &ENABLE.replace("n1", &format!("n{number}")));
+        scenario.sends(PHONE, &ENABLE.replace("n1", &format!("n{number}")));
     }
-    assert_eq!(report(&mut scene).matches("<client ").count(), 1);
+    assert_eq!(report(&mut scenario).matches("<client ").count(), 1);
     for number in 0..20 {
         let client = format!("juliet@a.example/{number}");
-        scene.connects(&client);
-        scene.sends(&client, &ENABLE.replace("n1", &format!("m{number}")));
-        scene.closes(&client);
+        scenario.connects(&client);
+        scenario.sends(&client, &ENABLE.replace("n1", &format!("m{number}")));
+        scenario.closes(&client);
     }
-    assert_eq!(report(&mut scene).matches("<client ").count(), 20, "the oldest give way");
-    scene.sends(
+    assert_eq!(report(&mut scenario).matches("<client ").count(), 20, "the oldest give way");
+    scenario.sends(
         PHONE,
         "<iq type='set' id='d'><disable xmlns='urn:xmpp:push:0' jid='push@b.example/app'/></iq>",
     );
-    assert_eq!(report(&mut scene).matches("<client ").count(), 0);
-    scene.sends(PHONE, ENABLE);
-    assert_eq!(scene.command("juliet@a.example", EntityCommand::RemoveAccount), CommandReply::Done);
-    scene.account("juliet@a.example");
-    assert_eq!(report(&mut scene).matches("<client ").count(), 0, "of the account before nothing is left");
-    scene.connects(PHONE);
-    scene.sends(PHONE, "<iq type='set' id='d'><enable xmlns='urn:xmpp:push:0'/></iq>");
-    assert!(scene.take(PHONE).concat().contains("<jid-malformed"));
+    assert_eq!(report(&mut scenario).matches("<client ").count(), 0);
+    scenario.sends(PHONE, ENABLE);
+    assert_eq!(scenario.command("juliet@a.example", EntityCommand::RemoveAccount), CommandReply::Done);
+    scenario.account("juliet@a.example");
+    assert_eq!(report(&mut scenario).matches("<client ").count(), 0, "of the account before nothing is left");
+    scenario.connects(PHONE);
+    scenario.sends(PHONE, "<iq type='set' id='d'><enable xmlns='urn:xmpp:push:0'/></iq>");
+    assert!(scenario.take(PHONE).concat().contains("<jid-malformed"));
 }

@@ -1,4 +1,4 @@
-//! Notifications to the apps of the settings.
+//! Push notifications to the apps that are configured in the settings.
 
 use crate::scene::{Scenario, key};
 use stentor_engine::{Collection, EntityCommand, EntityEvent};
@@ -30,7 +30,7 @@ fn scenario(has_content: bool) -> Scenario {
         name: name.into(),
         service,
         has_content,
-        domains: domains.iter().map(|it| (*it).to_owned()).collect(),
+        domains: domains.iter().map(|domain| (*domain).to_owned()).collect(),
     };
     scenario.hosts_mut().push_apps =
         [app("android", "fcm", &[]), app("web", "webpush", &["b.example"])].into();
@@ -48,23 +48,24 @@ fn writes(scenario: &mut Scenario, text: &str) {
     );
 }
 
-/// The service gives each call this answer. Returns the notifications.
+/// Responds to each pending call to the push service with this verdict. Returns the notifications.
 fn answers(scenario: &mut Scenario, verdict: PushVerdict) -> Vec<PushNotification> {
     let mut all = Vec::new();
     while let Some(call) = scenario.calls.pop() {
         let request = PushRequest::from_stanza(&call).unwrap();
         all.push(request.notification.clone());
         let push_response = PushResponse { request, verdict, answer: "answer".into() }.to_element();
-        let answer = Stanza::iq(IqType::Result, "push").with_to(call.from().unwrap()).with(&push_response);
-        scenario.dispatch(key(call.from().unwrap().as_str()), EntityEvent::Relay(answer));
+        let response = Stanza::iq(IqType::Result, "push").with_to(call.from().unwrap()).with(&push_response);
+        scenario.dispatch(key(call.from().unwrap().as_str()), EntityEvent::Relay(response));
     }
     all
 }
 
 /// Sender, text and count of the notifications, which the service accepts.
 fn shown(scenario: &mut Scenario) -> Vec<String> {
-    let line = |it: PushNotification| {
-        let parts = [it.last_message_sender, it.last_message_body, it.message_count.map(|it| it.to_string())];
+    let line = |notification: PushNotification| {
+        let count = notification.message_count.map(|count| count.to_string());
+        let parts = [notification.last_message_sender, notification.last_message_body, count];
         parts.map(|part| part.unwrap_or("-".into())).join(" ")
     };
     answers(scenario, PushVerdict::Accepted).into_iter().map(line).collect()
@@ -75,24 +76,24 @@ fn settings_decide_on_content_or_waking() {
     for (has_content, expected) in
         [(true, &["bob@b.example 1 1", "bob@b.example 2 2"][..]), (false, &["- - -"])]
     {
-        let mut scene = scenario(has_content);
-        writes(&mut scene, "1");
-        writes(&mut scene, "2");
-        assert_eq!(shown(&mut scene), expected);
-        scene.advance_time(7_200);
-        assert_eq!(shown(&mut scene), [""; 0]);
+        let mut scenario = scenario(has_content);
+        writes(&mut scenario, "1");
+        writes(&mut scenario, "2");
+        assert_eq!(shown(&mut scenario), expected);
+        scenario.advance_time(7_200);
+        assert_eq!(shown(&mut scenario), [""; 0]);
     }
 }
 
 #[test]
 fn notification_is_repeated_after_a_crash() {
-    let mut scene = scenario(true);
-    writes(&mut scene, "1");
-    let first = PushRequest::from_stanza(&scene.calls.pop().unwrap()).unwrap().notification;
-    scene.restarts();
-    scene.command("alice@a.example", EntityCommand::Flush);
-    scene.advance_time(21);
-    let again = answers(&mut scene, PushVerdict::Accepted);
+    let mut scenario = scenario(true);
+    writes(&mut scenario, "1");
+    let first = PushRequest::from_stanza(&scenario.calls.pop().unwrap()).unwrap().notification;
+    scenario.restarts();
+    scenario.command("alice@a.example", EntityCommand::Flush);
+    scenario.advance_time(21);
+    let again = answers(&mut scenario, PushVerdict::Accepted);
     assert_eq!((again.len(), first.id.as_ref().map(String::len)), (1, Some(22)));
     assert_eq!((&again[0].id, &again[0].last_message_body), (&first.id, &None));
 }
@@ -102,63 +103,63 @@ fn only_a_gone_device_is_forgotten() {
     for (verdict, stays) in
         [(PushVerdict::Gone, false), (PushVerdict::Misconfigured, true), (PushVerdict::Later(0), true)]
     {
-        let mut scene = scenario(true);
-        writes(&mut scene, "1");
+        let mut scenario = scenario(true);
+        writes(&mut scenario, "1");
         for _ in 0..48 {
-            answers(&mut scene, verdict);
-            scene.advance_time(3_600);
+            answers(&mut scenario, verdict);
+            scenario.advance_time(3_600);
         }
-        writes(&mut scene, "2");
-        assert_eq!(shown(&mut scene).len(), usize::from(stays), "{verdict:?}");
-        assert_eq!(scene.records("a.example", Collection("devices")), usize::from(stays));
+        writes(&mut scenario, "2");
+        assert_eq!(shown(&mut scenario).len(), usize::from(stays), "{verdict:?}");
+        assert_eq!(scenario.records("a.example", Collection("devices")), usize::from(stays));
     }
 }
 
 #[test]
 fn newer_registration_outlasts_the_answer() {
-    let mut scene = scenario(false);
-    writes(&mut scene, "1");
-    scene.connects(PHONE);
-    registers(&mut scene, PHONE, &[("app", "android"), ("device_id", "token")]);
-    scene.closes(PHONE);
-    answers(&mut scene, PushVerdict::Gone);
-    writes(&mut scene, "2");
-    assert_eq!(shown(&mut scene).len(), 1);
+    let mut scenario = scenario(false);
+    writes(&mut scenario, "1");
+    scenario.connects(PHONE);
+    registers(&mut scenario, PHONE, &[("app", "android"), ("device_id", "token")]);
+    scenario.closes(PHONE);
+    answers(&mut scenario, PushVerdict::Gone);
+    writes(&mut scenario, "2");
+    assert_eq!(shown(&mut scenario).len(), 1);
 }
 
 #[test]
 fn pause_that_the_service_asks_for_is_kept() {
-    let mut scene = scenario(true);
-    writes(&mut scene, "1");
-    answers(&mut scene, PushVerdict::Later(600_000));
-    writes(&mut scene, "2");
-    scene.advance_time(599);
-    assert!(scene.calls.is_empty());
-    scene.advance_time(2);
-    assert_eq!(shown(&mut scene), ["bob@b.example 1 2", "bob@b.example 2 2"]);
+    let mut scenario = scenario(true);
+    writes(&mut scenario, "1");
+    answers(&mut scenario, PushVerdict::Later(600_000));
+    writes(&mut scenario, "2");
+    scenario.advance_time(599);
+    assert!(scenario.calls.is_empty());
+    scenario.advance_time(2);
+    assert_eq!(shown(&mut scenario), ["bob@b.example 1 2", "bob@b.example 2 2"]);
 }
 
 #[test]
 fn device_leaves_its_earlier_account() {
-    let mut scene = scenario(true);
-    scene.come_online(&["bob@b.example/phone"]);
-    registers(&mut scene, "bob@b.example/phone", &[("app", "android"), ("device_id", "token")]);
-    writes(&mut scene, "1");
-    assert_eq!(shown(&mut scene), [""; 0]);
-    assert_eq!(scene.records("a.example", Collection("devices")), 1);
-    scene.command("bob@b.example", EntityCommand::RemoveAccount);
-    assert_eq!(scene.records("a.example", Collection("devices")), 0);
+    let mut scenario = scenario(true);
+    scenario.come_online(&["bob@b.example/phone"]);
+    registers(&mut scenario, "bob@b.example/phone", &[("app", "android"), ("device_id", "token")]);
+    writes(&mut scenario, "1");
+    assert_eq!(shown(&mut scenario), [""; 0]);
+    assert_eq!(scenario.records("a.example", Collection("devices")), 1);
+    scenario.command("bob@b.example", EntityCommand::RemoveAccount);
+    assert_eq!(scenario.records("a.example", Collection("devices")), 0);
 }
 
 #[test]
 fn wrong_registration_is_refused() {
-    let mut scene = scenario(true);
-    scene.connects(PHONE);
+    let mut scenario = scenario(true);
+    scenario.connects(PHONE);
     for (client, app, expected) in
         [(PHONE, "none", "item-not-found"), (PHONE, "web", "item-not-found"), (BOB, "web", "bad-request")]
     {
-        registers(&mut scene, client, &[("app", app), ("endpoint", "https://push.example/1")]);
-        scene.assert_received(client, &[&format!("…<{expected} …")]);
+        registers(&mut scenario, client, &[("app", app), ("endpoint", "https://push.example/1")]);
+        scenario.assert_received(client, &[&format!("…<{expected} …")]);
     }
 }
 
@@ -175,60 +176,60 @@ fn says(text: &str) -> String {
 
 #[test]
 fn message_of_a_subscribed_room_is_shown() {
-    let mut scene = scenario(true);
-    scene.sends(BOB, &subscribe("nick='bob'"));
-    scene.sends(BOB, &subscribe("nick='ann' jid='alice@a.example'"));
-    scene.sends(BOB, &says("1"));
-    assert_eq!(shown(&mut scene), [format!("{ROOM}/bob 1 1")]);
-    scene.cut_off = Some((key("alice@a.example"), Vec::new()));
-    scene.sends(BOB, &says("2"));
-    scene.cut_off = None;
-    scene.advance_time(30);
-    assert_eq!(shown(&mut scene), [format!("{ROOM}/bob 2 2")]);
+    let mut scenario = scenario(true);
+    scenario.sends(BOB, &subscribe("nick='bob'"));
+    scenario.sends(BOB, &subscribe("nick='ann' jid='alice@a.example'"));
+    scenario.sends(BOB, &says("1"));
+    assert_eq!(shown(&mut scenario), [format!("{ROOM}/bob 1 1")]);
+    scenario.cut_off = Some((key("alice@a.example"), Vec::new()));
+    scenario.sends(BOB, &says("2"));
+    scenario.cut_off = None;
+    scenario.advance_time(30);
+    assert_eq!(shown(&mut scenario), [format!("{ROOM}/bob 2 2")]);
 }
 
 #[test]
 fn room_wakes_no_closed_or_disabled_subscriber() {
     const ANNA: &str = "anna@t.example/phone";
-    let mut scene = scenario(false);
-    scene.stores_domain("t.example", DomainState::Open);
-    scene.come_online(&[ANNA]);
-    registers(&mut scene, ANNA, &[("app", "android"), ("device_id", "other")]);
-    scene.sends(BOB, &subscribe("nick='bob'"));
-    scene.clear();
-    // Nobody subscribes an account of another tenant.
-    scene.sends(BOB, &subscribe("nick='anna' jid='anna@t.example'"));
-    scene.assert_received(BOB, &["…<forbidden …"]);
-    scene.sends(ANNA, &subscribe("nick='anna'"));
-    scene.closes(ANNA);
-    let wakes = |scene: &mut Scenario, text: &str| {
-        scene.advance_time(600);
-        scene.sends(BOB, &says(text));
-        shown(scene).len()
+    let mut scenario = scenario(false);
+    scenario.stores_domain("t.example", DomainState::Open);
+    scenario.come_online(&[ANNA]);
+    registers(&mut scenario, ANNA, &[("app", "android"), ("device_id", "other")]);
+    scenario.sends(BOB, &subscribe("nick='bob'"));
+    scenario.clear();
+    // A user cannot subscribe an account of another tenant.
+    scenario.sends(BOB, &subscribe("nick='anna' jid='anna@t.example'"));
+    scenario.assert_received(BOB, &["…<forbidden …"]);
+    scenario.sends(ANNA, &subscribe("nick='anna'"));
+    scenario.closes(ANNA);
+    let wakes = |scenario: &mut Scenario, text: &str| {
+        scenario.advance_time(600);
+        scenario.sends(BOB, &says(text));
+        shown(scenario).len()
     };
-    scene.stores_domain("t.example", DomainState::Closed);
-    assert_eq!(wakes(&mut scene, "1"), 0);
-    scene.stores_domain("t.example", DomainState::Open);
-    assert_eq!(wakes(&mut scene, "2"), 1);
-    scene.command("anna@t.example", EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
-    assert_eq!(wakes(&mut scene, "3"), 0);
+    scenario.stores_domain("t.example", DomainState::Closed);
+    assert_eq!(wakes(&mut scenario, "1"), 0);
+    scenario.stores_domain("t.example", DomainState::Open);
+    assert_eq!(wakes(&mut scenario, "2"), 1);
+    scenario.command("anna@t.example", EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+    assert_eq!(wakes(&mut scenario, "3"), 0);
 }
 
 /// ChatSecure names the same `endpoint` on each device.
 #[test]
 fn devices_of_another_service_differ_by_node() {
-    let mut scene = scenario(false);
+    let mut scenario = scenario(false);
     for name in ["one", "two"] {
         let client = format!("alice@a.example/{name}");
-        scene.connects(&client);
+        scenario.connects(&client);
         let enable = format!(
             "<iq type='set' id='e'><enable xmlns='urn:xmpp:push:0' jid='{BOB}' node='{name}'>\
              <x xmlns='jabber:x:data' type='submit'><field var='endpoint'><value>https://push.example/</value></field></x>\
              </enable></iq>"
         );
-        scene.sends(&client, &enable);
-        scene.closes(&client);
+        scenario.sends(&client, &enable);
+        scenario.closes(&client);
     }
-    writes(&mut scene, "1");
-    assert_eq!(scene.take(BOB).iter().filter(|it| it.contains("urn:xmpp:push:0")).count(), 2);
+    writes(&mut scenario, "1");
+    assert_eq!(scenario.take(BOB).iter().filter(|stanza| stanza.contains("urn:xmpp:push:0")).count(), 2);
 }

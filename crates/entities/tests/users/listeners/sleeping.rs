@@ -161,7 +161,7 @@ fn presence_of_a_busy_room_takes_no_room() {
     let shows = |scenario: &mut Scenario, number: u32| {
         scenario.sends(ROMEO, &format!("<presence to='{ROOM}/romeo'><status>{number}</status></presence>"));
     };
-    // The client has counted the first three, so they must keep their places.
+    // The client has counted the first three, so they must keep their positions in the queue.
     resumes(&mut scenario, count);
     for number in 0..3 {
         shows(&mut scenario, number);

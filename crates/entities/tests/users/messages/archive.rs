@@ -5,7 +5,7 @@ use crate::scene::Scenario;
 const ALICE: &str = "alice@a.example/phone";
 const BOB: &str = "bob@b.example/desk";
 
-/// The answer to a query: the ids and bodies of the messages, and the `<fin/>`.
+/// The response to a query: the ids and bodies of the messages, and the `<fin/>`.
 struct MamPage {
     messages: Vec<(String, String)>,
     fin: String,
@@ -121,7 +121,7 @@ fn filters_select_matching_messages() {
     let id = |number: usize| all.messages[number].0.clone();
     let second = id(1);
     let fifth = id(4);
-    // The first message has the time at which the scene starts, 22:13:20.
+    // The first message has the time at which the scenario starts, 22:13:20.
     for (section, fields, expected) in [
         ("4.1.1: a bare address", &[("with", "bob@b.example")][..], "0 1 2 3 4 5 6 7 8 9 10"),
         ("4.1.1: a full one", &[("with", BOB)], "0 1 2 3 4 5 6 7 8 9 10"),
@@ -246,7 +246,7 @@ fn account_reports_archive_range_and_preferences() {
     }
 }
 
-/// When an account is loaded, it reads only the messages that still wait. Archived messages are not read, and do not
+/// When an account is loaded, it reads only its pending messages. Archived messages are not read, and do not
 /// keep the account loaded.
 #[test]
 fn archived_messages_are_not_loaded() {
@@ -307,7 +307,7 @@ fn old_messages_are_deleted_except_waiting_ones() {
         (0, 0, 1)
     );
 
-    // The waiting message does not make its account due again, until it is delivered.
+    // The offline message does not make its account due for expiry again until it is delivered.
     scenario.advance_time(48 * 3_600);
     assert_eq!(scenario.expires(), [""; 0]);
     scenario.drops_idle();

@@ -1,5 +1,5 @@
-//! XEP-0280: copies of messages for the other clients of an account. No copy is missing or doubled when streams or
-//! users are lost.
+//! XEP-0280: copies of messages for the other clients of an account. No copy is missing or duplicated when a stream
+//! or a user entity is lost.
 
 use crate::scene::Scenario;
 
@@ -19,39 +19,43 @@ fn scenario() -> Scenario {
 
 /// The bodies that a client got. A prefix marks copies of sent and of received messages.
 fn bodies(scenario: &mut Scenario, client: &str) -> Vec<String> {
-    let how = |text: &str| match () {
-        () if text.contains("<sent xmlns='urn:xmpp:carbons:2'>") => "sent ",
-        () if text.contains("<received xmlns='urn:xmpp:carbons:2'>") => "received ",
-        () => "",
+    let prefix = |text: &str| {
+        if text.contains("<sent xmlns='urn:xmpp:carbons:2'>") {
+            "sent "
+        } else if text.contains("<received xmlns='urn:xmpp:carbons:2'>") {
+            "received "
+        } else {
+            ""
+        }
     };
     let body = |text: &String| {
         let (_, rest) = text.split_once("<body>")?;
-        Some(format!("{}{}", how(text), rest.split_once('<')?.0))
+        Some(format!("{}{}", prefix(text), rest.split_once('<')?.0))
     };
     scenario.take(client).iter().filter_map(body).collect()
 }
 
 #[test]
 fn copy_contains_the_forwarded_message() {
-    let mut scene = scenario();
-    scene.sends(PHONE, &format!("<message to='{BOB}' type='chat' id='1'><body>hi</body></message>"));
+    let mut scenario = scenario();
+    scenario.sends(PHONE, &format!("<message to='{BOB}' type='chat' id='1'><body>hi</body></message>"));
     let id = "<stanza-id xmlns='urn:xmpp:sid:0' by='alice@a.example' id='…'/>";
     let copy = format!(
         "<message to='{DESKTOP}' from='alice@a.example' type='chat'><sent xmlns='urn:xmpp:carbons:2'>\
          <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' to='{BOB}' from='{PHONE}' type='chat' \
          id='1'><body>hi</body>{id}</message></forwarded></sent></message>"
     );
-    scene.assert_received(DESKTOP, &[&copy]);
-    scene.assert_received(PHONE, &[]);
-    scene.take(BOB);
-    scene.sends(BOB, &format!("<message to='{PHONE}' type='chat' id='2'><body>ho</body></message>"));
+    scenario.assert_received(DESKTOP, &[&copy]);
+    scenario.assert_received(PHONE, &[]);
+    scenario.take(BOB);
+    scenario.sends(BOB, &format!("<message to='{PHONE}' type='chat' id='2'><body>ho</body></message>"));
     let message = format!("to='{PHONE}' from='{BOB}' type='chat' id='2'><body>ho</body>{id}</message>");
-    scene.assert_received(PHONE, &[&format!("<message {message}")]);
+    scenario.assert_received(PHONE, &[&format!("<message {message}")]);
     let copy = format!(
         "<message to='{DESKTOP}' from='alice@a.example' type='chat'><received xmlns='urn:xmpp:carbons:2'>\
          <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' {message}</forwarded></received></message>"
     );
-    scene.assert_received(DESKTOP, &[&copy]);
+    scenario.assert_received(DESKTOP, &[&copy]);
 }
 
 #[test]
@@ -89,13 +93,13 @@ fn only_eligible_messages_are_copied() {
         ("6.1: a direct invitation", "", direct, true, true),
         ("6.1: private, in a room", "type='chat'", &format!("<body>b</body>{room}"), false, false),
     ] {
-        let mut scene = scenario();
-        scene.sends(PHONE, &format!("<message to='{BOB}' {attributes}>{payload}</message>"));
-        let copies = scene.take(DESKTOP);
+        let mut scenario = scenario();
+        scenario.sends(PHONE, &format!("<message to='{BOB}' {attributes}>{payload}</message>"));
+        let copies = scenario.take(DESKTOP);
         assert_eq!(!copies.is_empty(), is_sent, "{section}, sent: {copies:?}");
-        scene.clear();
-        scene.sends(BOB, &format!("<message to='{PHONE}' {attributes}>{payload}</message>"));
-        let copies = scene.take(DESKTOP);
+        scenario.clear();
+        scenario.sends(BOB, &format!("<message to='{PHONE}' {attributes}>{payload}</message>"));
+        let copies = scenario.take(DESKTOP);
         assert_eq!(!copies.is_empty(), is_received, "{section}, received: {copies:?}");
     }
 }
@@ -103,12 +107,12 @@ fn only_eligible_messages_are_copied() {
 /// 6.1: an error is copied if its message was.
 #[test]
 fn errors_are_copied_like_their_messages() {
-    let mut scene = scenario();
-    scene.sends(
+    let mut scenario = scenario();
+    scenario.sends(
         BOB,
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='alice@a.example'/></block></iq>",
     );
-    scene.clear();
+    scenario.clear();
     let private = "<body>b</body><private xmlns='urn:xmpp:carbons:2'/>";
     let no_copy = "<body>b</body><no-copy xmlns='urn:xmpp:hints'/>";
     for (number, (to, attributes, payload, copies)) in [
@@ -126,15 +130,15 @@ fn errors_are_copied_like_their_messages() {
         if to == "carol@b.example" {
             // The account's own server refuses messages to people whom the account has blocked.
             let item = "<item jid='carol@b.example'/>";
-            scene.sends(
+            scenario.sends(
                 PHONE,
                 &format!("<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'>{item}</block></iq>"),
             );
-            scene.clear();
+            scenario.clear();
         }
-        scene.sends(PHONE, &format!("<message to='{to}' id='m{number}' {attributes}>{payload}</message>"));
-        assert!(scene.take(PHONE).concat().contains("type='error'"), "{to} {payload}");
-        let got = scene.take(DESKTOP);
+        scenario.sends(PHONE, &format!("<message to='{to}' id='m{number}' {attributes}>{payload}</message>"));
+        assert!(scenario.take(PHONE).concat().contains("type='error'"), "{to} {payload}");
+        let got = scenario.take(DESKTOP);
         assert_eq!(got.len(), copies, "{to} {attributes} {payload}: {got:?}");
     }
 }
@@ -142,60 +146,60 @@ fn errors_are_copied_like_their_messages() {
 /// 7: no client gets a copy of a message that it gets anyway. 10.1: enabling or disabling copies twice is no error.
 #[test]
 fn each_client_gets_each_message_once() {
-    let mut scene = scenario();
-    scene.sends(BOB, "<message to='alice@a.example' type='chat'><body>both</body></message>");
-    scene.sends(BOB, &format!("<message to='{DESKTOP}' type='chat'><body>desk</body></message>"));
-    scene.sends(DESKTOP, "<message to='alice@a.example' type='chat'><body>own</body></message>");
-    assert_eq!(bodies(&mut scene, PHONE), ["both", "received desk", "own"]);
-    assert_eq!(bodies(&mut scene, DESKTOP), ["both", "desk", "own"]);
+    let mut scenario = scenario();
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>both</body></message>");
+    scenario.sends(BOB, &format!("<message to='{DESKTOP}' type='chat'><body>desk</body></message>"));
+    scenario.sends(DESKTOP, "<message to='alice@a.example' type='chat'><body>own</body></message>");
+    assert_eq!(bodies(&mut scenario, PHONE), ["both", "received desk", "own"]);
+    assert_eq!(bodies(&mut scenario, DESKTOP), ["both", "desk", "own"]);
     for (switch, expected) in [("disable", 0), ("disable", 0), ("enable", 1), ("enable", 1)] {
-        scene.sends(PHONE, &format!("<iq type='set' id='c'><{switch} xmlns='urn:xmpp:carbons:2'/></iq>"));
-        assert!(scene.take(PHONE).concat().contains("type='result'"), "{switch}");
-        scene.sends(DESKTOP, &format!("<message to='{BOB}' type='chat'><body>x</body></message>"));
-        assert_eq!(scene.take(PHONE).len(), expected, "{switch}");
+        scenario.sends(PHONE, &format!("<iq type='set' id='c'><{switch} xmlns='urn:xmpp:carbons:2'/></iq>"));
+        assert!(scenario.take(PHONE).concat().contains("type='result'"), "{switch}");
+        scenario.sends(DESKTOP, &format!("<message to='{BOB}' type='chat'><body>x</body></message>"));
+        assert_eq!(scenario.take(PHONE).len(), expected, "{switch}");
     }
 }
 
 /// The user is lost and loaded again, and a stream is lost and resumed. Every copy arrives once and in order.
 #[test]
 fn copies_survive_the_loss_of_user_and_stream() {
-    let mut scene = scenario();
-    scene.enables_sm(DESKTOP, true);
-    scene.enables_sm(PHONE, true);
-    let say = |scene: &mut Scenario, text: &str| {
-        scene.sends(PHONE, &format!("<message to='{BOB}' type='chat'><body>{text}</body></message>"));
+    let mut scenario = scenario();
+    scenario.enables_sm(DESKTOP, true);
+    scenario.enables_sm(PHONE, true);
+    let say = |scenario: &mut Scenario, text: &str| {
+        scenario.sends(PHONE, &format!("<message to='{BOB}' type='chat'><body>{text}</body></message>"));
     };
-    say(&mut scene, "1");
-    scene.reloads("alice@a.example");
-    say(&mut scene, "2");
-    assert_eq!(bodies(&mut scene, DESKTOP), ["sent 1", "sent 2"]);
-    scene.acks(DESKTOP, 2);
-    scene.loses_connection(DESKTOP);
-    say(&mut scene, "3");
-    say(&mut scene, "4");
-    scene.resumes(DESKTOP, 2);
-    assert_eq!(bodies(&mut scene, DESKTOP), ["sent 3", "sent 4"]);
+    say(&mut scenario, "1");
+    scenario.reloads("alice@a.example");
+    say(&mut scenario, "2");
+    assert_eq!(bodies(&mut scenario, DESKTOP), ["sent 1", "sent 2"]);
+    scenario.acks(DESKTOP, 2);
+    scenario.loses_connection(DESKTOP);
+    say(&mut scenario, "3");
+    say(&mut scenario, "4");
+    scenario.resumes(DESKTOP, 2);
+    assert_eq!(bodies(&mut scenario, DESKTOP), ["sent 3", "sent 4"]);
 }
 
 /// A client that reads slowly gets its copies from the log, in the order of the log. Until then they need no memory.
 #[test]
 fn a_slow_client_reads_its_copies_from_the_log() {
-    let mut scene = scenario();
+    let mut scenario = scenario();
     let mut expected = Vec::new();
     for number in 0..900 {
-        let (from, to, how) = if number % 3 == 0 { (BOB, DESKTOP, "") } else { (PHONE, BOB, "sent ") };
-        scene.sends(from, &format!("<message to='{to}' type='chat'><body>{number}</body></message>"));
-        scene.advance_time(1);
-        expected.push(format!("{how}{number}"));
+        let (from, to, prefix) = if number % 3 == 0 { (BOB, DESKTOP, "") } else { (PHONE, BOB, "sent ") };
+        scenario.sends(from, &format!("<message to='{to}' type='chat'><body>{number}</body></message>"));
+        scenario.advance_time(1);
+        expected.push(format!("{prefix}{number}"));
     }
     let mut got = Vec::new();
     let mut flushed = 7;
     while got.len() < expected.len() {
-        let more = bodies(&mut scene, DESKTOP);
+        let more = bodies(&mut scenario, DESKTOP);
         assert!(!more.is_empty(), "{} of {}", got.len(), expected.len());
         flushed += more.len() as u64;
         got.extend(more);
-        scene.flushes(DESKTOP, flushed);
+        scenario.flushes(DESKTOP, flushed);
     }
     assert_eq!(got, expected);
 }

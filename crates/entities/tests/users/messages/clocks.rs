@@ -1,4 +1,4 @@
-//! A clock that was ahead, and is right again, loses no message and changes no time.
+//! A clock that was ahead and is then corrected loses no message and changes no timestamp.
 
 use crate::scene::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};

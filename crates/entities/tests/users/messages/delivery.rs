@@ -33,8 +33,8 @@ fn scenario(account: bool, x: Option<&str>, y: Option<&str>) -> Scenario {
 /// - `E`: the sender gets an error.
 /// - `S`: it is dropped silently.
 /// - `D`: the named resource (`x`) gets it.
-/// - `A`: all resources that take messages get it.
-/// - `O`: it waits for the next resource that takes messages.
+/// - `A`: all resources that accept messages get it.
+/// - `O`: it is stored offline for the next resource that accepts messages.
 fn outcome(scenario: &mut Scenario, x: Option<&str>, y: Option<&str>) -> char {
     let is_error = !scenario.take(BOB).is_empty();
     let mut got = |client: &str, is_there: Option<&str>| {
@@ -97,11 +97,11 @@ fn messages() {
             for (payload, is_kept) in
                 [("<body>b</body>", true), ("<no-store xmlns='urn:xmpp:hints'/>", false)]
             {
-                let mut scene = scenario(*account, *x, *y);
-                scene.sends(BOB, &format!("<message to='{to}' type='{kind}' id='1'>{payload}</message>"));
+                let mut scenario = scenario(*account, *x, *y);
+                scenario.sends(BOB, &format!("<message to='{to}' type='{kind}' id='1'>{payload}</message>"));
                 let expected = if !is_kept && expected == 'O' { 'S' } else { expected };
-                let became = outcome(&mut scene, *x, *y);
-                assert_eq!(became, expected, "RFC 6121 8.5.4: {row}, {kind}, kept: {is_kept}");
+                let actual = outcome(&mut scenario, *x, *y);
+                assert_eq!(actual, expected, "RFC 6121 8.5.4: {row}, {kind}, kept: {is_kept}");
                 cells += 1;
             }
         }
@@ -172,19 +172,19 @@ fn presence() {
             .copied()
             .collect();
         assert_eq!(got, *expected, "RFC 6121 8.5: presence{kind} to {to}");
-        // The sender gets no answer except the roster push that follows from its own request.
-        let answers = scenario.take(BOB).into_iter().filter(|stanza| !stanza.starts_with("<iq "));
-        assert_eq!(answers.collect::<Vec<_>>(), Vec::<String>::new(), "presence{kind} to {to}");
+        // The sender gets no response except the roster push that follows from its own request.
+        let responses = scenario.take(BOB).into_iter().filter(|stanza| !stanza.starts_with("<iq "));
+        assert_eq!(responses.collect::<Vec<_>>(), Vec::<String>::new(), "presence{kind} to {to}");
     }
 }
 
-/// RFC 6121 8.5.1, 8.5.2.1.3, 8.5.3.1, 8.5.3.2.3: delivery of iq. `D`: the resource gets it. `R`: the server answers
-/// with a result. `E`: it answers `service-unavailable`. `S`: nobody answers.
+/// RFC 6121 8.5.1, 8.5.2.1.3, 8.5.3.1, 8.5.3.2.3: delivery of iq. `D`: the resource gets it. `R`: the server responds
+/// with a result. `E`: it responds with `service-unavailable`. `S`: there is no response.
 #[test]
 fn iq() {
     const PING: &str = "<ping xmlns='urn:xmpp:ping'/>";
     const DISCO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
-    // Columns: address, payload, and two lists of results, for a contact and for a stranger. A list has the results
+    // Columns: address, payload, and two lists of results, for a contact and for a non-contact. A list has the results
     // of get and set, result, and error.
     const ROWS: &[(&str, &str, &str, &str)] = &[
         ("nobody@a.example", PING, "EESS", "EESS"),
@@ -195,8 +195,8 @@ fn iq() {
         ("alice@a.example/y", PING, "DDDD", "DDDD"),
         ("alice@a.example/none", PING, "EESS", "EESS"),
     ];
-    for (to, payload, contact, stranger) in ROWS {
-        for (is_contact, expected) in [(true, contact), (false, stranger)] {
+    for (to, payload, contact, non_contact) in ROWS {
+        for (is_contact, expected) in [(true, contact), (false, non_contact)] {
             for (kind, expected) in ["get", "set", "result", "error"].iter().zip(expected.chars()) {
                 let mut scenario = Scenario::online(&[BOB, "alice@a.example/x"]);
                 scenario.connects("alice@a.example/y");
@@ -204,7 +204,7 @@ fn iq() {
                     scenario.befriends("alice@a.example", "bob@b.example");
                 }
                 scenario.sends(BOB, &format!("<iq to='{to}' type='{kind}' id='1'>{payload}</iq>"));
-                let answers = scenario.take(BOB);
+                let responses = scenario.take(BOB);
                 let is_delivered = ["x", "y"]
                     .iter()
                     .any(|name| !scenario.take(&format!("alice@a.example/{name}")).is_empty());
@@ -213,15 +213,15 @@ fn iq() {
                     "cancel",
                     "service-unavailable",
                 );
-                let became = match (is_delivered, answers.as_slice()) {
+                let actual = match (is_delivered, responses.as_slice()) {
                     (true, []) => 'D',
                     (false, []) => 'S',
-                    (false, [answer]) if *answer == unavailable => 'E',
-                    (false, [answer]) if answer.contains("type='result'") => 'R',
+                    (false, [response]) if *response == unavailable => 'E',
+                    (false, [response]) if response.contains("type='result'") => 'R',
                     _ => '!',
                 };
-                let row = format!("RFC 6121 8.5: {kind} to {to}, contact: {is_contact}: {answers:?}");
-                assert!(became == expected || expected == '?', "{row}: {became}");
+                let row = format!("RFC 6121 8.5: {kind} to {to}, contact: {is_contact}: {responses:?}");
+                assert!(actual == expected || expected == '?', "{row}: {actual}");
             }
         }
     }

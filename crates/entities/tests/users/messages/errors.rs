@@ -1,4 +1,4 @@
-//! Errors that answer kept messages. They are stored as safely as the messages.
+//! Errors in response to reliable messages. They are stored as durably as the messages.
 
 use crate::{Scenario, error};
 use std::collections::BTreeSet;
@@ -44,7 +44,7 @@ fn error_reaches_the_account_once() {
     assert_settled(&mut scenario);
 }
 
-/// Limits with room for the errors of five messages: two errors, one message that waits, and two that are being sent.
+/// Limits with room for the errors of five messages: two errors, one offline message, and two in the outbox.
 fn small() -> Scenario {
     let few = UserLimits { offline_messages_max: 1, errors_max: 2, outbox_max: 2, ..UserLimits::default() };
     let mut scenario = Scenario::with_limits(few);
@@ -144,7 +144,7 @@ fn refused_message_stays_refused() {
     assert_settled(&mut scenario);
 }
 
-/// Other servers can refuse a message after it has arrived. Then it may be sent again, once for each error.
+/// A remote server can reject a message after receiving it. The message may then be sent again, once for each error.
 #[test]
 fn what_was_refused_later_may_be_sent_again() {
     const A: &str = "alice@a.example/x";

@@ -1,4 +1,4 @@
-//! Messages that are kept. The sender's log keeps a message until the recipient has it. The recipient's log keeps it
+//! Reliable messages. The sender's log keeps a message until the recipient has it. The recipient's log keeps it
 //! until a client has it. XEP-0160, 0203, 0334, 0359.
 
 use crate::{Scenario, error};
@@ -167,7 +167,7 @@ fn message_beyond_the_quota_is_refused() {
     }
 }
 
-/// If nothing may wait for an offline user, connected clients still get their messages, and senders get errors.
+/// With an offline quota of zero, connected clients still get their messages, and other messages bounce.
 #[test]
 fn quota_of_zero_does_not_stop_online_users() {
     let limits = [
@@ -276,7 +276,7 @@ fn extreme_clock_causes_no_panic() {
     }
 }
 
-/// An account was removed and created again. Its messages do not count as repeats of those from the earlier account.
+/// An account was removed and created again. Its messages do not count as duplicates of the earlier account's.
 #[test]
 fn recreated_account_can_send_messages() {
     let mut scenario = Scenario::online(&[A, B]);
@@ -304,8 +304,8 @@ fn missing_account_stores_nothing() {
 }
 
 /// A client that does not know whether its message arrived sends it again on a new stream, perhaps with `<delay/>`.
-/// For one day, the repeat is not delivered, also after a restart. A message with other content, or one that was
-/// refused, is not a repeat.
+/// For one day, the duplicate is not delivered, also after a restart. A message with other content, or one that was
+/// rejected, is not a duplicate.
 #[test]
 fn repeated_message_is_delivered_once() {
     let message = |to: &str, origin: &str, body: &str, delay: &str| {
@@ -344,7 +344,7 @@ fn repeated_message_is_delivered_once() {
         scenario.sends(B, &message("nobody@a.example", "1", "b", ""));
         scenario.assert_received(B, &["<message …type='error'…"]);
     }
-    // Without an origin-id, no message counts as a repeat.
+    // Without an origin-id, no message counts as a duplicate.
     scenario.come_online(&[A]);
     for _ in 0..2 {
         scenario.sends(B, &chat(alice, "1"));
@@ -362,7 +362,7 @@ fn repeated_message_is_delivered_once() {
         scenario.sends(B, &message(alice, &n.to_string(), "b", delay));
     }
     scenario.assert_received(A, &[]);
-    // The same holds for messages to oneself, even if a client took them long ago.
+    // Messages to oneself are deduplicated too, even if a client received them long ago.
     scenario.sends(A, &message(alice, "own", "b", ""));
     assert_eq!(scenario.take(A).len(), 1);
     scenario.advance_time(60);

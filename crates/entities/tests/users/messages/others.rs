@@ -23,7 +23,7 @@ fn message_stays_until_the_other_server_confirms() {
     scenario.assert_received(A, &[]);
 }
 
-/// The other server has forgotten the message, so nobody else would tell its sender.
+/// The remote server has forgotten the message, so nobody else would notify its sender.
 #[test]
 fn error_for_another_server_survives_a_crash() {
     let mut scenario = Scenario::federated(&[A]);
@@ -96,19 +96,19 @@ fn remote_strangers_can_be_refused() {
     let federation = FederationConfig { wait_milliseconds_max: 600_000, accepts_non_contacts: false };
     scenario.hosts_mut().federation = Some(federation);
     scenario.come_online(&[A]);
-    let comes = |scenario: &mut Scenario, from: &str| {
+    let is_delivered = |scenario: &mut Scenario, from: &str| {
         let message = format!("<message from='{from}' to='{ALICE}' type='chat'><body>Hi</body></message>");
         scenario.delivers(ALICE, &message);
         scenario.take(A).concat().contains("<body>Hi</body>")
     };
-    assert!(!comes(&mut scenario, "romeo@there.example/y"));
-    assert!(comes(&mut scenario, "bob@b.example/y"));
+    assert!(!is_delivered(&mut scenario, "romeo@there.example/y"));
+    assert!(is_delivered(&mut scenario, "bob@b.example/y"));
     scenario.sends(A, "<presence to='hall@rooms.there.example/alice'/>");
     scenario.sends(
         A,
         "<iq type='set' id='1'><query xmlns='jabber:iq:roster'><item jid='romeo@there.example'/></query></iq>",
     );
     scenario.clear();
-    assert!(comes(&mut scenario, "romeo@there.example/y"), "a contact");
-    assert!(comes(&mut scenario, "hall@rooms.there.example/romeo"), "somebody in a room");
+    assert!(is_delivered(&mut scenario, "romeo@there.example/y"), "a contact");
+    assert!(is_delivered(&mut scenario, "hall@rooms.there.example/romeo"), "somebody in a room");
 }

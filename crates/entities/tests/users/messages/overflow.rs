@@ -1,4 +1,4 @@
-//! An account that is away until its inbox is full.
+//! An account that stays offline until its inbox is full.
 
 use crate::Scenario;
 

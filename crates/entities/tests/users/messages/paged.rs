@@ -1,5 +1,5 @@
-//! Messages that waited for an offline user, and that a client reads in a page of the archive (XEP-0313 6.1.1). They are
-//! not delivered to it again. They are not lost either if the page does not arrive.
+//! Offline messages that a client reads in a page of the archive (XEP-0313 6.1.1). They are not delivered to it again.
+//! They are not lost either if the page does not arrive.
 
 use crate::scene::Scenario;
 
@@ -33,7 +33,7 @@ fn bodies(scenario: &mut Scenario) -> String {
     bodies.map(|(body, _)| body).collect()
 }
 
-/// Reads the last page, which has five messages. With the answer, the client gets six stanzas.
+/// Reads the last page, which has five messages. Including the response, the client gets six stanzas.
 fn reads_page(scenario: &mut Scenario) {
     let set = "<set xmlns='http://jabber.org/protocol/rsm'><max>5</max><before/></set>";
     scenario.sends(FAY, &format!("<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'>{set}</query></iq>"));
@@ -48,41 +48,41 @@ fn appears(scenario: &mut Scenario) -> String {
 #[test]
 fn messages_of_a_page_are_not_delivered_again() {
     for (is_managed, is_acknowledged) in [(true, true), (true, false), (false, false)] {
-        let mut scene = scenario(is_managed);
-        reads_page(&mut scene);
+        let mut scenario = scenario(is_managed);
+        reads_page(&mut scenario);
         if is_acknowledged {
-            scene.acks(FAY, 6);
+            scenario.acks(FAY, 6);
         }
-        assert_eq!(appears(&mut scene), "01234", "managed: {is_managed}, acknowledged: {is_acknowledged}");
+        assert_eq!(appears(&mut scenario), "01234", "managed: {is_managed}, acknowledged: {is_acknowledged}");
         if is_managed {
             // Six stanzas of the page, five messages, and her own presence.
-            scene.acks(FAY, 12);
+            scenario.acks(FAY, 12);
         }
-        scene.closes(FAY);
-        scene.advance_time(20);
-        scene.restarts();
-        connects(&mut scene, is_managed);
-        assert_eq!(appears(&mut scene), "", "managed: {is_managed}, acknowledged: {is_acknowledged}");
-        assert_eq!(scene.log(FAY).len(), 10, "the archive is complete");
+        scenario.closes(FAY);
+        scenario.advance_time(20);
+        scenario.restarts();
+        connects(&mut scenario, is_managed);
+        assert_eq!(appears(&mut scenario), "", "managed: {is_managed}, acknowledged: {is_acknowledged}");
+        assert_eq!(scenario.log(FAY).len(), 10, "the archive is complete");
     }
 }
 
 #[test]
 fn messages_of_a_lost_page_are_delivered() {
     for is_managed in [true, false] {
-        let mut scene = scenario(is_managed);
-        reads_page(&mut scene);
-        scene.closes(FAY);
-        connects(&mut scene, is_managed);
-        assert_eq!(appears(&mut scene), "0123456789", "managed: {is_managed}");
+        let mut scenario = scenario(is_managed);
+        reads_page(&mut scenario);
+        scenario.closes(FAY);
+        connects(&mut scenario, is_managed);
+        assert_eq!(appears(&mut scenario), "0123456789", "managed: {is_managed}");
     }
-    let mut scene = scenario(true);
-    reads_page(&mut scene);
-    scene.reloads(FAY);
-    assert_eq!(appears(&mut scene), "0123456789", "the server lost the user");
+    let mut scenario = scenario(true);
+    reads_page(&mut scenario);
+    scenario.reloads(FAY);
+    assert_eq!(appears(&mut scenario), "0123456789", "the server lost the user");
 }
 
-/// Gajim closes its stream without a last acknowledgement. What another client has read by then does not come again.
+/// Gajim closes its stream without a final acknowledgement. Messages that another client has read are not redelivered.
 #[test]
 fn message_that_another_client_has_not_acknowledged_is_not_delivered_again() {
     const LAPTOP: &str = "fay@a.example/laptop";
@@ -108,10 +108,10 @@ fn message_that_another_client_has_not_acknowledged_is_not_delivered_again() {
 
 #[test]
 fn resumed_stream_repeats_the_page_only() {
-    let mut scene = scenario(true);
-    reads_page(&mut scene);
-    scene.loses_connection(FAY);
-    scene.resumes(FAY, 2);
-    assert_eq!(bodies(&mut scene), "789");
-    assert_eq!(appears(&mut scene), "01234");
+    let mut scenario = scenario(true);
+    reads_page(&mut scenario);
+    scenario.loses_connection(FAY);
+    scenario.resumes(FAY, 2);
+    assert_eq!(bodies(&mut scenario), "789");
+    assert_eq!(appears(&mut scenario), "01234");
 }

@@ -1,4 +1,4 @@
-//! Messages that wait for a stream without a connection, and the account's other clients.
+//! Messages that are queued for a disconnected stream, and their delivery to the account's other clients.
 
 use crate::Scenario;
 
@@ -13,7 +13,9 @@ fn writes(scenario: &mut Scenario, to: &str, text: &str) {
 
 fn bodies(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let got = scenario.take(client);
-    got.iter().filter_map(|it| Some(it.split("<body>").nth(1)?.split('<').next()?.to_owned())).collect()
+    got.iter()
+        .filter_map(|stanza| Some(stanza.split("<body>").nth(1)?.split('<').next()?.to_owned()))
+        .collect()
 }
 
 /// The phone has a stream that can be resumed, and has not acknowledged two messages.
@@ -35,43 +37,43 @@ fn logs_in(scenario: &mut Scenario) -> Vec<String> {
 
 #[test]
 fn device_that_logs_in_gets_stranded_messages() {
-    let mut scene = scenario();
-    scene.loses_connection(PHONE);
-    assert_eq!(logs_in(&mut scene), ["bare", "full"]);
-    scene.closes(LAPTOP);
-    assert_eq!(logs_in(&mut scene), ["bare", "full"], "it had not acknowledged them");
-    scene.resumes(PHONE, 0);
-    assert_eq!(bodies(&mut scene, PHONE), ["bare", "full"], "the stream has kept them");
-    scene.loses_connection(PHONE);
-    scene.advance_time(601);
-    assert!(bodies(&mut scene, LAPTOP).is_empty(), "once in a stream");
+    let mut scenario = scenario();
+    scenario.loses_connection(PHONE);
+    assert_eq!(logs_in(&mut scenario), ["bare", "full"]);
+    scenario.closes(LAPTOP);
+    assert_eq!(logs_in(&mut scenario), ["bare", "full"], "it had not acknowledged them");
+    scenario.resumes(PHONE, 0);
+    assert_eq!(bodies(&mut scenario, PHONE), ["bare", "full"], "the stream has kept them");
+    scenario.loses_connection(PHONE);
+    scenario.advance_time(601);
+    assert!(bodies(&mut scenario, LAPTOP).is_empty(), "once in a stream");
 }
 
 #[test]
 fn login_beside_a_dead_connection_keeps_the_order() {
-    let mut scene = scenario();
-    assert_eq!(logs_in(&mut scene), ["bare"], "the phone seems connected");
-    writes(&mut scene, ACCOUNT, "later");
-    scene.loses_connection(PHONE);
-    assert_eq!(bodies(&mut scene, LAPTOP), ["later"]);
-    scene.advance_time(601);
-    assert_eq!(bodies(&mut scene, LAPTOP), ["full"]);
+    let mut scenario = scenario();
+    assert_eq!(logs_in(&mut scenario), ["bare"], "the phone seems connected");
+    writes(&mut scenario, ACCOUNT, "later");
+    scenario.loses_connection(PHONE);
+    assert_eq!(bodies(&mut scenario, LAPTOP), ["later"]);
+    scenario.advance_time(601);
+    assert_eq!(bodies(&mut scenario, LAPTOP), ["full"]);
 }
 
 #[test]
 fn resumed_stream_gets_no_stranded_message_twice() {
-    let mut scene = scenario();
-    scene.connects(LAPTOP);
-    scene.loses_connection(PHONE);
-    scene.resumes(PHONE, 0);
-    scene.closes(LAPTOP);
-    assert_eq!(bodies(&mut scene, PHONE), ["bare", "full"]);
+    let mut scenario = scenario();
+    scenario.connects(LAPTOP);
+    scenario.loses_connection(PHONE);
+    scenario.resumes(PHONE, 0);
+    scenario.closes(LAPTOP);
+    assert_eq!(bodies(&mut scenario, PHONE), ["bare", "full"]);
 }
 
 #[test]
 fn client_that_is_available_again_gets_nothing_twice() {
-    let mut scene = scenario();
-    scene.sends(PHONE, "<presence type='unavailable'/>");
-    scene.sends(PHONE, "<presence/>");
-    assert_eq!(bodies(&mut scene, PHONE), [""; 0]);
+    let mut scenario = scenario();
+    scenario.sends(PHONE, "<presence type='unavailable'/>");
+    scenario.sends(PHONE, "<presence/>");
+    assert_eq!(bodies(&mut scenario, PHONE), [""; 0]);
 }

@@ -7,7 +7,7 @@ use stentor_entities::submission::StanzaSubmission;
 const A: &str = "alice@a.example";
 const B: &str = "bob@a.example/x";
 
-/// Two members have both found no receipt.
+/// Two members have each looked for a receipt and found none.
 #[test]
 fn simultaneous_repeat_is_answered_without_a_write() {
     let mut scenario = Scenario::online(&[B]);

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// 4.5: the error for a friend of the owner, for a contact in no group, and for a stranger. An empty text stands for
-/// success.
+/// 4.5: the error for a friend of the owner, for a contact in no group, and for a non-contact. An empty text stands
+/// for success.
 #[test]
 fn access_model_decides_who_may_read() {
     let cases = [
@@ -49,10 +49,11 @@ fn owner_approves_a_subscription() {
         "not-authorized",
         "not-subscribed",
     );
-    let asked = scenario.take(HAMLET).remove(0);
+    let approval_request = scenario.take(HAMLET).remove(0);
     assert!(
-        asked.contains(&format!("<value>{jid}</value>")) && asked.contains("subscribe_authorization"),
-        "{asked}"
+        approval_request.contains(&format!("<value>{jid}</value>"))
+            && approval_request.contains("subscribe_authorization"),
+        "{approval_request}"
     );
     let allow = |allow| {
         let fields = [("node", NODE), ("subscriber_jid", jid), ("allow", allow)];
@@ -136,7 +137,7 @@ fn only_a_request_to_create_makes_a_node() {
     assert_eq!(set(&mut scenario, HAMLET, "", &format!("<create node='{NODE}'/>")), [empty_result(HAMLET)]);
 }
 
-/// 8.7: an owner asks for the list of his nodes, and then gets the open requests of one.
+/// 8.7: an owner requests the list of his nodes, and then gets the pending subscription requests of one.
 #[test]
 fn owner_asks_for_pending_subscriptions() {
     const COMMAND: &str = "http://jabber.org/protocol/pubsub#get-pending";
@@ -151,10 +152,10 @@ fn owner_asks_for_pending_subscriptions() {
     subscribes(&mut scenario, FRANCISCO);
     scenario.clear();
     let got = command(&mut scenario, HAMLET, "");
-    let asked = format!(
+    let node_field = format!(
         "<field var='pubsub#node' type='list-single' label='Node'><required/><option><value>{NODE}</value>"
     );
-    assert!(got[0].contains("status='executing'") && got[0].contains(&asked), "{got:?}");
+    assert!(got[0].contains("status='executing'") && got[0].contains(&node_field), "{got:?}");
     let named = form("subscribe_authorization", &[("node", NODE)]);
     let got = command(&mut scenario, HAMLET, &named);
     let is_form = |got: &String| got.contains("<value>francisco@b.example</value>");
@@ -164,15 +165,15 @@ fn owner_asks_for_pending_subscriptions() {
     assert_rejected(&command(&mut scenario, HORATIO, &named), "forbidden", "");
     let unknown = form("subscribe_authorization", &[("node", "none")]);
     assert_rejected(&command(&mut scenario, HAMLET, &unknown), "item-not-found", "");
-    let asks = |scenario: &mut Scenario, what: &str| {
+    let disco = |scenario: &mut Scenario, what: &str| {
         let query = format!(
             "<query xmlns='http://jabber.org/protocol/disco#{what}' node='http://jabber.org/protocol/commands'/>"
         );
         scenario.sends(HAMLET, &format!("<iq type='get' id='1' to='{SERVICE}'>{query}</iq>"));
         scenario.take(HAMLET).remove(0)
     };
-    assert!(asks(&mut scenario, "items").contains(&format!("node='{COMMAND}'")));
-    assert!(asks(&mut scenario, "info").contains("type='command-list'"));
+    assert!(disco(&mut scenario, "items").contains(&format!("node='{COMMAND}'")));
+    assert!(disco(&mut scenario, "info").contains("type='command-list'"));
 }
 
 /// 4.1, table 2; 8.9.2.4.
@@ -196,7 +197,7 @@ fn affiliations_change_as_the_table_has_it() {
         ("outcast", true),
         ("owner", true),
     ];
-    for (place, (affiliation, is_taken)) in steps.into_iter().enumerate() {
-        assert_eq!(change(&mut scenario, affiliation), is_taken, "{place}: {affiliation}");
+    for (step, (affiliation, is_taken)) in steps.into_iter().enumerate() {
+        assert_eq!(change(&mut scenario, affiliation), is_taken, "{step}: {affiliation}");
     }
 }

@@ -68,8 +68,8 @@ fn absent_device_keeps_its_subscription() {
     let mut scenario = with_device(UserLimits { offline_messages_max: 8, ..UserLimits::default() });
     scenario.closes(FRANCISCO);
     for number in 0..1_100 {
-        let answer = publishes(&mut scenario, HAMLET, &number.to_string(), "a");
-        assert!(answer[0].contains("type='result'"), "{answer:?}");
+        let response = publishes(&mut scenario, HAMLET, &number.to_string(), "a");
+        assert!(response[0].contains("type='result'"), "{response:?}");
     }
     scenario
         .sends(HAMLET, "<message to='francisco@b.example' type='chat' id='m'><body>hello</body></message>");
@@ -80,13 +80,13 @@ fn absent_device_keeps_its_subscription() {
     assert_eq!(received(&mut scenario, FRANCISCO), ["last"]);
 }
 
-/// A device that is gone for good takes no room from another one.
+/// A device that never returns does not use up the quota of another device.
 #[test]
 fn old_notifications_make_room_for_another_device() {
     let mut scenario = with_device(UserLimits { offline_messages_max: 8, ..UserLimits::default() });
     scenario.closes(FRANCISCO);
     for number in 0..9 {
-        drop(publishes(&mut scenario, HAMLET, &number.to_string(), "a"));
+        publishes(&mut scenario, HAMLET, &number.to_string(), "a");
     }
     scenario.come_online(&[PHONE]);
     set(&mut scenario, PHONE, "", &format!("<subscribe node='{NODE}' jid='{PHONE}'/>"));
@@ -100,7 +100,7 @@ fn old_notifications_make_room_for_another_device() {
     assert_eq!(received(&mut scenario, FRANCISCO), ["new"]);
 }
 
-/// 12.4: the address of a subscriber on another server does not exist any more. An error that may pass changes nothing.
+/// 12.4: the address of a subscriber on a remote server no longer exists. A temporary error changes nothing.
 #[test]
 fn missing_subscriber_loses_the_subscription() {
     const REMOTE: &str = "bob@there.example";

@@ -1,4 +1,4 @@
-//! An account's nodes answer as those of the service do.
+//! An account's nodes respond like the nodes of the service.
 
 use super::{HAMLET, HOMES, NODE, creates_at, online_scenario, requests_at};
 
@@ -11,17 +11,17 @@ fn refused_affiliation_is_returned() {
     for (home, what) in HOMES.into_iter().flat_map(|home| [(home, "none"), (home, "outcast")]) {
         let mut scenario = online_scenario();
         creates_at(&mut scenario, home, &[]);
-        let mut asks = |kind, entries: &[String]| {
+        let mut request = |kind, entries: &[String]| {
             requests_at(&mut scenario, (HAMLET, home), kind, "#owner", &list(entries))
         };
-        let got = asks("set", &[entry("horatio", "member"), entry("hamlet", what)]);
+        let got = request("set", &[entry("horatio", "member"), entry("hamlet", what)]);
         assert!(
             got.contains("<not-acceptable ") && got.contains(&list(&[entry("hamlet", "owner")])),
             "{got}"
         );
-        let got = asks("set", &[entry("horatio", "outcast"), entry("horatio", "none")]);
+        let got = request("set", &[entry("horatio", "outcast"), entry("horatio", "none")]);
         assert!(got.contains("<bad-request "), "{got}");
-        let got = asks("get", &[]);
+        let got = request("get", &[]);
         assert!(got.contains(&list(&[entry("hamlet", "owner"), entry("horatio", "member")])), "{got}");
     }
 }

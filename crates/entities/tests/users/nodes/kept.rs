@@ -1,4 +1,4 @@
-//! Items and subscriptions that are stored, the time that they stay, and the limits.
+//! Stored items and subscriptions, their retention, and the limits.
 
 use super::*;
 use stentor_engine::EntityKey;
@@ -102,7 +102,7 @@ fn expired_items_are_deleted() {
 
 #[test]
 fn full_node_drops_the_oldest_or_refuses() {
-    for (full, is_told, last) in [
+    for (full, is_notified, last) in [
         ("retract-oldest", true, "result"),
         ("discard-oldest", false, "result"),
         ("reject", false, "node-full"),
@@ -116,7 +116,7 @@ fn full_node_drops_the_oldest_or_refuses() {
         let got = publishes(&mut scenario, HAMLET, "c", "c");
         assert!(got[0].contains(last), "{full}: {got:?}");
         let got = scenario.take(FRANCISCO);
-        assert_eq!(got.iter().any(|got| got.contains("<retract id='a'/>")), is_told, "{full}: {got:?}");
+        assert_eq!(got.iter().any(|got| got.contains("<retract id='a'/>")), is_notified, "{full}: {got:?}");
     }
 }
 
@@ -165,7 +165,7 @@ fn publication_sent_again_gives_one_item() {
     scenario.come_online(&[FRANCISCO]);
     let received = scenario.take(FRANCISCO).into_iter().filter(|got| got.contains("<event ")).count();
     assert!(received <= 1, "{received} notifications");
-    // Another item, another publisher's request, and a request much later are not repetitions.
+    // Another item, another publisher's request, and a request much later are not duplicates.
     publishes(&mut scenario, HAMLET, "a", "Soliloquy");
     assert_eq!(count(&mut scenario), 2);
     scenario.advance_time(180);
@@ -180,7 +180,7 @@ fn publication_sent_again_gives_one_item() {
     }
 }
 
-/// A device uses the same ids for each request and each item. An earlier value can come back.
+/// A device uses the same ids for each request and each item. It can publish an earlier value again.
 #[test]
 fn item_gets_an_earlier_value_again() {
     let mut scenario = with_node(&[]);
@@ -199,28 +199,28 @@ fn last_item_comes_with_presence() {
     publishes(&mut scenario, HAMLET, "a", "Soliloquy");
     scenario.restarts();
     scenario.come_online(&[HAMLET, HORATIO]);
-    let comes = |scenario: &mut Scenario, client: &str| {
+    let logs_in = |scenario: &mut Scenario, client: &str| {
         scenario.connects(client);
         scenario.sends(client, "<presence/>");
         scenario.take(client).into_iter().filter(|got| got.contains("<event ")).collect::<Vec<_>>()
     };
     let phone = "francisco@b.example/phone";
     let other = "francisco@b.example/other";
-    let got = comes(&mut scenario, phone);
+    let got = logs_in(&mut scenario, phone);
     assert!(got.len() == 1 && got[0].contains("<item id='a'>") && got[0].contains("<delay "), "{got:?}");
-    assert_eq!(comes(&mut scenario, other).len(), 1);
+    assert_eq!(logs_in(&mut scenario, other).len(), 1);
     scenario.assert_received(phone, &["<presence …"]);
     scenario.sends(phone, "<presence><show>away</show></presence>");
     assert!(scenario.take(phone).iter().all(|got| !got.contains("<event ")));
-    // No item comes after the end of the subscription, or after the node's option was changed.
+    // No item is sent after the subscription has ended, or after the node's option was changed.
     let configure = |when| form("node_config", &[("send_last_published_item", when)]);
     let configure = |when| format!("<configure node='{NODE}'>{}</configure>", configure(when));
     set(&mut scenario, HAMLET, "#owner", &configure("on_sub"));
-    assert_eq!(comes(&mut scenario, "francisco@b.example/third"), [""; 0]);
+    assert_eq!(logs_in(&mut scenario, "francisco@b.example/third"), [""; 0]);
     set(&mut scenario, HAMLET, "#owner", &configure("on_sub_and_presence"));
-    assert_eq!(comes(&mut scenario, "francisco@b.example/fourth").len(), 1);
+    assert_eq!(logs_in(&mut scenario, "francisco@b.example/fourth").len(), 1);
     set(&mut scenario, phone, "", &format!("<unsubscribe node='{NODE}' jid='francisco@b.example'/>"));
-    assert_eq!(comes(&mut scenario, "francisco@b.example/fifth"), [""; 0]);
+    assert_eq!(logs_in(&mut scenario, "francisco@b.example/fifth"), [""; 0]);
 }
 
 /// Expired items are deleted even if nobody uses the node or its service after a restart.

@@ -19,7 +19,7 @@ fn enrols(scenario: &mut Scenario, people: impl Iterator<Item = String>) -> Stri
     set(scenario, HAMLET, "#owner", &format!("<subscriptions node='{NODE}'>{list}</subscriptions>")).concat()
 }
 
-/// The node has its 1,000 subscribers, who are clients of five accounts. Francisco and Horatio come behind them.
+/// Creates the node with 1,000 subscribers, who are clients of five accounts. Then Francisco and Horatio subscribe.
 fn large(mut scenario: Scenario, kind: &str) -> Scenario {
     creates_at(&mut scenario, SERVICE, &[("notification_type", kind)]);
     for number in 0..5 {
@@ -68,7 +68,7 @@ fn crash_of_a_relay_loses_and_doubles_nothing() {
     let mut scenario = large(online_scenario(), "normal");
     scenario.unreachable = Some(crate::scene::key(HORATIO));
     for id in ["a", "b"] {
-        drop(publishes(&mut scenario, HAMLET, id, id));
+        publishes(&mut scenario, HAMLET, id, id);
     }
     assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["a", ""]);
     scenario.dies(&relay());
@@ -87,7 +87,7 @@ fn ban_does_not_wait_for_earlier_items() {
     let mut scenario = large(online_scenario(), "normal");
     scenario.unreachable = Some(crate::scene::key(HORATIO));
     for id in ["a", "b"] {
-        drop(publishes(&mut scenario, HAMLET, id, id));
+        publishes(&mut scenario, HAMLET, id, id);
     }
     let ban = "<affiliation jid='francisco@b.example' affiliation='outcast'/>";
     set(&mut scenario, HAMLET, "#owner", &format!("<affiliations node='{NODE}'>{ban}</affiliations>"));
@@ -104,7 +104,7 @@ fn relay_tells_a_full_account_of_its_gap() {
     let mut scenario = large(scenario, "normal");
     scenario.closes(FRANCISCO);
     for id in ["a", "b", "c"] {
-        drop(publishes(&mut scenario, HAMLET, id, id));
+        publishes(&mut scenario, HAMLET, id, id);
     }
     scenario.dies(&relay());
     scenario.come_online(&[FRANCISCO]);
@@ -116,7 +116,7 @@ fn subscriber_of_a_tenant_who_goes_holds_up_no_relay() {
     const ANNA: &str = "anna@t.example/x";
     let endings: [fn(&mut Scenario); 3] = [
         |scenario| {
-            drop(scenario.command(ANNA, EntityCommand::Request(DisableAccount { reason: None }.to_iq())))
+            scenario.command(ANNA, EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
         },
         |scenario| assert_eq!(scenario.command(ANNA, EntityCommand::RemoveAccount), CommandReply::Done),
         |scenario| {
@@ -136,7 +136,7 @@ fn subscriber_of_a_tenant_who_goes_holds_up_no_relay() {
         assert_eq!((relayed(&scenario), &*items(&mut scenario, ANNA)), (3, "a"));
         ends(&mut scenario);
         for id in ["b", "c"] {
-            drop(publishes(&mut scenario, HAMLET, id, id));
+            publishes(&mut scenario, HAMLET, id, id);
         }
         scenario.advance_time(20);
         assert_eq!([ANNA, HORATIO].map(|client| items(&mut scenario, client)), ["", "abc"], "{number}");

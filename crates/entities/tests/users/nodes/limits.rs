@@ -1,4 +1,4 @@
-//! A limit of nodes is named when it is reached.
+//! When a limit of nodes is reached, the error or the notification names it.
 
 use super::*;
 use stentor_entities::UserLimits;
@@ -67,13 +67,13 @@ fn subscriber_abroad_learns_of_a_gap() {
         "<iq type='set' id='1' from='bob@there.example/x' to='{SERVICE}'>{subscribe}</iq>"
     ));
     for number in 0..550 {
-        drop(publishes(&mut scenario, HAMLET, &number.to_string(), "a"));
+        publishes(&mut scenario, HAMLET, &number.to_string(), "a");
     }
     scenario.reaches("there.example");
     while !scenario.sent_to_remote().is_empty() {}
-    for (id, is_told) in [("x", true), ("y", false)] {
+    for (id, reports_gap) in [("x", true), ("y", false)] {
         publishes(&mut scenario, HAMLET, id, id);
         let got = scenario.sent_to_remote().concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, is_told), "{got}");
+        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, reports_gap), "{got}");
     }
 }

@@ -1,4 +1,4 @@
-//! People who may no longer read a node, and people who now may (XEP-0060 14.3, 12.13).
+//! Users who lose or gain read access to a node (XEP-0060 14.3, 12.13).
 
 use super::*;
 
@@ -28,13 +28,13 @@ fn has_groups(scenario: &mut Scenario, who: &str, group: &str) {
 fn reads(scenario: &mut Scenario, who: &str, expected: bool) {
     let got = scenario.take(who).concat();
     assert_eq!(got.contains("subscription='none'"), !expected, "{who}: {got}");
-    // Each item has another id, since an equal request would be a repetition.
+    // Each item has a different id, since an equal request would count as a duplicate.
     scenario.advance_time(1);
     let id = scenario.now.unix.to_string();
     publishes(scenario, HAMLET, &id, "secret");
-    let told = scenario.take(who).concat().contains(&id);
+    let notified = scenario.take(who).concat().contains(&id);
     let read = get(scenario, who, "", ITEMS).concat().contains(&id);
-    assert_eq!((told, read), (expected, expected), "{who} is told, and reads");
+    assert_eq!((notified, read), (expected, expected), "{who} is told, and reads");
     let subscriptions = get(scenario, who, "", "<subscriptions/>").concat();
     assert_eq!(subscriptions.contains("'subscribed'"), expected, "{who}: {subscriptions}");
 }
@@ -58,7 +58,7 @@ fn former_contact_loses_a_node_for_contacts() {
     scenario.clear();
     scenario.sends(HAMLET, "<presence type='unsubscribed' to='horatio@a.example'/>");
     reads(&mut scenario, HORATIO, false);
-    // The same if the contact is removed, and after a restart.
+    // Access also ends if the contact is removed, even after a restart.
     scenario.befriends(HAMLET, HORATIO);
     subscribes(&mut scenario, HORATIO);
     scenario.restarts();
@@ -97,7 +97,7 @@ fn contact_in_another_group_loses_a_node() {
     reads(&mut scenario, HORATIO, false);
 }
 
-/// 8.2: Horatio is a friend of the owner, and Francisco a stranger.
+/// 8.2: Horatio is a friend of the owner, and Francisco is a non-contact.
 #[test]
 fn new_access_model_ends_subscriptions() {
     let cases = [
@@ -106,7 +106,7 @@ fn new_access_model_ends_subscriptions() {
         ("authorize", false, false),
         ("whitelist", false, false),
     ];
-    for (model, friend, stranger) in cases {
+    for (model, friend, non_contact) in cases {
         println!("{model}");
         let mut scenario = with_node(&[("roster_groups_allowed", "Friends")]);
         scenario.befriends(HAMLET, HORATIO);
@@ -116,14 +116,14 @@ fn new_access_model_ends_subscriptions() {
         scenario.clear();
         configures(&mut scenario, &[("access_model", model)]);
         reads(&mut scenario, HORATIO, friend);
-        reads(&mut scenario, FRANCISCO, stranger);
+        reads(&mut scenario, FRANCISCO, non_contact);
     }
 }
 
-/// A request that waits for approval needs none any more.
+/// A pending subscription request no longer needs approval once the access model changes.
 #[test]
 fn open_node_approves_pending_subscribers() {
-    for (model, friend, stranger) in [("open", true, true), ("presence", true, false)] {
+    for (model, friend, non_contact) in [("open", true, true), ("presence", true, false)] {
         println!("{model}");
         let mut scenario = with_node(&[("access_model", "authorize")]);
         scenario.befriends(HAMLET, HORATIO);
@@ -133,6 +133,6 @@ fn open_node_approves_pending_subscribers() {
         scenario.clear();
         configures(&mut scenario, &[("access_model", model)]);
         reads(&mut scenario, HORATIO, friend);
-        reads(&mut scenario, FRANCISCO, stranger);
+        reads(&mut scenario, FRANCISCO, non_contact);
     }
 }

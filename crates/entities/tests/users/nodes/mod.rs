@@ -19,7 +19,7 @@ const HAMLET: &str = "hamlet@a.example/elsinore";
 const FRANCISCO: &str = "francisco@b.example/barracks";
 const HORATIO: &str = "horatio@a.example/castle";
 const SERVICE: &str = "pubsub.a.example";
-/// The two places that have nodes: the service, and Hamlet's account.
+/// The two addresses that host nodes: the service, and Hamlet's account.
 const HOMES: [&str; 2] = [SERVICE, "hamlet@a.example"];
 const NODE: &str = "princely_musings";
 const NS: &str = "http://jabber.org/protocol/pubsub";
@@ -71,13 +71,13 @@ fn requests_at(
     scenario.take(client).concat()
 }
 
-/// Hamlet creates the node in this place. Returns the answer.
+/// Hamlet creates the node at `home`. Returns the response.
 fn creates_at(scenario: &mut Scenario, home: &str, config: &[(&str, &str)]) -> String {
     let create = format!("<create node='{NODE}'/><configure>{}</configure>", form("node_config", config));
     requests_at(scenario, (HAMLET, home), "set", "", &create)
 }
 
-/// Hamlet publishes in this place, with these options. Returns the answer.
+/// Hamlet publishes at `home`, with these options. Returns the response.
 fn publishes_at(
     scenario: &mut Scenario,
     home: &str,
@@ -103,13 +103,13 @@ fn publishes(scenario: &mut Scenario, client: &str, id: &str, text: &str) -> Vec
     set(scenario, client, "", &format!("<publish node='{NODE}'>{item}</publish>"))
 }
 
-/// Publishes two items. The first notification must tell Francisco of the gap. The second must not.
+/// Publishes two items. The first notification must report the gap to Francisco. The second must not.
 fn learns_of_a_gap_once(scenario: &mut Scenario) {
-    for (id, is_told) in [("d", true), ("e", false)] {
+    for (id, reports_gap) in [("d", true), ("e", false)] {
         scenario.clear();
         publishes(scenario, HAMLET, id, id);
         let got = scenario.take(FRANCISCO).concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, is_told), "{got}");
+        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, reports_gap), "{got}");
     }
 }
 
@@ -149,8 +149,8 @@ fn published(to: &str, id: &str, text: &str) -> String {
 fn assert_rejected(got: &[String], condition: &str, own: &str) {
     let [error] = got else { panic!("{got:?}") };
     let own = if own.is_empty() { String::new() } else { format!("<{own} xmlns='{NS}#errors'") };
-    let is_so = error.contains("type='error'") && error.contains(&format!("<{condition} "));
-    assert!(is_so && error.contains(&own), "{error} instead of {condition} {own}");
+    let has_condition = error.contains("type='error'") && error.contains(&format!("<{condition} "));
+    assert!(has_condition && error.contains(&own), "{error} instead of {condition} {own}");
 }
 
 /// Checks the stanzas that have arrived. `…` stands for any text.

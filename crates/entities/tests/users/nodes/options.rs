@@ -1,5 +1,5 @@
-//! Options, forms and pages as blog clients and libraries use them, in accounts and at the service (XEP-0060 6.5.4, 7.1.5,
-//! 8.2, 16.4).
+//! Options, forms and pages as blog clients and libraries use them, in accounts and at the service
+//! (XEP-0060 6.5.4, 7.1.5, 8.2, 16.4).
 
 use super::*;
 use stentor_engine::Collection;
@@ -15,8 +15,8 @@ const POST: &[(&str, &str)] = &[
     ("access_model", "open"),
 ];
 
-fn ids(answer: &str) -> String {
-    answer.split("<item id='").skip(1).filter_map(|item| item.split('\'').next()).collect()
+fn ids(response: &str) -> String {
+    response.split("<item id='").skip(1).filter_map(|item| item.split('\'').next()).collect()
 }
 
 fn reads(scenario: &mut Scenario, home: &str) -> String {
@@ -76,7 +76,7 @@ fn page_is_found_in_both_orders() {
         let mut scenario = online_scenario();
         creates_at(&mut scenario, home, &[("max_items", "max")]);
         for id in "abcdef".chars() {
-            drop(publishes_at(&mut scenario, home, &id.to_string(), "a", &[]));
+            publishes_at(&mut scenario, home, &id.to_string(), "a", &[]);
         }
         for (page, expected) in
             [("<before>e</before>", "cd"), ("<before/>", "ef"), ("<after>a</after>", "bc"), ("", "ab")]
@@ -102,7 +102,7 @@ fn answer_that_lacks_items_says_so() {
         let mut scenario = online_scenario();
         creates_at(&mut scenario, home, &[("max_items", "max")]);
         for id in "abcd".chars() {
-            drop(publishes_at(&mut scenario, home, &id.to_string(), &"a".repeat(150_000), &[]));
+            publishes_at(&mut scenario, home, &id.to_string(), &"a".repeat(150_000), &[]);
         }
         let got = reads(&mut scenario, home);
         assert_eq!(ids(&got), "bcd", "{home}");

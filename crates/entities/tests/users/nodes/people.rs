@@ -17,8 +17,12 @@ fn subscriber_turns_notifications_off() {
     let submit = format!("<options node='{NODE}' jid='{jid}'>{options}</options>");
     assert_rejected(&set(&mut scenario, HORATIO, "", &submit), "forbidden", "");
     assert_eq!(set(&mut scenario, FRANCISCO, "", &submit), [empty_result(FRANCISCO)]);
-    let asked = get(&mut scenario, FRANCISCO, "", &format!("<options node='{NODE}' jid='{jid}'/>")).remove(0);
-    assert!(asked.contains("type='form'") && asked.contains("<value>1</value>"), "{asked}");
+    let options_form =
+        get(&mut scenario, FRANCISCO, "", &format!("<options node='{NODE}' jid='{jid}'/>")).remove(0);
+    assert!(
+        options_form.contains("type='form'") && options_form.contains("<value>1</value>"),
+        "{options_form}"
+    );
     publishes(&mut scenario, HAMLET, "b", "b");
     scenario.assert_received(FRANCISCO, &[&published(FRANCISCO, "b", "b")]);
 }

@@ -49,10 +49,10 @@ fn heir_has_nothing(scenario: &mut Scenario, home: &str) {
 #[test]
 fn rights_end_although_the_server_dies() {
     for home in HOMES {
-        // The account's mail is lost, or what the service sends to its nodes.
-        for is_mail in [true, false] {
+        // Either the account's reliable messages are lost, or the events that the service sends to its nodes.
+        for loses_forwards in [true, false] {
             let mut scenario = with_rights(home);
-            scenario.loses_forwards = is_mail;
+            scenario.loses_forwards = loses_forwards;
             scenario.delayed = Some(Vec::new());
             assert_eq!(scenario.command(NAME, EntityCommand::RemoveAccount), CommandReply::Done);
             scenario.advance_time(20);
@@ -78,7 +78,7 @@ fn rights_of_a_blocked_account_end() {
     heir_has_nothing(&mut scenario, HOMES[1]);
 }
 
-/// An earlier version has stored the node, and told Horatio's account nothing.
+/// An earlier version stored the node without notifying Horatio's account.
 #[test]
 fn rights_from_an_earlier_version_end() {
     let mut scenario = online_scenario();
@@ -97,8 +97,8 @@ fn rights_from_an_earlier_version_end() {
 #[test]
 fn removal_loads_only_the_services_with_rights() {
     const OTHER: &str = "francisco@b.example";
-    // Each case describes the account by three flags. The first gives it a right at another host. The second makes it an
-    // account of an earlier version. The third says that it existed when it got the right.
+    // Each case describes the account by three flags. The first gives it a right at another host. The second makes it
+    // an account of an earlier version. The third says that it existed when it got the right.
     let cases =
         [(false, false, true, 1), (true, false, true, 2), (true, false, false, 2), (true, true, true, 103)];
     for (has_right, is_old, existed, loaded) in cases {

@@ -49,13 +49,13 @@ fn next_owner_knows_that_answers_arrived() {
     assert_eq!(received(&mut scenario), 2);
 }
 
-/// The connection breaks before the program can know that it has the answer.
+/// The connection breaks before the program can know that it has the response.
 #[test]
 fn repetition_after_a_lost_connection_is_one_item() {
     for item in ["", "current"] {
         let mut scenario = with_node(&[]);
         subscribes(&mut scenario, FRANCISCO);
-        // An earlier stream was closed in order.
+        // An earlier stream was closed cleanly.
         publishes_reading(&mut scenario, item);
         scenario.closes(HAMLET);
         scenario.advance_time(2);
@@ -70,7 +70,7 @@ fn repetition_after_a_lost_connection_is_one_item() {
     }
 }
 
-/// XEP-0198: the client had acknowledged the answer before the connection broke.
+/// XEP-0198: the client had acknowledged the response before the connection broke.
 #[test]
 fn acknowledged_answer_ends_the_publication() {
     for (h, count) in [(0, 1), (1, 2)] {
@@ -88,7 +88,7 @@ fn acknowledged_answer_ends_the_publication() {
     }
 }
 
-/// The request and its repeat wait on their way to the node, or the node's clock is wrong.
+/// The request and its retry are delayed on their way to the node, or the node's clock is wrong.
 #[test]
 fn repeat_is_recognised_after_any_delay() {
     for (seconds, skew) in [(6, 0), (3_600, 0), (0, 3_600_000), (0, -3_600_000)] {
@@ -113,7 +113,7 @@ fn repeat_is_recognised_after_any_delay() {
     }
 }
 
-/// The server dies while the answer is under way, and stays away for an hour.
+/// The server crashes while the response is in flight, and stays down for an hour.
 #[test]
 fn repeat_is_recognised_after_a_long_outage() {
     let mut scenario = with_node(&[]);

@@ -11,8 +11,8 @@ fn subscriber_is_notified_until_node_is_deleted() {
     let jid = "francisco@b.example";
     let subscribed = format!("<subscription node='{NODE}' jid='{jid}' subscription='subscribed'/>");
     assert_eq!(subscribes(&mut scenario, FRANCISCO), [result_iq(FRANCISCO, "", &subscribed)]);
-    let told = format!("<publish node='{NODE}'><item id='a'/></publish>");
-    assert_eq!(publishes(&mut scenario, HAMLET, "a", "Soliloquy"), [result_iq(HAMLET, "", &told)]);
+    let publish_result = format!("<publish node='{NODE}'><item id='a'/></publish>");
+    assert_eq!(publishes(&mut scenario, HAMLET, "a", "Soliloquy"), [result_iq(HAMLET, "", &publish_result)]);
     scenario.assert_received(FRANCISCO, &[&published(FRANCISCO, "a", "Soliloquy")]);
     // 7.2.2.1: the request says whether subscribers are notified.
     let retract = format!("<retract node='{NODE}' notify='true'><item id='a'/></retract>");
@@ -118,15 +118,15 @@ fn invalid_request_gets_a_specific_error() {
 #[test]
 fn service_lists_and_describes_its_nodes() {
     let mut scenario = with_node(&[("title", "Princely Musings (Atom)"), ("max_items", "120")]);
-    let asks = |scenario: &mut Scenario, what: &str| {
+    let disco = |scenario: &mut Scenario, what: &str| {
         scenario.sends(FRANCISCO, &format!("<iq type='get' id='1' to='{SERVICE}'><query xmlns='http://jabber.org/protocol/disco#{what}/></iq>"));
         scenario.take(FRANCISCO).remove(0)
     };
-    let info = asks(&mut scenario, "info'");
+    let info = disco(&mut scenario, "info'");
     assert!(info.contains("<identity category='pubsub' type='service' "), "{info}");
     let listed = format!("<item jid='{SERVICE}' node='{NODE}' name='Princely Musings (Atom)'/>");
-    assert!(asks(&mut scenario, "items'").contains(&listed));
-    let about = asks(&mut scenario, &format!("info' node='{NODE}'"));
+    assert!(disco(&mut scenario, "items'").contains(&listed));
+    let about = disco(&mut scenario, &format!("info' node='{NODE}'"));
     let field = |name: &str, value: &str| {
         let start =
             about.split(&format!("var='pubsub#{name}'")).nth(1).unwrap_or_else(|| panic!("{name}: {about}"));
@@ -189,14 +189,14 @@ fn items_are_read_in_pages() {
     assert_rejected(&get(&mut scenario, FRANCISCO, "", &unknown), "item-not-found", "");
 }
 
-/// 5.5, XEP-0059: service discovery lists the items in pages, and says so.
+/// 5.5, XEP-0059: service discovery lists the items in pages, and includes the result set.
 #[test]
 fn items_are_discovered_in_pages() {
     let mut scenario = with_node(&[("max_items", "1100")]);
     for number in 0..1_001 {
         publishes(&mut scenario, HAMLET, &number.to_string(), "a");
     }
-    let mut asks = |set: &str| {
+    let mut disco_items = |set: &str| {
         let query =
             format!("<query xmlns='http://jabber.org/protocol/disco#items' node='{NODE}'>{set}</query>");
         scenario.sends(FRANCISCO, &format!("<iq type='get' id='1' to='{SERVICE}'>{query}</iq>"));
@@ -205,9 +205,9 @@ fn items_are_discovered_in_pages() {
         (got.matches("<item ").count(), last, got.contains("<count>1001</count>"))
     };
     let set = |content: &str| format!("<set xmlns='http://jabber.org/protocol/rsm'>{content}</set>");
-    assert_eq!(asks(""), (1_000, Some("1000".into()), true));
-    assert_eq!(asks(&set("<max>10</max>")), (10, Some("9".into()), true));
-    assert_eq!(asks(&set("<max>10</max><after>995</after>")), (5, Some("1000".into()), true));
+    assert_eq!(disco_items(""), (1_000, Some("1000".into()), true));
+    assert_eq!(disco_items(&set("<max>10</max>")), (10, Some("9".into()), true));
+    assert_eq!(disco_items(&set("<max>10</max><after>995</after>")), (5, Some("1000".into()), true));
 }
 
 /// XEP-0248 7.1.3.1.
@@ -230,7 +230,7 @@ fn collections_are_refused() {
     }
 }
 
-/// 8.4.1: the notification names the place that replaces a deleted node.
+/// 8.4.1: the notification names the location that replaces a deleted node.
 #[test]
 fn deleted_node_names_its_replacement() {
     let mut scenario = with_node(&[]);
@@ -248,11 +248,13 @@ fn long_payload_gets_an_error() {
     let info = format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{NODE}'/>");
     scenario.sends(HAMLET, &format!("<iq type='get' id='1' to='{SERVICE}'>{info}</iq>"));
     let info = scenario.take(HAMLET).remove(0);
-    let most = info.split_once("pubsub#max_payload_size").unwrap().1.split_once("<value>").unwrap().1;
-    let most: usize = most.split_once('<').unwrap().0.parse().unwrap();
+    let size_max = info.split_once("pubsub#max_payload_size").unwrap().1.split_once("<value>").unwrap().1;
+    let size_max: usize = size_max.split_once('<').unwrap().0.parse().unwrap();
     let empty = entry("").len();
-    assert!(publishes(&mut scenario, HAMLET, "a", &"a".repeat(most - empty))[0].contains("type='result'"));
-    let longer = "a".repeat(most + 1 - empty);
+    assert!(
+        publishes(&mut scenario, HAMLET, "a", &"a".repeat(size_max - empty))[0].contains("type='result'")
+    );
+    let longer = "a".repeat(size_max + 1 - empty);
     assert_rejected(&publishes(&mut scenario, HAMLET, "b", &longer), "not-acceptable", "payload-too-big");
     assert!(longer.len() + 10_000 < 256 * 1_024, "a stanza has room for it");
 }

@@ -48,14 +48,14 @@ fn published_picture_is_in_vcard_and_presence() {
     // that says that there is no picture.
     scenario.restarts();
     scenario.come_online(&[ROMEO, JULIET]);
-    for (said, expected) in [
+    for (payload, expected) in [
         ("", true),
         ("<x xmlns='vcard-temp:x:update'/>", true),
         ("<x xmlns='vcard-temp:x:update'><photo/></x>", false),
     ] {
         scenario.take(ROMEO);
-        scenario.sends(JULIET, &format!("<presence>{said}</presence>"));
-        assert_eq!(scenario.take(ROMEO).concat().contains(&update), expected, "{said}");
+        scenario.sends(JULIET, &format!("<presence>{payload}</presence>"));
+        assert_eq!(scenario.take(ROMEO).concat().contains(&update), expected, "{payload}");
     }
     scenario.sends(JULIET, "<presence/>");
     scenario.take(ROMEO);

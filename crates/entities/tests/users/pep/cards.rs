@@ -18,7 +18,7 @@ fn set_new(scenario: &mut Scenario, name: &str, options: &[(&str, &str)]) {
     assert!(scenario.take(JULIET).concat().contains("type='result' id='p'"));
 }
 
-/// The answers that a client gets for the card in its old and in its new form.
+/// The responses that a client gets for the card in its old and in its new form.
 fn both(scenario: &mut Scenario, who: &str) -> [String; 2] {
     let old = "<vCard xmlns='vcard-temp'/>".to_owned();
     let new = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='{NODE}'/></pubsub>");
@@ -72,7 +72,7 @@ fn card_for_contacts_is_hidden_from_strangers() {
     set_new(&mut scenario, "Juliet", &[("access_model", "presence")]);
     shows(&mut scenario, ROMEO, "Juliet");
     let refused = both(&mut scenario, STRANGER);
-    assert!(refused.iter().all(|answer| answer.contains("<service-unavailable ")), "{refused:?}");
+    assert!(refused.iter().all(|response| response.contains("<service-unavailable ")), "{refused:?}");
 }
 
 /// An account that has only the record of the old form.
@@ -115,7 +115,7 @@ fn converted_card_keeps_what_it_cannot_show() {
     assert!(old.contains(expected) && !old.contains("NICKNAME"), "{old}");
 }
 
-/// The record of the old form must not show strangers a card that is now for contacts.
+/// The record of the old form must not show non-contacts a card that is now restricted to contacts.
 #[test]
 fn replaced_card_is_hidden_from_strangers() {
     let mut scenario = contacts_scenario();
@@ -127,5 +127,5 @@ fn replaced_card_is_hidden_from_strangers() {
     set_new(&mut scenario, "Jule", &[]);
     shows(&mut scenario, ROMEO, "Jule");
     let refused = both(&mut scenario, STRANGER);
-    assert!(refused.iter().all(|answer| answer.contains("<service-unavailable ")), "{refused:?}");
+    assert!(refused.iter().all(|response| response.contains("<service-unavailable ")), "{refused:?}");
 }

@@ -1,4 +1,4 @@
-//! An account's own nodes, and what clients keep in them.
+//! An account's own nodes, and the data that clients keep in them.
 
 mod avatars;
 mod cards;

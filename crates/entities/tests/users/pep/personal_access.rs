@@ -10,20 +10,20 @@ use super::personal_nodes::{
 fn stranger_subscribes_to_an_open_node() {
     let mut scenario = contacts_scenario();
     scenario.sends(JULIET, &publish("open", "1", "<e xmlns='e'/>", &[("access_model", "open")]));
-    let ask = |verb: &str, jid: &str| {
+    let request = |verb: &str, jid: &str| {
         format!(
             "<iq type='set' id='s' to='juliet@a.example'><pubsub xmlns='{PUBSUB}'><{verb} node='open' jid='{jid}'/></pubsub></iq>"
         )
     };
-    scenario.sends(PARIS, &ask("subscribe", "paris@b.example"));
+    scenario.sends(PARIS, &request("subscribe", "paris@b.example"));
     let last = "<items node='open'><item id='1'><e xmlns='e'/></item></items>";
     assert_eq!(events(&mut scenario, PARIS), [last]);
     scenario.sends(JULIET, &publish("open", "1", "<f xmlns='e'/>", &[]));
     assert_eq!(events(&mut scenario, PARIS).len(), 1);
     // XEP-0060 6.2.3.3.
-    scenario.sends(PARIS, &ask("unsubscribe", "romeo@b.example"));
+    scenario.sends(PARIS, &request("unsubscribe", "romeo@b.example"));
     assert!(scenario.take(PARIS).join("").contains("<forbidden "));
-    scenario.sends(PARIS, &ask("unsubscribe", "paris@b.example"));
+    scenario.sends(PARIS, &request("unsubscribe", "paris@b.example"));
     assert!(is_result(&mut scenario, PARIS));
     scenario.sends(JULIET, &publish("open", "1", "<g xmlns='e'/>", &[]));
     scenario.assert_received(PARIS, &[]);

@@ -9,11 +9,10 @@ fn sends_caps(scenario: &mut Scenario, hash: &str) {
     scenario.sends(ROMEO, &format!("<presence>{caps}</presence>"));
 }
 
-/// The id of the question that Romeo got.
+/// The id of the capabilities request that Romeo received.
 fn caps_request_id(scenario: &mut Scenario) -> String {
-    let caps_request_id =
-        scenario.take(ROMEO).into_iter().find(|stanza| stanza.contains("disco#info")).unwrap();
-    caps_request_id.split_once("id='").unwrap().1.split('\'').next().unwrap().to_owned()
+    let request = scenario.take(ROMEO).into_iter().find(|stanza| stanza.contains("disco#info")).unwrap();
+    request.split_once("id='").unwrap().1.split('\'').next().unwrap().to_owned()
 }
 
 fn responds(scenario: &mut Scenario, id: &str, nodes: &[&str]) {
@@ -46,7 +45,7 @@ fn events_during_the_question_arrive_once() {
     assert_eq!(received(&mut scenario), ["k1", "k2"]);
 }
 
-/// The new user does not know the interests, and asks for them when the first event comes.
+/// The reloaded user entity does not know the interests, and requests them when it receives the first event.
 #[test]
 fn first_event_after_a_takeover_arrives() {
     let mut scenario = contacts_scenario();
@@ -78,7 +77,7 @@ fn added_interest_brings_the_last_item() {
 
 #[test]
 fn client_with_too_many_interests_is_told() {
-    for (count, is_told) in [(200, false), (1_000, true)] {
+    for (count, is_notified) in [(200, false), (1_000, true)] {
         let mut scenario = contacts_scenario();
         let nodes: Vec<String> = (0..count).map(|number| format!("urn:example:node:{number}")).collect();
         for node in nodes.iter().take(200) {
@@ -86,6 +85,6 @@ fn client_with_too_many_interests_is_told() {
         }
         comes_for(&mut scenario, ROMEO, &nodes.iter().map(String::as_str).collect::<Vec<_>>());
         let got = scenario.take(ROMEO).concat();
-        assert_eq!((got.matches("<item ").count(), got.contains("Only 16384 bytes")), (200, is_told));
+        assert_eq!((got.matches("<item ").count(), got.contains("Only 16384 bytes")), (200, is_notified));
     }
 }

@@ -40,7 +40,7 @@ fn by_owner(verb: &str) -> String {
     format!("<iq type='set' id='o'><pubsub xmlns='{PUBSUB}#owner'>{verb}</pubsub></iq>")
 }
 
-/// The events that the client got, without answers and presence.
+/// The events that the client received, without responses and presence.
 pub(crate) fn events(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let event = |stanza: String| {
         let (_, event) = stanza.split_once("#event'>")?;
@@ -178,7 +178,7 @@ fn access_model_decides_who_reads_a_node() {
     check(ROMEO, "presence", Ok(()));
     check(ROMEO, "whitelist", Err(("cancel", "not-allowed")));
     check(ROMEO, "none", Err(("cancel", "item-not-found")));
-    // To a stranger, a closed node, a missing node and a missing account all look the same.
+    // To a non-contact, a closed node, a missing node and a missing account all look the same.
     check(PARIS, "open", Ok(()));
     check(PARIS, "presence", unknown);
     check(PARIS, "none", unknown);
@@ -261,19 +261,19 @@ fn discovery_lists_only_readable_nodes() {
     scenario.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
     scenario.sends(JULIET, &publish("private", "1", "<p xmlns='p'/>", &[("access_model", "whitelist")]));
     scenario.clear();
-    let ask = |what: &str| {
+    let disco = |what: &str| {
         format!(
             "<iq type='get' id='d' to='juliet@a.example'><query xmlns='http://jabber.org/protocol/disco#{what}'/></iq>"
         )
     };
-    scenario.sends(ROMEO, &ask("info"));
+    scenario.sends(ROMEO, &disco("info"));
     let info = scenario.take(ROMEO).join("");
     assert!(info.contains("<identity category='pubsub' type='pep'/>"), "{info}");
     assert!(info.contains("<feature var='http://jabber.org/protocol/pubsub#publish-options'/>"), "{info}");
     let item = |node: &str| format!("<item jid='juliet@a.example' node='{node}'/>");
-    scenario.sends(ROMEO, &ask("items"));
+    scenario.sends(ROMEO, &disco("items"));
     assert!(scenario.take(ROMEO).join("").contains(&format!("#items'>{}</query>", item(TUNE))));
-    scenario.sends(JULIET, &ask("items"));
+    scenario.sends(JULIET, &disco("items"));
     assert!(scenario.take(JULIET).join("").contains(&format!(
         "#items'>{}{}</query>",
         item(TUNE),
@@ -322,10 +322,11 @@ fn displayed_marker_is_removed_from_the_message() {
     let mut scenario = contacts_scenario();
     comes_for(&mut scenario, CHAMBER, &["urn:xmpp:mds:displayed:0"]);
     scenario.clear();
-    let mark = "<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id xmlns='urn:xmpp:sid:0' by='juliet@a.example' id='7'/></displayed>";
-    scenario.sends(JULIET, &format!("<message to='romeo@b.example' id='m'><body>Aye</body>{mark}</message>"));
+    let marker = "<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id xmlns='urn:xmpp:sid:0' by='juliet@a.example' id='7'/></displayed>";
+    scenario
+        .sends(JULIET, &format!("<message to='romeo@b.example' id='m'><body>Aye</body>{marker}</message>"));
     let event =
-        format!("<items node='urn:xmpp:mds:displayed:0'><item id='romeo@b.example'>{mark}</item></items>");
+        format!("<items node='urn:xmpp:mds:displayed:0'><item id='romeo@b.example'>{marker}</item></items>");
     assert_eq!(events(&mut scenario, CHAMBER), [event]);
     let got = scenario.take(ROMEO).join("");
     assert!(got.contains("<body>Aye</body>") && !got.contains("displayed"), "{got}");

@@ -9,7 +9,7 @@ const TUNE: &str = "http://jabber.org/protocol/tune";
 const ORCHARD: &str = "romeo@there.example/orchard";
 const STREET: &str = "romeo@there.example/street";
 const CAPS: &str = "<c xmlns='http://jabber.org/protocol/caps' hash='sha-1' node='psi' ver='VER'/>";
-/// The answer of a client that wants tunes, and its hash.
+/// The disco#info response of a client that wants tunes, and its hash.
 const INFO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'>\
     <identity category='client' type='pc' name='Psi'/><feature var='http://jabber.org/protocol/tune+notify'/></query>";
 const HASH: &str = "I/+FzoHNHl/1dVOZ3b6Y/dFPtVk=";
@@ -32,15 +32,16 @@ fn presence(from: &str, to: &str, hash: &str) -> String {
     format!("<presence from='{from}' to='{to}'>{}</presence>", CAPS.replace("VER", hash))
 }
 
-/// The ids of the questions that these clients were asked, and nothing else was sent.
+/// Returns the recipient and id of each capabilities request that was sent. Asserts that nothing else was sent.
 fn caps_requests(scenario: &mut Scenario) -> Vec<(String, String)> {
     let field = |text: &str, name: &str| {
         text.split_once(&format!(" {name}='")).unwrap().1.split('\'').next().unwrap().to_owned()
     };
     let sent = scenario.sent_to_remote();
-    let caps_requests =
-        sent.iter().inspect(|text| assert!(text.contains("disco#info' node='psi#"), "{text}"));
-    caps_requests.map(|text| (field(text, "to"), field(text, "id"))).collect()
+    for text in &sent {
+        assert!(text.contains("disco#info' node='psi#"), "{text}");
+    }
+    sent.iter().map(|text| (field(text, "to"), field(text, "id"))).collect()
 }
 
 fn answer(scenario: &mut Scenario, (client, id): &(String, String), info: &str) {
@@ -48,7 +49,7 @@ fn answer(scenario: &mut Scenario, (client, id): &(String, String), info: &str) 
         .arrives(&format!("<iq from='{client}' to='juliet@a.example' type='result' id='{id}'>{info}</iq>"));
 }
 
-/// The addresses to which a new item of this node goes.
+/// Publishes an item to this node, and checks the addresses that are notified.
 #[track_caller]
 fn notified(scenario: &mut Scenario, node: &str, expected: &[&str]) {
     scenario.sends(JULIET, &publish(node, "1", "<tune xmlns='http://jabber.org/protocol/tune'/>", &[]));
@@ -62,135 +63,135 @@ fn notified(scenario: &mut Scenario, node: &str, expected: &[&str]) {
 
 #[test]
 fn remote_clients_get_what_they_want() {
-    let mut scene = scenario(&["romeo@there.example".into()]);
+    let mut scenario = scenario(&["romeo@there.example".into()]);
     // 4.3.2, 2: nothing is known about his clients.
-    notified(&mut scene, TUNE, &["romeo@there.example"]);
-    scene.arrives(&presence(ORCHARD, JULIET, "one"));
-    let [orchard] = caps_requests(&mut scene).try_into().unwrap();
+    notified(&mut scenario, TUNE, &["romeo@there.example"]);
+    scenario.arrives(&presence(ORCHARD, JULIET, "one"));
+    let [orchard] = caps_requests(&mut scenario).try_into().unwrap();
     assert_eq!(orchard.0, ORCHARD);
-    notified(&mut scene, "other", &[ORCHARD]);
-    // Only the client that was asked can answer.
-    answer(&mut scene, &(STREET.into(), orchard.1.clone()), "");
-    answer(&mut scene, &orchard, INFO);
+    notified(&mut scenario, "other", &[ORCHARD]);
+    // Only the client that got the request can respond.
+    answer(&mut scenario, &(STREET.into(), orchard.1.clone()), "");
+    answer(&mut scenario, &orchard, INFO);
     // This client has no capabilities, so it wants nothing.
-    scene.arrives(&format!("<presence from='{STREET}' to='{JULIET}'/>"));
-    notified(&mut scene, TUNE, &[ORCHARD]);
-    notified(&mut scene, "other", &[]);
+    scenario.arrives(&format!("<presence from='{STREET}' to='{JULIET}'/>"));
+    notified(&mut scenario, TUNE, &[ORCHARD]);
+    notified(&mut scenario, "other", &[]);
     // 4.3.2, 3: each interested client gets one.
-    scene.arrives(&presence(STREET, "juliet@a.example", "two"));
-    let [street] = caps_requests(&mut scene).try_into().unwrap();
-    answer(&mut scene, &street, &INFO.replace("</query>", "<feature var='other+notify'/></query>"));
-    scene.sent_to_remote();
-    notified(&mut scene, TUNE, &[ORCHARD, STREET]);
-    notified(&mut scene, "other", &[STREET]);
-    scene.arrives(&format!("<presence from='{STREET}' to='juliet@a.example' type='unavailable'/>"));
-    notified(&mut scene, "other", &[]);
+    scenario.arrives(&presence(STREET, "juliet@a.example", "two"));
+    let [street] = caps_requests(&mut scenario).try_into().unwrap();
+    answer(&mut scenario, &street, &INFO.replace("</query>", "<feature var='other+notify'/></query>"));
+    scenario.sent_to_remote();
+    notified(&mut scenario, TUNE, &[ORCHARD, STREET]);
+    notified(&mut scenario, "other", &[STREET]);
+    scenario.arrives(&format!("<presence from='{STREET}' to='juliet@a.example' type='unavailable'/>"));
+    notified(&mut scenario, "other", &[]);
     // Without a client, the account forgets all others.
-    scene.closes(JULIET);
-    scene.come_online(&[JULIET]);
-    scene.sent_to_remote();
-    notified(&mut scene, "other", &["romeo@there.example"]);
+    scenario.closes(JULIET);
+    scenario.come_online(&[JULIET]);
+    scenario.sent_to_remote();
+    notified(&mut scenario, "other", &["romeo@there.example"]);
 }
 
 /// 4.3.3, 2 and 4.3.4.
 #[test]
 fn last_item_goes_to_a_new_remote_client() {
-    let mut scene = scenario(&["romeo@there.example".into()]);
-    notified(&mut scene, TUNE, &["romeo@there.example"]);
-    notified(&mut scene, "other", &["romeo@there.example"]);
-    // The answer to a probe shows a client that was there before.
-    scene.arrives(&presence(STREET, JULIET, HASH));
-    let [street] = caps_requests(&mut scene).try_into().unwrap();
-    answer(&mut scene, &street, INFO);
-    assert_eq!(scene.sent_to_remote(), Vec::<String>::new());
-    // The hash is known now, so this client is not asked.
-    scene.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
-    let sent = scene.sent_to_remote();
+    let mut scenario = scenario(&["romeo@there.example".into()]);
+    notified(&mut scenario, TUNE, &["romeo@there.example"]);
+    notified(&mut scenario, "other", &["romeo@there.example"]);
+    // The response to a probe shows a client that was already online.
+    scenario.arrives(&presence(STREET, JULIET, HASH));
+    let [street] = caps_requests(&mut scenario).try_into().unwrap();
+    answer(&mut scenario, &street, INFO);
+    assert_eq!(scenario.sent_to_remote(), Vec::<String>::new());
+    // The hash is known now, so this client gets no request.
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    let sent = scenario.sent_to_remote();
     let [last] = sent.as_slice() else { panic!("{sent:?}") };
     assert!(
         last.contains(&format!("to='{ORCHARD}'")) && last.contains(&format!("<items node='{TUNE}'>")),
         "{last}"
     );
     let again = presence(ORCHARD, "juliet@a.example", HASH).replace("<c ", "<show>away</show><c ");
-    scene.arrives(&again);
-    assert_eq!(scene.sent_to_remote(), Vec::<String>::new(), "a later presence brings nothing");
+    scenario.arrives(&again);
+    assert_eq!(scenario.sent_to_remote(), Vec::<String>::new(), "a later presence brings nothing");
 }
 
 #[test]
 fn open_questions_to_remote_clients_are_limited() {
     let contacts: Vec<String> = (0..40).map(|number| format!("c{number}@there.example")).collect();
-    let mut scene = scenario(&contacts);
+    let mut scenario = scenario(&contacts);
     for contact in &contacts {
-        scene.arrives(&presence(&format!("{contact}/x"), JULIET, HASH));
+        scenario.arrives(&presence(&format!("{contact}/x"), JULIET, HASH));
     }
-    let first = caps_requests(&mut scene);
+    let first = caps_requests(&mut scenario);
     assert_eq!(first.len(), 16);
-    // One answer is enough for all clients with this hash.
-    answer(&mut scene, &first[0], INFO);
-    assert_eq!(caps_requests(&mut scene), []);
-    notified(&mut scene, "other", &[]);
-    // Others get room for their question after a while, even if nobody answers.
-    scene.arrives(&presence("c0@there.example/y", JULIET, "another"));
-    assert_eq!(caps_requests(&mut scene).len(), 1);
-    scene.arrives(&presence("c1@there.example/y", JULIET, "another"));
-    assert_eq!(caps_requests(&mut scene).len(), 0);
-    scene.advance_time(60);
-    scene.sent_to_remote();
-    scene.arrives(&presence("c2@there.example/y", JULIET, "another"));
-    assert_eq!(caps_requests(&mut scene).len(), 1);
+    // One response is enough for all clients with this hash.
+    answer(&mut scenario, &first[0], INFO);
+    assert_eq!(caps_requests(&mut scenario), []);
+    notified(&mut scenario, "other", &[]);
+    // After a while, further requests can be sent, even if nobody responds.
+    scenario.arrives(&presence("c0@there.example/y", JULIET, "another"));
+    assert_eq!(caps_requests(&mut scenario).len(), 1);
+    scenario.arrives(&presence("c1@there.example/y", JULIET, "another"));
+    assert_eq!(caps_requests(&mut scenario).len(), 0);
+    scenario.advance_time(60);
+    scenario.sent_to_remote();
+    scenario.arrives(&presence("c2@there.example/y", JULIET, "another"));
+    assert_eq!(caps_requests(&mut scenario).len(), 1);
 }
 
 /// She sees his presence, but he does not see hers.
 #[test]
 fn question_does_not_show_a_hidden_account() {
-    let mut scene = scenario(&["romeo@there.example".into()]);
-    scene.sends(JULIET, "<presence type='unsubscribed' to='romeo@there.example'/>");
-    scene.sent_to_remote();
-    scene.arrives(&presence(ORCHARD, JULIET, "one"));
-    assert_eq!(caps_requests(&mut scene), []);
+    let mut scenario = scenario(&["romeo@there.example".into()]);
+    scenario.sends(JULIET, "<presence type='unsubscribed' to='romeo@there.example'/>");
+    scenario.sent_to_remote();
+    scenario.arrives(&presence(ORCHARD, JULIET, "one"));
+    assert_eq!(caps_requests(&mut scenario), []);
 }
 
-/// 4.3.2, 3: a client that has asked for nothing by its capabilities can subscribe. One that has asked gets nothing twice.
+/// 4.3.2, 3: a client without an interest in its capabilities can subscribe. One with an interest gets nothing twice.
 #[test]
 fn remote_client_subscribes_to_a_node() {
-    let mut scene = scenario(&["romeo@there.example".into()]);
-    scene.arrives(&presence(STREET, "juliet@a.example", "two"));
-    let [street] = caps_requests(&mut scene).try_into().unwrap();
-    answer(&mut scene, &street, INFO);
-    scene.arrives(&format!("<presence from='{ORCHARD}' to='juliet@a.example'/>"));
-    notified(&mut scene, TUNE, &[STREET]);
+    let mut scenario = scenario(&["romeo@there.example".into()]);
+    scenario.arrives(&presence(STREET, "juliet@a.example", "two"));
+    let [street] = caps_requests(&mut scenario).try_into().unwrap();
+    answer(&mut scenario, &street, INFO);
+    scenario.arrives(&format!("<presence from='{ORCHARD}' to='juliet@a.example'/>"));
+    notified(&mut scenario, TUNE, &[STREET]);
     for (client, stanzas) in [(ORCHARD, 2), (STREET, 1)] {
         let subscribe = format!("<subscribe node='{TUNE}' jid='{client}'/>");
-        scene.arrives(&format!(
+        scenario.arrives(&format!(
             "<iq type='set' id='s' from='{client}' to='juliet@a.example'><pubsub xmlns='http://jabber.org/protocol/pubsub'>{subscribe}</pubsub></iq>"
         ));
-        let sent = scene.sent_to_remote();
+        let sent = scenario.sent_to_remote();
         assert!(sent.concat().contains("subscription='subscribed'"), "{sent:?}");
         assert_eq!(sent.len(), stanzas, "the answer, and the last item if the client lacks it: {sent:?}");
     }
-    notified(&mut scene, TUNE, &[STREET, ORCHARD]);
+    notified(&mut scenario, TUNE, &[STREET, ORCHARD]);
 }
 
 #[test]
 fn remote_client_adds_an_interest() {
-    let mut scene = scenario(&["romeo@there.example".into()]);
-    notified(&mut scene, TUNE, &["romeo@there.example"]);
-    notified(&mut scene, "other", &["romeo@there.example"]);
+    let mut scenario = scenario(&["romeo@there.example".into()]);
+    notified(&mut scenario, TUNE, &["romeo@there.example"]);
+    notified(&mut scenario, "other", &["romeo@there.example"]);
     let both = INFO.replace("</query>", "<feature var='other+notify'/></query>");
     for (hash, info, added) in [("one", INFO, TUNE), ("two", &both, "other")] {
-        scene.arrives(&presence(ORCHARD, "juliet@a.example", hash));
-        let [request] = caps_requests(&mut scene).try_into().unwrap();
-        answer(&mut scene, &request, info);
-        let [last] = scene.sent_to_remote().try_into().unwrap();
+        scenario.arrives(&presence(ORCHARD, "juliet@a.example", hash));
+        let [request] = caps_requests(&mut scenario).try_into().unwrap();
+        answer(&mut scenario, &request, info);
+        let [last] = scenario.sent_to_remote().try_into().unwrap();
         assert!(last.contains(&format!("<items node='{added}'>")), "{last}");
     }
 }
 
 #[test]
 fn contact_with_many_clients_gets_everything() {
-    let mut scene = scenario(&["romeo@there.example".into()]);
+    let mut scenario = scenario(&["romeo@there.example".into()]);
     for number in 0..21 {
-        scene.arrives(&format!("<presence from='romeo@there.example/{number}' to='{JULIET}'/>"));
+        scenario.arrives(&format!("<presence from='romeo@there.example/{number}' to='{JULIET}'/>"));
     }
-    notified(&mut scene, TUNE, &["romeo@there.example"]);
+    notified(&mut scenario, TUNE, &["romeo@there.example"]);
 }

@@ -1,4 +1,4 @@
-//! XEP-0163 4.3: explicit subscriptions to an account's nodes, and what old clients are told of changed bookmarks.
+//! XEP-0163 4.3: explicit subscriptions to an account's nodes, and bookmark notifications for old clients.
 
 use super::personal_nodes::{
     JULIET, PUBSUB, ROMEO, comes_for, contacts_scenario, events, is_result, publish,
@@ -57,7 +57,7 @@ fn subscribed_account_gets_each_item_once() {
     scenario.sends(JULIET, &publish("n", "3", "<e xmlns='e'/>", &[]));
     assert_eq!(addresses(&mut scenario, PHONE), [PHONE]);
     assert_eq!(addresses(&mut scenario, ROMEO), [""; 0]);
-    // Who may not read gets nothing.
+    // A subscriber without read access gets nothing.
     scenario.sends(JULIET, "<presence type='unsubscribed' to='romeo@b.example'/>");
     scenario.clear();
     scenario.sends(JULIET, &publish("n", "4", "<e xmlns='e'/>", &[]));
@@ -109,7 +109,7 @@ fn old_client_is_told_of_removed_bookmarks() {
     }
 }
 
-/// Some clients store all bookmarks at once, and do not wait for the answers.
+/// Some clients store all bookmarks at once, and do not wait for the responses.
 #[test]
 fn many_bookmarks_are_stored_at_once() {
     let mut scenario = Scenario::online(&[JULIET]);

@@ -5,7 +5,7 @@ use crate::{Scenario, error};
 const A: &str = "alice@a.example/x";
 const PREFS: &str = "<exodus xmlns='exodus:prefs'><defaultnick>Hamlet</defaultnick></exodus>";
 
-/// Sends a request with this payload, and checks the answer.
+/// Sends a request with this payload, and checks the response.
 #[track_caller]
 fn check(scenario: &mut Scenario, kind: &str, content: &str, expected: Result<&str, (&str, &str)>) {
     scenario.sends(

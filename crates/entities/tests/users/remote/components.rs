@@ -10,8 +10,11 @@ impl RemoteScenario {
         self.says(serial, FromSession::Bind { resource: "component".into(), peer: None })
     }
 
-    fn says(&mut self, serial: u64, said: FromSession) -> Vec<String> {
-        self.handle(EntityEvent::Session(SessionKey { member: MemberId(serial), arbiter: 0, serial }, said))
+    fn says(&mut self, serial: u64, message: FromSession) -> Vec<String> {
+        self.handle(EntityEvent::Session(
+            SessionKey { member: MemberId(serial), arbiter: 0, serial },
+            message,
+        ))
     }
 }
 

@@ -16,11 +16,11 @@ struct ComponentPool {
     scenario: RemoteScenario,
     /// The stanzas that arrived, in order: the connection, the sender's number, and the id.
     received: Vec<(u64, u64, String)>,
-    /// The last ping on each connection, unless it was answered.
+    /// The last ping on each connection, unless it has got its response.
     pings: BTreeMap<u64, Stanza>,
     /// The connections that the server has ended.
     ended: Vec<u64>,
-    /// The number of messages that their senders know to be accepted, and refused.
+    /// The numbers of messages that were confirmed to their senders as accepted, and as rejected.
     outcomes: (u64, u64),
 }
 
@@ -33,8 +33,8 @@ impl ComponentPool {
             ended: Vec::new(),
             outcomes: (0, 0),
         };
-        for number in connections.iter() {
-            pool.connects(*number);
+        for &number in connections {
+            pool.connects(number);
         }
         pool
     }
@@ -52,7 +52,7 @@ impl ComponentPool {
                     } else {
                         self.received.push((
                             session.serial,
-                            from.local().map_or(0, |it| it.parse().unwrap()),
+                            from.local().map_or(0, |local| local.parse().unwrap()),
                             id,
                         ));
                     }
@@ -81,7 +81,7 @@ impl ComponentPool {
         self.handle(EntityEvent::Timer(0));
     }
 
-    /// These connections answer pings until there are no more.
+    /// These connections respond to pings until there are no more.
     fn answer_pings(&mut self, connections: &[u64]) {
         while let Some(ping) = connections.iter().find_map(|number| self.pings.remove(number)) {
             self.handle(EntityEvent::Relay(ping.result_reply(None)));
@@ -112,7 +112,7 @@ impl ComponentPool {
         }
     }
 
-    /// The connection and the ids of each sender's stanzas since the last look. No sender has used two connections.
+    /// The connection and the ids of each sender's stanzas since the last call. Asserts one connection per sender.
     #[track_caller]
     fn take(&mut self) -> BTreeMap<u64, (u64, String)> {
         let mut all = BTreeMap::new();
@@ -124,7 +124,7 @@ impl ComponentPool {
         all
     }
 
-    /// The connections that got something since the last look. All senders' stanzas had these ids.
+    /// The connections that received stanzas since the last call. Asserts that each sender's stanzas had these ids.
     #[track_caller]
     fn used_for(&mut self, ids: &str) -> Vec<u64> {
         let got = self.take();
@@ -201,9 +201,9 @@ fn messages_wait_when_all_connections_are_lost() {
 
 #[test]
 fn fourth_connection_replaces_only_a_silent_one() {
-    for (answering, ended) in [(&[1, 2, 3][..], 4), (&[1, 3], 2)] {
+    for (responding, ended) in [(&[1, 2, 3][..], 4), (&[1, 3], 2)] {
         let mut pool = ComponentPool::new(&[1, 2, 3, 4]);
-        pool.answer_pings(answering);
+        pool.answer_pings(responding);
         pool.advance_time(5_000);
         assert_eq!(pool.ended, [ended]);
         pool.all_write(1);

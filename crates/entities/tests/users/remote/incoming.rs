@@ -12,17 +12,17 @@ fn chat(body: u32) -> String {
     format!("<message from='{ROMEO}' to='{ALICE}' type='chat'><body>{body}</body></message>")
 }
 
-/// A stream that has brought these stanzas.
+/// An inbound stream on which these stanzas were received.
 fn stream(scenario: &mut Scenario, stanzas: &[String]) -> InboundQueue {
     let mut inbound_queue = scenario.stream();
-    for stanza in stanzas.iter() {
+    for stanza in stanzas {
         scenario.brings(&mut inbound_queue, stanza);
     }
     inbound_queue
 }
 
-/// Passes on what is due at this time. `pattern` has a letter for each stanza: `+` if it arrives and is answered, `-` if
-/// it is lost, and `?` if only its answer is lost.
+/// Dispatches the stanzas that are due at this time. `pattern` has one character per stanza: `+` if it arrives and
+/// gets a response, `-` if it is lost, and `?` if only its response is lost.
 fn round(scenario: &mut Scenario, inbound_queue: &mut InboundQueue, now: u64, pattern: &str) {
     let all = inbound_queue.dispatch(now);
     assert_eq!(all.len(), pattern.len(), "{all:?}");

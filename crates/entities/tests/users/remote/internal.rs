@@ -1,4 +1,4 @@
-//! The server's internal elements never come from outside.
+//! The server's internal elements are never accepted from outside.
 
 use crate::Scenario;
 

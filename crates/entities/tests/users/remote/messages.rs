@@ -20,20 +20,17 @@ fn acknowledged_message_is_confirmed_to_its_sender() {
 fn ping_confirms_messages_without_stream_management() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
-    assert_eq!(
-        scenario.ready(false),
-        ["send 1", "ping"].map(|it| if it == "ping" { "send ping" } else { it })
-    );
+    assert_eq!(scenario.ready(false), ["send 1", "send ping"]);
     assert!(scenario.message(2, Some(1)) == ["send 2"], "one ping at a time");
     let link = scenario.link;
-    let mut answer = |count: u64, from: &str| {
+    let mut pong = |count: u64, from: &str| {
         let xml =
             format!("<iq type='result' id='s2s-ping-{link}-{count}' from='{from}' to='capulet.example'/>");
         scenario.handle(EntityEvent::Relay(Stanza::parse(&xml).expect("valid")))
     };
-    assert!(answer(7, "montague.example").is_empty(), "no such ping");
-    assert_eq!(answer(1, "montague.example"), ["juliet@capulet.example 1: accepted", "send ping"]);
-    assert_eq!(answer(3, "montague.example"), ["juliet@capulet.example 2: accepted"]);
+    assert!(pong(7, "montague.example").is_empty(), "no such ping");
+    assert_eq!(pong(1, "montague.example"), ["juliet@capulet.example 1: accepted", "send ping"]);
+    assert_eq!(pong(3, "montague.example"), ["juliet@capulet.example 2: accepted"]);
 }
 
 #[test]
@@ -54,22 +51,22 @@ fn messages_to_a_dead_domain_get_one_error() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     let mut attempts = 0;
-    let mut told = Vec::new();
+    let mut effects = Vec::new();
     for _ in 0..QUEUE_TIMEOUT / 1_000 + 400 {
-        for said in scenario.after(1_000) {
-            match &*said {
+        for effect in scenario.after(1_000) {
+            match &*effect {
                 "connect capulet.example" => {
                     attempts += 1;
                     scenario.lost(PeerDisconnect::Failed);
                 }
-                _ => told.push(said),
+                _ => effects.push(effect),
             }
         }
         if attempts == 0 {
             scenario.lost(PeerDisconnect::Failed);
         }
     }
-    assert_eq!(told, ["juliet@capulet.example 1: remote-server-timeout"]);
+    assert_eq!(effects, ["juliet@capulet.example 1: remote-server-timeout"]);
     assert!((4..12).contains(&attempts), "{attempts}");
     assert_eq!(
         scenario.message(1, None),
@@ -111,7 +108,7 @@ fn rejected_message_does_not_block_others() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     for id in 2..=4 {
-        drop(scenario.message(id, Some(id - 1)));
+        scenario.message(id, Some(id - 1));
     }
     assert_eq!(scenario.ready(true), ["send 1", "send 2", "send 3", "send 4"]);
     assert_eq!(scenario.lost(PeerDisconnect::StanzaRejected), ["connect capulet.example"]);
@@ -128,12 +125,12 @@ fn rejected_message_does_not_block_others() {
     assert_eq!(scenario.message(6, Some(5)), ["send 6"], "at full speed again");
 }
 
-/// The other server has crashed several times in a row, with many messages under way.
+/// The remote server has crashed several times in a row, with many messages in flight.
 #[test]
 fn many_suspects_take_few_round_trips() {
     let mut scenario = RemoteScenario::new();
     for id in 1..=1_000 {
-        drop(scenario.message(id, (id > 1).then(|| id - 1)));
+        scenario.message(id, (id > 1).then(|| id - 1));
     }
     for _ in 0..2 {
         assert_eq!(scenario.ready(true).len(), 1_000);
@@ -142,10 +139,10 @@ fn many_suspects_take_few_round_trips() {
     scenario.after(7_000);
     scenario.ready(true);
     for count in [1, 2, 4] {
-        drop(scenario.handled(count));
+        scenario.handled(count);
     }
     scenario.lost(PeerDisconnect::Interrupted);
-    let count = |done: Vec<String>| done.iter().filter(|it| it.starts_with("send")).count() as u64;
+    let count = |done: Vec<String>| done.iter().filter(|effect| effect.starts_with("send")).count() as u64;
     let mut rounds = vec![count(scenario.ready(true))];
     while rounds.last() != Some(&0) {
         rounds.push(count(scenario.handled(rounds.iter().sum())));
@@ -153,7 +150,7 @@ fn many_suspects_take_few_round_trips() {
     assert_eq!(rounds, [1, 1, 2, 4, 8, 16, 32, 64, 128, 256, 484, 0]);
 }
 
-/// The other server crashes at this message each time. Networks break too, so a few times prove nothing.
+/// The remote server crashes on this message each time. Networks fail too, so a few failures prove nothing.
 #[test]
 fn message_that_cuts_the_connection_each_time_is_returned() {
     let mut scenario = RemoteScenario::new();
@@ -187,7 +184,7 @@ fn a_peer_that_closes_at_a_message_is_not_called_again_and_again() {
     assert_eq!(closes(&mut scenario), ["juliet@capulet.example 1: remote-server-timeout"]);
 }
 
-/// A message without room stays with its sender. The sender waits for a call, and need not ask repeatedly.
+/// If the queue is full, a message stays with its sender. The sender waits to be notified, and need not retry.
 #[test]
 fn waiting_senders_are_called_when_room_is_free() {
     let mut scenario = RemoteScenario::new();
@@ -249,10 +246,13 @@ fn a_message_that_has_waited_too_long_leaves_no_gap() {
     scenario.lost(PeerDisconnect::Failed);
     scenario.after(QUEUE_TIMEOUT / 2);
     scenario.message(2, Some(1));
-    let told = scenario.after(QUEUE_TIMEOUT / 2);
-    assert!(told.iter().any(|told| told == "juliet@capulet.example 1: remote-server-timeout"), "{told:?}");
-    let told = scenario.message(3, Some(2));
-    assert!(!told.iter().any(|told| told.ends_with("gap")), "{told:?}");
+    let effects = scenario.after(QUEUE_TIMEOUT / 2);
+    assert!(
+        effects.iter().any(|effect| effect == "juliet@capulet.example 1: remote-server-timeout"),
+        "{effects:?}"
+    );
+    let effects = scenario.message(3, Some(2));
+    assert!(!effects.iter().any(|effect| effect.ends_with("gap")), "{effects:?}");
 }
 
 /// A message that was refused for lack of room must not count as delivered.

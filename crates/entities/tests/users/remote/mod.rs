@@ -1,4 +1,4 @@
-//! The entity of a remote domain: its answers to senders, and the connections that it asks for.
+//! The entity of a remote domain: its responses to senders, and the connections that it requests.
 
 mod bursts;
 mod components;

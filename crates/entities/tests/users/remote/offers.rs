@@ -14,14 +14,14 @@ impl RemoteScenario {
         self.other(member, FromSession::Bind { resource: FROM.into(), peer: None })
     }
 
-    fn other(&mut self, member: u64, said: FromSession) -> Vec<String> {
+    fn other(&mut self, member: u64, message: FromSession) -> Vec<String> {
         self.handle(EntityEvent::Session(
             SessionKey { member: MemberId(member), arbiter: 0, serial: member },
-            said,
+            message,
         ))
     }
 
-    /// The answer to the ping after this many stanzas of the first connection.
+    /// Delivers the response to the ping that follows `count` stanzas on this connection.
     fn pong(&mut self, link: u64, count: u64) -> Vec<String> {
         let id = format!("s2s-ping-{link}-{count}");
         let pong = format!("<iq type='result' id='{id}' from='montague.example' to='{FROM}'/>");
@@ -44,7 +44,7 @@ fn messages_go_by_the_other_servers_connection() {
     assert!(scenario.is_idle());
 }
 
-/// A cluster loses a ping, or its answer, when a member dies.
+/// A cluster loses a ping, or its response, when a member dies.
 #[test]
 fn unanswered_ping_is_repeated() {
     let mut scenario = RemoteScenario::new();
@@ -57,7 +57,7 @@ fn unanswered_ping_is_repeated() {
     assert!(scenario.after(60_000).is_empty());
 }
 
-/// After a loss, the server opens a connection of its own: only there does the other server say what it refuses.
+/// After a loss, the server opens its own connection, because only there does the remote server report rejections.
 #[test]
 fn nothing_is_lost_with_the_other_servers_connection() {
     let mut scenario = RemoteScenario::new();

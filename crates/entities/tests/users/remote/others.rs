@@ -1,4 +1,4 @@
-//! Presence and requests, which no sender keeps, and the events that end a pause.
+//! Presence and requests, which no sender keeps, and the events that end a reconnect pause.
 
 use super::scene::RemoteScenario;
 use stentor_engine::{EntityCommand, EntityEvent, PeerDisconnect, RequestId};
@@ -45,10 +45,10 @@ fn probe_and_presence_wait_together() {
     assert_eq!(scenario.ready(true), ["send 1", "send here", "send there"]);
 }
 
-/// A client there has asked for presence, and got an answer of its own. After that, everybody there is told.
+/// A remote client has probed, and got a response of its own. After that, presence is broadcast to its account.
 #[test]
 fn newer_presence_replaces_the_answer_to_a_probe() {
-    // In a short outage the answer stays in line, like presence for a room.
+    // In a short outage the response stays queued, like presence for a room.
     for (outage, sent) in
         [(3_000, &["send 1", "send old", "send new"][..]), (130_000, &["send 1", "send new"])]
     {
@@ -189,7 +189,7 @@ fn retired_domain_reports_no_dropped_stanza_as_handled() {
     use stentor_entities::protocol::InternalElement;
     use stentor_entities::protocol::occupant_session::RoomLogAdvance;
     let step = |after, clients: &[&str]| {
-        let clients = clients.iter().map(|it| stentor_xmpp::FullJid::parse(it).unwrap()).collect();
+        let clients = clients.iter().map(|client| stentor_xmpp::FullJid::parse(client).unwrap()).collect();
         let step = RoomLogAdvance {
             founded: 1,
             settled: LogId(0),

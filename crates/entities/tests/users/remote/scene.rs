@@ -17,7 +17,7 @@ pub(crate) const QUEUE_TIMEOUT: u64 = 600_000;
 pub(crate) struct RemoteScenario {
     entity: RemoteDomain,
     now: Now,
-    /// The latest connection that the entity asked for.
+    /// The latest connection that the entity requested.
     pub(crate) link: PeerConnectionId,
 }
 
@@ -81,7 +81,7 @@ impl RemoteScenario {
         effects
     }
 
-    /// The domain's slot moves to another member by plan.
+    /// Retires the entity for a planned move of its slot to another member.
     pub(crate) fn retire(&mut self) -> Vec<String> {
         let mut effects = Effects::new();
         self.entity.retire(self.now, RetireReason::Move, &mut effects);
@@ -89,7 +89,7 @@ impl RemoteScenario {
     }
 
     fn describe_effects(&mut self, effects: &Effects) -> Vec<String> {
-        let effect = effects.outgoing().iter().map(|effect| match effect {
+        let descriptions = effects.outgoing().iter().map(|effect| match effect {
             OutgoingEffect::Peer(PeerCommand::Connect(link, from)) => {
                 self.link = *link;
                 format!("connect {from}")
@@ -123,7 +123,7 @@ impl RemoteScenario {
             OutgoingEffect::LimitReached(text) => text.clone(),
             other => panic!("{other:?}"),
         });
-        effect.filter(|said| !said.is_empty()).collect()
+        descriptions.filter(|description| !description.is_empty()).collect()
     }
 
     /// A message that Juliet keeps in her log. `id` is its number there, `previous` the number of her message before

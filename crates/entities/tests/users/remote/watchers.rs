@@ -1,9 +1,9 @@
-//! Users who have contacts at a domain that was lost. They exchange presence with these when it returns.
+//! Users who have contacts at a domain that became unreachable. They exchange presence again once it is reachable.
 
 use super::scene::RemoteScenario;
 use stentor_engine::{EntityEvent, FromSession, MemberId, PeerDisconnect, SessionKey};
 
-/// A scene in which Juliet is online, and the other server knows it. The nurse was online.
+/// A scenario in which Juliet is online, and the remote server knows it. The nurse was online.
 fn seen() -> RemoteScenario {
     let mut scenario = RemoteScenario::new();
     shows(&mut scenario, "juliet", "");
@@ -61,8 +61,8 @@ fn lost_domain_is_remembered_after_a_move() {
     let mut next = RemoteScenario::new();
     let until = u64::MAX;
     let watches = format!("<watches xmlns='urn:stentor:remote:1' lost='{until}'/>");
-    let told = format!("<message type='error' from='juliet@capulet.example/x'>{watches}</message>");
-    assert_eq!(next.relay(&told), ["connect capulet.example"]);
+    let handover = format!("<message type='error' from='juliet@capulet.example/x'>{watches}</message>");
+    assert_eq!(next.relay(&handover), ["connect capulet.example"]);
     next.ready(true);
     assert_eq!(next.after(100), ["juliet@capulet.example: returned"]);
 }
@@ -70,7 +70,7 @@ fn lost_domain_is_remembered_after_a_move() {
 /// XEP-0288: the domain is reached by the streams that it opens.
 #[test]
 fn loss_of_an_offered_stream_is_noticed() {
-    for (said, expected) in [
+    for (session_end, expected) in [
         (FromSession::Aborted, None),
         (FromSession::Detached { attachment: 0, resumable: true }, Some("connect capulet.example")),
     ] {
@@ -83,7 +83,7 @@ fn loss_of_an_offered_stream_is_noticed() {
         scenario
             .relay(&format!("<iq type='result' id='{pong}' from='montague.example' to='capulet.example'/>"));
         assert_eq!(
-            scenario.handle(EntityEvent::Session(session, said)).first().map(String::as_str),
+            scenario.handle(EntityEvent::Session(session, session_end)).first().map(String::as_str),
             expected
         );
     }
@@ -95,7 +95,7 @@ fn operator_learns_of_clients_beyond_the_limit() {
     scenario.lost(PeerDisconnect::Failed);
     let warns = |number: &usize| {
         let presence = format!("<presence from='{number}@capulet.example/x' to='romeo@montague.example'/>");
-        scenario.relay(&presence).iter().any(|said| said.ends_with("after its outage is 10000."))
+        scenario.relay(&presence).iter().any(|effect| effect.ends_with("after its outage is 10000."))
     };
     assert_eq!((1..=10_000).find(warns), Some(10_000), "Juliet is the first");
 }

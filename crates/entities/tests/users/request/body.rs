@@ -56,7 +56,7 @@ const TO: [&str; 14] = [
 pub(crate) enum StanzaOutcome {
     /// It is not a valid stanza.
     Unread,
-    /// Nobody answered it, and nobody received it.
+    /// It got no response, and nobody received it.
     Silence,
     /// Clients received it unchanged.
     Copied,
@@ -77,8 +77,8 @@ struct FuzzedStanza {
 ///
 /// - nothing panics,
 /// - users send only in their own name,
-/// - each request gets one answer or reaches one client,
-/// - answers are not answered, and nobody gets an answer without a request,
+/// - each request gets one response or reaches one client,
+/// - responses get no response, and nobody gets a response without a request,
 /// - every stanza that is written can be read again,
 /// - no more is stored than was sent,
 /// - a restart changes nothing.
@@ -99,17 +99,18 @@ pub(crate) fn request(data: &[u8]) -> Vec<StanzaOutcome> {
 }
 
 fn play(scenario: &mut FuzzScenario, stanzas: Vec<Option<Stanza>>, outcomes: &mut Vec<StanzaOutcome>) {
-    let mut fuzzed_stanza = Vec::with_capacity(stanzas.len());
+    let mut sent = Vec::with_capacity(stanzas.len());
     for stanza in stanzas {
-        let Some(mut stanza) = stanza.filter(|_| !scenario.clients[0].is_closed) else {
+        let stanza = if scenario.clients[0].is_closed { None } else { stanza };
+        let Some(mut stanza) = stanza else {
             outcomes.push(StanzaOutcome::Unread);
             continue;
         };
         scenario.sends(0, stanza.clone());
         stanza.set_from(Some(scenario.clients[0].jid.to_jid()));
-        fuzzed_stanza.push(FuzzedStanza { stanza, response: None, copies: Vec::new() });
-        receive_all(scenario, &mut fuzzed_stanza);
-        outcomes.push(fuzzed_stanza.last().map_or(StanzaOutcome::Unread, FuzzedStanza::outcome));
+        sent.push(FuzzedStanza { stanza, response: None, copies: Vec::new() });
+        receive_all(scenario, &mut sent);
+        outcomes.push(sent.last().map_or(StanzaOutcome::Unread, FuzzedStanza::outcome));
     }
     if scenario.is_written {
         restart(scenario);
@@ -121,7 +122,9 @@ fn stanza(fuzz_setup: FuzzSetup, number: usize, step: &[u8]) -> Option<Stanza> {
     let [kind, to, payload @ ..] = step else { return None };
     let (name, kind) = KINDS[usize::from(kind & 0x1f) % KINDS.len()];
     let mut to = TO[usize::from(to & 0x1f) % TO.len()].to_owned();
-    if let Some(at) = to.find('@').filter(|_| !to.contains(".example")) {
+    if !to.contains(".example")
+        && let Some(at) = to.find('@')
+    {
         to.insert_str(at + 1, fuzz_setup.domain());
     }
     let to = to.trim_start_matches('@');
@@ -136,8 +139,8 @@ fn stanza(fuzz_setup: FuzzSetup, number: usize, step: &[u8]) -> Option<Stanza> {
     input.is_empty().then_some(stanza)
 }
 
-/// Clients read the stanzas that have arrived. The results of the sent stanzas are checked by them.
-fn receive_all(scenario: &mut FuzzScenario, fuzzed_stanza: &mut [FuzzedStanza]) {
+/// Lets the clients read the stanzas that have arrived, and checks these against the stanzas that were sent.
+fn receive_all(scenario: &mut FuzzScenario, sent: &mut [FuzzedStanza]) {
     for (index, client) in scenario.clients.iter_mut().enumerate() {
         for written in client.got.drain(..) {
             let got = read_again(&written);
@@ -146,22 +149,22 @@ fn receive_all(scenario: &mut FuzzScenario, fuzzed_stanza: &mut [FuzzedStanza]) 
             // RFC 6121 8.5.3.2.1: a chat message to a missing resource goes to the other resources.
             let is_any = got.kind() == StanzaKind::Message || to.is_bare();
             assert!(is_any || to.resource() == Some(client.jid.resource()), "{got:?}");
-            match fuzzed_stanza.iter_mut().find(|fuzzed_stanza| fuzzed_stanza.is_about(&got)) {
-                Some(fuzzed_stanza) => fuzzed_stanza.on_received(index, &got),
-                // The removal of the account returns the message that waits for it.
+            match sent.iter_mut().find(|fuzzed| fuzzed.is_about(&got)) {
+                Some(fuzzed) => fuzzed.on_received(index, &got),
+                // The removal of the account bounces its offline message.
                 None if got.id() == Some("waits") => {}
                 None => assert!(!is_response(&got), "nobody has asked: {got:?}"),
             }
         }
     }
-    let Some(last) = fuzzed_stanza.last() else { return };
-    let answers = usize::from(last.response.is_some());
+    let Some(last) = sent.last() else { return };
+    let responses = usize::from(last.response.is_some());
     match last.stanza.stanza_type() {
         StanzaType::Iq(IqType::Get | IqType::Set) => {
-            assert_eq!(answers + last.copies.len(), 1, "{:?}", last.stanza);
+            assert_eq!(responses + last.copies.len(), 1, "{:?}", last.stanza);
         }
         StanzaType::Iq(_) => assert!(last.copies.len() <= 1, "{:?}", last.stanza),
-        StanzaType::Message(_) => assert!(answers == 0 || last.copies.is_empty(), "{:?}", last.stanza),
+        StanzaType::Message(_) => assert!(responses == 0 || last.copies.is_empty(), "{:?}", last.stanza),
         StanzaType::Presence(_) => {}
     }
 }
@@ -188,10 +191,10 @@ impl FuzzedStanza {
         got.stanza_type() == self.stanza.stanza_type() && got.from() == self.stanza.from()
     }
 
-    /// True if a received stanza is a copy of the request, or an answer to it.
+    /// True if a received stanza is a copy of the request, or a response to it.
     fn is_about(&self, got: &Stanza) -> bool {
-        let is_its = got.kind() == self.stanza.kind() && got.id() == self.stanza.id();
-        is_its && (self.is_copy(got) || is_response(got))
+        let has_same_id = got.kind() == self.stanza.kind() && got.id() == self.stanza.id();
+        has_same_id && (self.is_copy(got) || is_response(got))
     }
 
     fn on_received(&mut self, index: usize, got: &Stanza) {
@@ -200,14 +203,15 @@ impl FuzzedStanza {
             assert!(is_first, "twice: {got:?}");
             let is_whole = got.kind() != StanzaKind::Iq || got.to_bytes() == self.stanza.to_bytes();
             assert!(is_whole, "{got:?} of {:?}", self.stanza);
-            return self.copies.push(index);
+            self.copies.push(index);
+            return;
         }
         assert_eq!(index, 0, "answered to somebody else: {got:?}");
         assert!(!is_response(&self.stanza), "an answer is answered: {got:?}");
         assert!(self.response.is_none(), "answered twice: {got:?}");
         assert_eq!(got.to(), self.stanza.from(), "{got:?}");
-        let own = got.from().filter(|_| self.stanza.to().is_none());
-        assert!(got.from() == self.stanza.to() || own.is_some_and(|own| own.is_bare()), "{got:?}");
+        let is_from_own_account = self.stanza.to().is_none() && got.from().is_some_and(|from| from.is_bare());
+        assert!(got.from() == self.stanza.to() || is_from_own_account, "{got:?}");
         self.response =
             Some(if got.is_error() { StanzaOutcome::Error(condition(got)) } else { StanzaOutcome::Result });
     }
@@ -237,8 +241,8 @@ fn restart(scenario: &mut FuzzScenario) {
 fn roster(scenario: &mut FuzzScenario) -> String {
     scenario.clients[0].got.clear();
     scenario.sends(0, roster_get());
-    let is_response = scenario.clients[0].got.iter().map(|written| read_again(written));
-    let answer = is_response.into_iter().find(|got| got.id() == Some("roster")).expect("an answer");
-    assert!(!answer.is_error(), "{answer:?}");
-    String::from_utf8_lossy(&answer.to_bytes()).into_owned()
+    let mut received = scenario.clients[0].got.iter().map(|written| read_again(written));
+    let response = received.find(|got| got.id() == Some("roster")).expect("an answer");
+    assert!(!response.is_error(), "{response:?}");
+    String::from_utf8_lossy(&response.to_bytes()).into_owned()
 }

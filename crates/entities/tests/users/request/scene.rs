@@ -1,5 +1,5 @@
-//! Users around one store in memory. A scene has as few of them as possible, because there are many inputs. Events
-//! are delivered at once and in order. No timer runs out.
+//! Users that share one in-memory store. A scenario has as few of them as possible, because there are many inputs.
+//! Events are delivered at once and in order. No timer fires.
 
 use bytes::Bytes;
 use std::cell::RefCell;
@@ -16,7 +16,7 @@ use stentor_store::MemoryStore;
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
 
 const NOW: Now = Now { monotonic: 1_000, unix: 1_700_000_000_000 };
-/// Maximum number of events after one stanza. With more, entities would be answering each other for ever.
+/// Maximum number of events after one stanza. More would mean that entities respond to each other for ever.
 const EVENTS_MAX: usize = 1_000;
 
 /// A client's end of a stream.
@@ -85,9 +85,9 @@ fn hosts(is_clustered: bool) -> Arc<Hosts> {
 impl FuzzScenario {
     /// Alice is on this domain; Bob, Carol and Dave are on another. If Alice `has_history`:
     ///
-    /// - Bob is her contact, and a message from him waits for her,
-    /// - she has asked Carol for a subscription, without an answer so far,
-    /// - Dave has asked her for one.
+    /// - Bob is her contact, and she has an offline message from him,
+    /// - she has sent Carol a subscription request, which is still pending,
+    /// - Dave has sent her one.
     pub(crate) fn new(domain: &'static str, has_history: bool, is_clustered: bool) -> Self {
         let known = STORES.with_borrow(|stores| stores.get(&(domain, has_history)).cloned());
         let store = known.unwrap_or_else(|| {
@@ -290,7 +290,7 @@ fn session(index: usize) -> SessionKey {
     SessionKey { member: MemberId(1), arbiter: 0, serial: index as u64 }
 }
 
-/// The store in which a scene starts.
+/// The store in which a scenario starts.
 fn initial_store(domain: &str, has_history: bool) -> MemoryStore {
     let mut scenario = FuzzScenario::with_store(Rc::default(), hosts(false));
     let alice = format!("alice@{domain}");
@@ -307,8 +307,9 @@ fn initial_store(domain: &str, has_history: bool) -> MemoryStore {
                 EntityEvent::Command(RequestId(1), contact),
             );
         }
-        let (a, b, d) = (format!("{alice}/x"), "bob@b.example/x", "dave@b.example/x");
-        let [a, b, d] = [&a, b, d].map(|jid| scenario.connects(jid));
+        let a = scenario.connects(&format!("{alice}/x"));
+        let b = scenario.connects("bob@b.example/x");
+        let d = scenario.connects("dave@b.example/x");
         let item =
             "<item jid='carol@b.example' name='Carol &amp; &apos;co'><group>a</group><group>b</group></item>";
         scenario.sends_xml(

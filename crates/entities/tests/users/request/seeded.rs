@@ -116,8 +116,8 @@ fn input(seed: u64, stanzas: &[&[u8]]) -> Vec<u8> {
             stanza[0] = random.next() as u8;
         }
         if random.one_in(2) {
-            let places: Vec<usize> = (2..stanza.len()).filter(|at| b"<>/".contains(&stanza[*at])).collect();
-            let at = if places.is_empty() { stanza.len() } else { random.pick(&places) };
+            let offsets: Vec<usize> = (2..stanza.len()).filter(|at| b"<>/".contains(&stanza[*at])).collect();
+            let at = if offsets.is_empty() { stanza.len() } else { random.pick(&offsets) };
             stanza.splice(at..at, random.pick(PIECES).bytes());
         }
         if random.one_in(4) {
@@ -143,7 +143,7 @@ fn seeded_inputs() {
         read += outcomes.iter().filter(|outcome| **outcome != Unread).count();
         seen.extend(outcomes.iter().map(|outcome| format!("{outcome:?}")));
     }
-    // The inputs are useful only if many of them are valid stanzas that get answers of every kind.
+    // The inputs are useful only if many of them are valid stanzas that get responses of every kind.
     assert!(read > 100_000, "{read}");
     let errors: [StanzaCondition; 9] = [
         BadRequest,

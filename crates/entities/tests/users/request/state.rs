@@ -1,18 +1,18 @@
-//! The state in which a scene starts. The first byte of an input chooses it.
+//! The state in which a scenario starts. The first byte of an input chooses it.
 
 use super::scene::FuzzScenario;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use stentor_xmpp::Stanza;
 
-/// Maximum number of uses of one scene. Its clients acknowledge nothing, so their streams end at some point.
+/// Maximum number of uses of one scenario. Its clients acknowledge nothing, so their streams end at some point.
 const USES_MAX: u32 = 64;
 
 #[derive(Clone, Copy)]
 pub(crate) struct FuzzSetup(pub(crate) u8);
 
 thread_local! {
-    /// Scenes that no input has changed, with the number of their uses.
+    /// Scenarios that no input has changed, with the number of their uses.
     static UNCHANGED: RefCell<BTreeMap<u8, (FuzzScenario, u32)>> = RefCell::default();
     /// A request for the roster, and available presence.
     static INITIAL_STANZAS: [Stanza; 2] = [ROSTER_GET, "<presence/>"].map(|xml| Stanza::parse(xml).unwrap());
@@ -21,13 +21,13 @@ thread_local! {
 const ROSTER_GET: &str = "<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq>";
 
 pub(crate) fn roster_get() -> Stanza {
-    INITIAL_STANZAS.with(|said| said[0].clone())
+    INITIAL_STANZAS.with(|stanzas| stanzas[0].clone())
 }
 
 impl FuzzSetup {
-    /// Alice has a roster, and a message waits for her.
+    /// Alice has a roster and an offline message.
     const HAS_HISTORY: u8 = 0x01;
-    /// Alice's client has asked for the roster.
+    /// Alice's client has requested the roster.
     const IS_INTERESTED: u8 = 0x02;
     const IS_AVAILABLE: u8 = 0x04;
     const IS_MANAGED: u8 = 0x08;
@@ -46,8 +46,8 @@ impl FuzzSetup {
         if self.is(Self::IS_IN_MEMORY) { "memory.example" } else { "a.example" }
     }
 
-    /// Runs an input in a scene. A scene that was not changed is used again, because making a new one takes longer
-    /// than most inputs.
+    /// Runs an input in a scenario. An unchanged scenario is reused, because building a new one takes longer than
+    /// most inputs.
     pub(crate) fn play(self, input: impl FnOnce(&mut FuzzScenario)) {
         let kept = UNCHANGED.with_borrow_mut(|unchanged| unchanged.remove(&self.0));
         let (mut scenario, uses) = kept.unwrap_or_else(|| (self.scenario(), 0));
@@ -57,7 +57,7 @@ impl FuzzSetup {
         }
     }
 
-    /// A new scene. Client 0 is the client of Alice that sends.
+    /// Builds a new scenario. Client 0 is the client of Alice that sends.
     fn scenario(self) -> FuzzScenario {
         let mut scenario =
             FuzzScenario::new(self.domain(), self.is(Self::HAS_HISTORY), self.is(Self::IS_CLUSTERED));
@@ -75,7 +75,7 @@ impl FuzzSetup {
             scenario.sends(0, roster_get());
         }
         for index in usize::from(!self.is(Self::IS_AVAILABLE))..jids.len() {
-            scenario.sends(index, INITIAL_STANZAS.with(|said| said[1].clone()));
+            scenario.sends(index, INITIAL_STANZAS.with(|stanzas| stanzas[1].clone()));
         }
         for client in scenario.clients.iter_mut() {
             client.got.clear();

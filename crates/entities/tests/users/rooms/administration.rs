@@ -47,7 +47,7 @@ fn outcast_cannot_enter_again() {
     scenario.come_online(&[A, B]);
     scenario.sends(B, &join("bob"));
     scenario.assert_received(B, &["<presence …type='error'><error type='auth'><forbidden …"]);
-    // She has not entered the room again. It tells her that she is not in it.
+    // She has not entered the room again. The room notifies her that she is not in it.
     scenario.assert_received(
         A,
         &["<presence …/ann' type='unavailable'>…<status code='110'/><status code='333'/></x>…"],
@@ -119,10 +119,10 @@ fn moderator_retracts_a_message() {
     scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
     scenario.assert_received(B, &[&refused(B, "forbidden")]);
     scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
-    let told = format!(
+    let notification = format!(
         "<message …<retract xmlns='urn:xmpp:message-retract:1' id='{id}'><moderated …<reason>no</reason>…"
     );
-    scenario.assert_received(A, &[&told, &done(A)]);
+    scenario.assert_received(A, &[&notification, &done(A)]);
     // The tombstone keeps the moderator and his reason, whoever retracts the message again.
     scenario.clear();
     scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
@@ -142,7 +142,7 @@ fn moderator_retracts_a_message() {
     );
 }
 
-/// R15: a member is removed by an owner who is not in the room, and has to leave the room.
+/// A member is removed by an owner who is not in the room, and has to leave the room.
 #[test]
 fn removed_member_must_leave_the_room() {
     let mut scenario = room(&[], &[(B, "bob")]);
@@ -155,7 +155,7 @@ fn removed_member_must_leave_the_room() {
     scenario.assert_received(B, &["<presence …/bob' type='unavailable'>…<status code='321'/></x>…"]);
 }
 
-/// R7: members of an encrypted room encrypt for everybody on its lists. A removed account must not stay on them.
+/// Members of an encrypted room encrypt for everybody on its lists. A removed account must not stay on them.
 #[test]
 fn removed_account_leaves_all_member_lists() {
     let mut scenario = room(&[("membersonly", "1"), ("whois", "anyone")], &[]);
@@ -199,7 +199,7 @@ fn hats_go_with_their_account() {
     assert!(got.contains("<status code='110'/>") && !got.contains("Teacher"), "{got}");
 }
 
-/// R6: occupants are notified when a person gets another affiliation, even if he is not in the room. So is the person
+/// Occupants are notified when a person gets another affiliation, even if he is not in the room. So is the person
 /// himself.
 #[test]
 fn changes_of_affiliation_are_told_at_once() {
@@ -209,8 +209,8 @@ fn changes_of_affiliation_are_told_at_once() {
         administers(&mut scenario, A, "set", &item);
         let item = format!("<item affiliation='{affiliation}' jid='carol@a.example' role='none'/>");
         scenario.assert_received(B, &[&format!("<message …{item}</x>…")]);
-        let told = format!("<message …<item affiliation='{affiliation}'/><status code='101'/></x>…");
-        scenario.assert_received(C, &[&told]);
+        let notification = format!("<message …<item affiliation='{affiliation}'/><status code='101'/></x>…");
+        scenario.assert_received(C, &[&notification]);
     }
 }
 
@@ -225,7 +225,7 @@ fn a_domain_is_banned_but_for_its_members() {
     scenario.assert_received(B, &[&said(B, "ann", "1")]);
 }
 
-/// R9: clients that only know the older version of XEP-0425 send and get its elements.
+/// Clients that only know the older version of XEP-0425 send and get its elements.
 #[test]
 fn moderation_is_understood_as_it_was_before() {
     let mut scenario = room(&[], &[(B, "bob")]);
@@ -238,13 +238,13 @@ fn moderation_is_understood_as_it_was_before() {
                     <reason>no</reason></moderate>";
     let request = format!("<apply-to xmlns='urn:xmpp:fasten:0' id='{id}'>{moderate}</apply-to>");
     scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{request}</iq>"));
-    let told = format!(
+    let notification = format!(
         "<message …<retract xmlns='urn:xmpp:message-retract:1' id='{id}'>…<reason>no</reason>…\
          <apply-to xmlns='urn:xmpp:fasten:0' id='{id}'><moderated xmlns='urn:xmpp:message-moderate:0' \
          by='{R}/ann'><retract xmlns='urn:xmpp:message-retract:0'/><reason>no</reason></moderated></apply-to>…"
     );
-    scenario.assert_received(B, &[&told]);
-    scenario.assert_received(A, &[&told, &done(A)]);
+    scenario.assert_received(B, &[&notification]);
+    scenario.assert_received(A, &[&notification, &done(A)]);
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn received(got: &[String]) -> Vec<(String, String)> {
     texts.map(|got| (between(got, &format!("by='{R}' id='")), between(got, "<body>"))).collect()
 }
 
-/// R4: the history that a new occupant gets continues without gaps or repeats into the live messages. The archive has
+/// The history that a new occupant gets continues into the live messages without gaps or duplicates. The archive has
 /// the same messages.
 #[test]
 fn history_continues_into_live_messages_without_gaps() {

@@ -1,4 +1,4 @@
-//! Rules about senders also hold for what a room sends for them.
+//! Rules about senders also apply to the stanzas that a room sends on their behalf.
 
 use super::{A, B, C, R, administers, configures, join, room};
 use crate::Scenario;

@@ -52,52 +52,52 @@ fn gets_late(scenario: &mut Scenario, client: &str, bodies: &[&str]) {
 /// XEP-0356 has this element for components. In a room, it is content like any other.
 #[test]
 fn message_of_a_room_gives_the_account_no_order() {
-    let mut scene = scenario();
-    let order = "<privilege xmlns='urn:xmpp:privilege:2'><forwarded xmlns='urn:xmpp:forward:0'>\
+    let mut scenario = scenario();
+    let privileged = "<privilege xmlns='urn:xmpp:privilege:2'><forwarded xmlns='urn:xmpp:forward:0'>\
                  <message xmlns='jabber:client' to='eve@b.example'/></forwarded></privilege>";
-    scene.sends(A, &format!("<message to='{R}' type='groupchat'><body>2</body>{order}</message>"));
-    assert_eq!(texts(&mut scene, B), ["2"]);
+    scenario.sends(A, &format!("<message to='{R}' type='groupchat'><body>2</body>{privileged}</message>"));
+    assert_eq!(texts(&mut scenario, B), ["2"]);
 }
 
 #[test]
 fn room_sends_what_a_dead_member_did_not_send() {
-    let mut scene = scenario();
-    sends_undelivered(&mut scene, "2");
-    scene.room_dies(R);
-    scene.wakes_room(R);
-    gets_late(&mut scene, A, &["2"]);
-    gets_late(&mut scene, B, &["2"]);
-    scene.sends(B, &super::says("3"));
-    scene.assert_received(A, &[&said(A, "bob", "3")]);
+    let mut scenario = scenario();
+    sends_undelivered(&mut scenario, "2");
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    gets_late(&mut scenario, A, &["2"]);
+    gets_late(&mut scenario, B, &["2"]);
+    scenario.sends(B, &super::says("3"));
+    scenario.assert_received(A, &[&said(A, "bob", "3")]);
 }
 
 #[test]
 fn account_asks_for_what_a_dead_member_did_not_deliver() {
-    let mut scene = scenario();
-    sends_undelivered(&mut scene, "2");
-    scene.moves("bob@b.example");
-    scene.attaches(B);
-    // This message waits until the account is complete, and then for the room's answer.
-    scene.sends(A, &super::says("3"));
-    scene.gathered("bob@b.example");
-    gets_late(&mut scene, B, &["2", "3"]);
-    scene.sends(A, &super::says("4"));
-    scene.assert_received(B, &[&said(B, "ann", "4")]);
+    let mut scenario = scenario();
+    sends_undelivered(&mut scenario, "2");
+    scenario.moves("bob@b.example");
+    scenario.attaches(B);
+    // This message waits until the account is complete, and then for the room's response.
+    scenario.sends(A, &super::says("3"));
+    scenario.gathered("bob@b.example");
+    gets_late(&mut scenario, B, &["2", "3"]);
+    scenario.sends(A, &super::says("4"));
+    scenario.assert_received(B, &[&said(B, "ann", "4")]);
 }
 
 #[test]
 fn nothing_is_missing_or_doubled_after_both_are_lost() {
-    let mut scene = scenario();
-    sends_undelivered(&mut scene, "2");
-    scene.room_dies(R);
-    scene.moves("bob@b.example");
-    scene.attaches(B);
-    scene.wakes_room(R);
-    scene.sends(A, &super::says("3"));
-    scene.gathered("bob@b.example");
-    gets_late(&mut scene, B, &["2", "3"]);
-    account_is_lost(&mut scene);
-    gets_late(&mut scene, B, &[]);
+    let mut scenario = scenario();
+    sends_undelivered(&mut scenario, "2");
+    scenario.room_dies(R);
+    scenario.moves("bob@b.example");
+    scenario.attaches(B);
+    scenario.wakes_room(R);
+    scenario.sends(A, &super::says("3"));
+    scenario.gathered("bob@b.example");
+    gets_late(&mut scenario, B, &["2", "3"]);
+    account_is_lost(&mut scenario);
+    gets_late(&mut scenario, B, &[]);
 }
 
 #[test]
@@ -120,43 +120,43 @@ fn first_message_survives_a_slow_takeover() {
 /// A room without an archive has removed some of the messages from its log.
 #[test]
 fn client_that_missed_too_much_leaves_the_room() {
-    let mut scene = scenario();
+    let mut scenario = scenario();
     for number in 0..1_010 {
-        sends_undelivered(&mut scene, &format!("{number}"));
+        sends_undelivered(&mut scenario, &format!("{number}"));
     }
-    account_is_lost(&mut scene);
-    let got = scene.take(B).concat();
+    account_is_lost(&mut scenario);
+    let got = scenario.take(B).concat();
     assert!(got.contains("<status code='333'/>") && !got.contains("<body>"), "{got}");
 }
 
 #[test]
 fn large_messages_come_at_the_clients_pace() {
-    let mut scene = scenario();
+    let mut scenario = scenario();
     let expected: Vec<String> = (0..80).map(|number| number.to_string()).collect();
     for number in &expected {
-        sends_undelivered(&mut scene, &format!("{number}{}", ".".repeat(20_000)));
+        sends_undelivered(&mut scenario, &format!("{number}{}", ".".repeat(20_000)));
     }
-    account_is_lost(&mut scene);
-    let mut got = texts(&mut scene, B);
+    account_is_lost(&mut scenario);
+    let mut got = texts(&mut scenario, B);
     assert!((1..10).contains(&got.len()), "{got:?}");
     for _ in 0..20 {
-        scene.flushes(B, 10_000);
-        got.extend(texts(&mut scene, B));
+        scenario.flushes(B, 10_000);
+        got.extend(texts(&mut scenario, B));
     }
     assert_eq!(got, expected);
-    scene.sends(A, &super::says("live"));
-    scene.assert_received(B, &[&said(B, "ann", "live")]);
+    scenario.sends(A, &super::says("live"));
+    scenario.assert_received(B, &[&said(B, "ann", "live")]);
 }
 
-/// A message that comes back from a slot's former owner is sent on behind later ones.
+/// A message that is returned by a slot's former owner is forwarded after later ones.
 #[test]
 fn overtaken_message_comes_once_and_in_order() {
-    let mut scene = scenario();
-    let late = sends_undelivered(&mut scene, "2");
-    scene.sends(A, &super::says("3"));
-    scene.dispatch(key(B), EntityEvent::Relay(late));
-    scene.sends(A, &super::says("4"));
-    assert_eq!(texts(&mut scene, B), ["2", "3", "4"]);
+    let mut scenario = scenario();
+    let late = sends_undelivered(&mut scenario, "2");
+    scenario.sends(A, &super::says("3"));
+    scenario.dispatch(key(B), EntityEvent::Relay(late));
+    scenario.sends(A, &super::says("4"));
+    assert_eq!(texts(&mut scenario, B), ["2", "3", "4"]);
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn refused_message_comes_once_and_in_order() {
             stentor_engine::EntityKey::Room(crate::scene::bare(R)),
             EntityEvent::Relay(refusal.unwrap()),
         );
-        for body in later.iter() {
+        for body in later {
             scenario.sends(A, &super::says(body));
         }
         scenario.advance_time(5);
@@ -180,37 +180,37 @@ fn refused_message_comes_once_and_in_order() {
 /// The message was on its way through a third member, so neither the room nor the account has moved.
 #[test]
 fn loss_of_any_member_makes_accounts_ask() {
-    let mut scene = scenario();
-    sends_undelivered(&mut scene, "2");
-    scene.previous_owner_dies("bob@b.example");
-    scene.advance_time(10);
-    gets_late(&mut scene, B, &["2"]);
+    let mut scenario = scenario();
+    sends_undelivered(&mut scenario, "2");
+    scenario.previous_owner_dies("bob@b.example");
+    scenario.advance_time(10);
+    gets_late(&mut scenario, B, &["2"]);
 }
 
 #[test]
 fn nothing_from_between_two_stays_is_repeated() {
-    let mut scene = scenario();
-    super::configures(&mut scene, A, &[("muc#maxhistoryfetch", "0")]);
-    scene.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
-    scene.sends(A, &super::says("while he is out"));
-    scene.sends(B, &join("bob"));
-    scene.room_dies(R);
-    scene.wakes_room(R);
-    account_is_lost(&mut scene);
-    scene.sends(A, &super::says("after"));
-    assert_eq!(texts(&mut scene, B), ["after"]);
+    let mut scenario = scenario();
+    super::configures(&mut scenario, A, &[("muc#maxhistoryfetch", "0")]);
+    scenario.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
+    scenario.sends(A, &super::says("while he is out"));
+    scenario.sends(B, &join("bob"));
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    account_is_lost(&mut scenario);
+    scenario.sends(A, &super::says("after"));
+    assert_eq!(texts(&mut scenario, B), ["after"]);
 }
 
 #[test]
 fn history_is_not_repeated_after_a_takeover() {
-    let mut scene = scenario();
+    let mut scenario = scenario();
     let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>";
-    scene.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));
-    scene.sends(B, &join("bob"));
-    scene.clear();
-    sends_undelivered(&mut scene, "2");
-    account_is_lost(&mut scene);
-    let got = scene.take(B);
+    scenario.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));
+    scenario.sends(B, &join("bob"));
+    scenario.clear();
+    sends_undelivered(&mut scenario, "2");
+    account_is_lost(&mut scenario);
+    let got = scenario.take(B);
     let messages: Vec<_> = got.iter().filter(|got| got.starts_with("<message")).collect();
     assert!(messages.len() == 1 && messages[0].contains("<body>2<"), "{got:#?}");
 }

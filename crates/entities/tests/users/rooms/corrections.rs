@@ -1,9 +1,9 @@
-//! A retracted message takes its other versions (XEP-0308) with it.
+//! Retracting a message also removes its other versions (XEP-0308).
 
 use super::{A, B, C, R, configures, entered, join};
 use crate::Scenario;
 
-/// Says a text under an id, as a correction if `replaces` is not empty. Returns the id that the room gives it.
+/// Sends a text under an id, as a correction if `replaces` is not empty. Returns the id that the room gives it.
 fn writes(scenario: &mut Scenario, client: &str, (id, replaces): (&str, &str), text: &str) -> String {
     let replace = format!("<replace xmlns='urn:xmpp:message-correct:0' id='{replaces}'/>");
     let content = format!("<body>{text}</body>{}", if replaces.is_empty() { "" } else { &replace });
@@ -17,7 +17,8 @@ fn writes(scenario: &mut Scenario, client: &str, (id, replaces): (&str, &str), t
 #[test]
 fn retraction_of_one_version_removes_all() {
     let cases = [Scenario::archiving as fn() -> Scenario, Scenario::new].into_iter();
-    for (scenario, version, is_own) in cases.flat_map(|it| (0..8).map(move |n| (it, n / 2, n % 2 == 0))) {
+    for (scenario, version, is_own) in cases.flat_map(|build| (0..8).map(move |n| (build, n / 2, n % 2 == 0)))
+    {
         let mut scenario = scenario();
         scenario.come_online(&[A, B, C]);
         scenario.sends(A, &join("ann"));

@@ -28,7 +28,7 @@ fn finds(scenario: &mut Scenario, fields: &[(&str, &str)], set: &str) -> String 
     found.map(|item| item.split('@').next().expect("an address")).collect::<Vec<_>>().join(" ")
 }
 
-/// Also if the room ends in the same millisecond in which it was configured.
+/// A destroyed room is unlisted even if it is destroyed in the same millisecond in which it was configured.
 #[test]
 fn a_room_that_is_over_is_not_found() {
     let mut scenario = Scenario::online(&[A, B]);
@@ -86,7 +86,7 @@ fn rooms_are_found_by_words() {
     scenario.assert_received(B, &["<iq …<search …<field var='q' type='text-single' …"]);
 }
 
-/// R19: a room with a picture publishes its hash. Occupants are notified of a change.
+/// A room with a picture publishes its hash. Occupants are notified of a change.
 #[test]
 fn room_picture_is_published() {
     let mut scenario = room(&[], &[(B, "bob")]);
@@ -110,7 +110,7 @@ fn room_picture_is_published() {
         &["<message …<status code='104'/></x></message>", &format!("<presence …{shown}")],
     );
     scenario.sends(C, &super::join("carol"));
-    // XEP-0045 7.1: it comes after the subject, like other updates.
+    // XEP-0045 7.1: it is sent after the subject, like other updates.
     let got = scenario.take(C);
     assert!(got[got.len() - 2].contains("<subject/>") && got[got.len() - 1].contains(&shown), "{got:#?}");
     scenario.clear();

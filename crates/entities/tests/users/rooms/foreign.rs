@@ -23,7 +23,7 @@ fn from_romeo(presence: &str) -> String {
     presence.replace("<presence ", &format!("<presence from='{ROMEO}' "))
 }
 
-/// Romeo asks to enter, with at most so many messages of the history.
+/// Romeo sends a join request that allows at most `history` messages of the history.
 fn asks_to_enter(scenario: &mut Scenario, history: usize) {
     let end = format!("'><history maxstanzas='{history}'/></x></presence>");
     scenario.arrives(&from_romeo(&join("romeo").replace("'/></presence>", &end)));
@@ -71,8 +71,8 @@ fn remote_occupant_stays_through_a_short_outage() {
     scenario.sends(A, &says("0"));
     scenario.peer_event(THERE, lost(link));
     // More than may wait in memory.
-    let said: Vec<String> = (0..700).map(|number| number.to_string()).collect();
-    for body in said.iter().skip(1) {
+    let bodies: Vec<String> = (0..700).map(|number| number.to_string()).collect();
+    for body in bodies.iter().skip(1) {
         scenario.sends(A, &says(body));
     }
     stays_away(&mut scenario, 10);
@@ -80,7 +80,7 @@ fn remote_occupant_stays_through_a_short_outage() {
     scenario.reaches(THERE);
     let sent = all_sent(&mut scenario);
     assert!(sent[1].contains("code='110'") && sent[2].contains("<subject/>"), "{:#?}", &sent[..3]);
-    assert_eq!(texts(&sent), said);
+    assert_eq!(texts(&sent), bodies);
     assert!(!is_out(&mut scenario));
 }
 
@@ -116,7 +116,7 @@ fn ended_stay_is_not_repeated_in_the_next() {
     assert!(sent.concat().contains("code='110'") && !sent.concat().contains("unavailable"), "{sent:#?}");
 }
 
-/// His server repeats the request, because a restart has cut off its acknowledgement.
+/// Romeo's server retransmits the join request, because a restart has cut off its acknowledgement.
 #[test]
 fn repeated_request_to_enter_skips_no_message() {
     let (mut scenario, _) = room();
@@ -129,8 +129,8 @@ fn repeated_request_to_enter_skips_no_message() {
     assert_eq!(texts(&all_sent(&mut scenario)), ["1", "2"]);
 }
 
-/// Romeo has logged in anew, and his server has dropped "1" meanwhile. The room cannot tell his request from a repeated
-/// one, so it rather sends too much.
+/// Romeo has logged in again, and his server has dropped "1" meanwhile. The room cannot distinguish his request from a
+/// retransmitted one, so it errs on the side of sending too much.
 #[test]
 fn repeat_behind_a_new_request_is_stamped() {
     let (mut scenario, _) = room();
@@ -144,7 +144,10 @@ fn repeat_behind_a_new_request_is_stamped() {
     scenario.reaches(THERE);
     let sent = all_sent(&mut scenario);
     assert_eq!(texts(&sent), ["1", "2"]);
-    assert!(sent.iter().filter(|it| it.contains("<body>")).all(|it| it.contains("<delay ")), "{sent:#?}");
+    assert!(
+        sent.iter().filter(|stanza| stanza.contains("<body>")).all(|stanza| stanza.contains("<delay ")),
+        "{sent:#?}"
+    );
 }
 
 #[test]
@@ -167,7 +170,7 @@ fn history_has_messages_that_were_sent_already() {
     assert_eq!(texts(&all_sent(&mut scenario)), ["1", "1"]);
 }
 
-/// R1: the occupants of a server that is gone must not stay for ever.
+/// The occupants of a server that is gone must not stay for ever.
 #[test]
 fn unreachable_remote_occupant_is_removed() {
     let (mut scenario, link) = room();
@@ -195,16 +198,16 @@ fn unreachable_remote_occupant_is_removed() {
 #[test]
 fn slow_remote_occupant_catches_up() {
     let (mut scenario, _) = room();
-    let said: Vec<String> = (0..2_300).map(|number| number.to_string()).collect();
-    for body in &said {
+    let bodies: Vec<String> = (0..2_300).map(|number| number.to_string()).collect();
+    for body in &bodies {
         scenario.sends(A, &says(body));
         assert!(!is_out(&mut scenario));
     }
-    assert_eq!(texts(&all_sent(&mut scenario)), said);
+    assert_eq!(texts(&all_sent(&mut scenario)), bodies);
     assert!(!is_out(&mut scenario));
 }
 
-/// R1: the room checks whether an occupant who has been silent for long is still there. It also does so after its
+/// The room checks whether an occupant who has been silent for long is still there. It also does so after its
 /// process died.
 #[test]
 fn silent_remote_occupant_is_checked() {
@@ -233,7 +236,7 @@ fn silent_remote_occupant_is_checked() {
     }
 }
 
-/// A message reaches the other server between two logins of its client. The error arrives behind the new request.
+/// A message reaches the remote server between two logins of its client. The error arrives after the new join request.
 #[test]
 fn late_error_does_not_end_the_next_stay() {
     let error =
@@ -255,7 +258,7 @@ fn late_error_does_not_end_the_next_stay() {
     }
 }
 
-/// R16: with other servers, all occupants have to enter again after a restart. Here nobody has to.
+/// Other server software makes all occupants enter again after a restart. Here nobody has to.
 #[test]
 fn a_restart_takes_nobody_out() {
     let (mut scenario, link) = room();
@@ -301,7 +304,7 @@ fn unacknowledged_messages_survive_the_domains_entity() {
             scenario.room_dies(R);
             scenario.wakes_room(R);
         }
-        for body in later.iter() {
+        for body in later {
             scenario.sends(A, &says(body));
         }
         scenario.advance_time(3);

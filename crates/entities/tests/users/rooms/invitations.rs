@@ -1,4 +1,4 @@
-//! Mediated invitations (XEP-0045 7.8.2): their ids, and recipients who refuse strangers.
+//! Mediated invitations (XEP-0045 7.8.2): their ids, and recipients who reject non-contacts.
 
 use super::{A, B, C, R, configures, join, room};
 use crate::Scenario;

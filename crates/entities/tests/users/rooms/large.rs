@@ -16,14 +16,14 @@ fn enters(client: &str, nick: &str) -> String {
 
 /// The nicknames in the stanzas to a client, in order.
 fn nicks(stanzas: &[Stanza], client: &str) -> Vec<String> {
-    let its = stanzas
-        .iter()
-        .filter(|it| it.kind() == StanzaKind::Presence && it.to().map(Jid::as_str) == Some(client));
-    its.filter_map(|stanza| stanza.from()?.resource().map(ToOwned::to_owned)).collect()
+    let presences = stanzas.iter().filter(|stanza| {
+        stanza.kind() == StanzaKind::Presence && stanza.to().map(Jid::as_str) == Some(client)
+    });
+    presences.filter_map(|stanza| stanza.from()?.resource().map(ToOwned::to_owned)).collect()
 }
 
-/// R26: a large room shows moderators and a limited number of others. All occupants see the same list. When one of
-/// those leaves, the next one is shown.
+/// A large room shows moderators and a limited number of others. All occupants see the same list. When one of those
+/// leaves, the next one is shown.
 #[test]
 fn a_large_room_shows_some_of_its_occupants() {
     let mut scenario = room(&[("presencemax", "1")], &[(B, "bob")]);
@@ -76,8 +76,8 @@ fn chosen_roles_are_shown() {
     assert!(got.contains("/bob'><show>away") && got.contains("/ann' type='unavailable'"), "{got}");
 }
 
-/// R26: an entity's queue and a client's unacknowledged stanzas are limited. So the list comes in portions, and must
-/// be complete.
+/// An entity's queue and a client's unacknowledged stanzas are limited. So the list is sent in batches, and must be
+/// complete.
 #[test]
 fn who_enters_a_room_of_thousands_gets_the_whole_list() {
     let mut scenario = room(&[("presencemax", "0")], &[]);
@@ -94,7 +94,7 @@ fn who_enters_a_room_of_thousands_gets_the_whole_list() {
     );
 }
 
-/// Some apps ask for missed messages right after their request to enter.
+/// Some apps request missed messages right after their join request.
 #[test]
 fn who_is_about_to_enter_reads_the_archive() {
     let mut scenario = Scenario::archiving();
@@ -103,10 +103,11 @@ fn who_is_about_to_enter_reads_the_archive() {
     let secret = [("passwordprotectedroom", "1"), ("roomsecret", "x"), ("presencemax", "0")];
     configures(&mut scenario, A, &secret);
     scenario.fills_room(R, 150);
-    let ask = format!("<iq type='get' id='q' from='{B}' to='{R}'><query xmlns='urn:xmpp:mam:2'/></iq>");
-    assert!(scenario.send_to_room(R, &ask)[0].is_error(), "he has not said the password");
+    let archive_query =
+        format!("<iq type='get' id='q' from='{B}' to='{R}'><query xmlns='urn:xmpp:mam:2'/></iq>");
+    assert!(scenario.send_to_room(R, &archive_query)[0].is_error(), "he has not said the password");
     scenario.send_to_room(R, &enters(B, "zoe").replace("muc'/>", "muc'><password>x</password></x>"));
-    assert!(!scenario.send_to_room(R, &ask)[0].is_error());
+    assert!(!scenario.send_to_room(R, &archive_query)[0].is_error());
 }
 
 /// An entering client is notified of changes to occupants that it has been shown. It gets the others as they are at
@@ -124,8 +125,8 @@ fn the_list_is_right_at_its_end() {
     };
     assert_eq!(nicks(&scenario.send_to_room(R, &leaves(7)), B), ["person0007"]);
     assert_eq!(nicks(&scenario.send_to_room(R, &leaves(120)), B), [""; 0]);
-    // The client changes its presence while it enters, and asks whether it is in the room. The room does not answer
-    // "no", because the client may be in the room a moment later.
+    // The client changes its presence while it enters, and pings itself to check that it is in the room. The room does
+    // not respond with an error, because the client may be in the room a moment later.
     let away = format!("<presence from='{B}' to='{R}/zoe'><show>away</show></presence>");
     assert_eq!(scenario.send_to_room(R, &away).len(), 0);
     let ping = format!("<iq type='get' id='p' from='{B}' to='{R}/zoe'><ping xmlns='urn:xmpp:ping'/></iq>");
@@ -162,7 +163,7 @@ fn an_entering_client_gets_refused_presence_later() {
     assert_eq!(nicks(&rest, B).len(), 52);
 }
 
-/// R26: the cost of each stanza to an entering client is the same in a room of 5,000 as in a room of 50.
+/// The cost of each stanza to an entering client is the same in a room of 5,000 as in a room of 50.
 #[test]
 fn entering_costs_as_much_for_each_stanza_in_any_room() {
     let cost = |count: usize| {
@@ -211,7 +212,7 @@ fn message_costs_the_same_in_large_rooms() {
     assert!(many.effects <= few.effects && many.allocations <= few.allocations + 2);
 }
 
-/// The answers must fit into the room's mailbox.
+/// The responses to the probes must fit into the room's mailbox.
 #[test]
 fn loaded_room_asks_its_occupants_in_turn() {
     let mut scenario = room(&[], &[]);
@@ -221,17 +222,17 @@ fn loaded_room_asks_its_occupants_in_turn() {
     let is_probe = |stanza: &Stanza| stanza.id().is_some_and(|id| id.starts_with("still-here-"));
     let mut probes: Vec<Stanza> = scenario.send_to_room(R, &ping).into_iter().filter(is_probe).collect();
     assert_eq!(probes.len(), 1_000);
-    let mut asked = 0;
+    let mut probed = 0;
     while let Some(probe) = probes.pop() {
         let id = probe.id().unwrap();
         let from = probe.to().unwrap();
         let to = probe.from().unwrap();
-        let answered = scenario.send_to_room(R, &format!("<presence id='{id}' from='{from}' to='{to}'/>"));
-        probes.extend(answered.into_iter().filter(is_probe));
-        asked += 1;
+        let sent = scenario.send_to_room(R, &format!("<presence id='{id}' from='{from}' to='{to}'/>"));
+        probes.extend(sent.into_iter().filter(is_probe));
+        probed += 1;
         assert!(probes.len() <= 1_000);
     }
-    assert_eq!(asked, 3_001);
+    assert_eq!(probed, 3_001);
 }
 
 /// A client that does not acknowledge stanzas gets only as many as it may leave unacknowledged.
@@ -252,7 +253,7 @@ fn a_slow_client_gets_the_list_at_its_pace() {
     assert_eq!(got, 700 + 2 + 1, "everybody, the owner, itself, the subject");
 }
 
-/// Clients of other servers also get a ping after each portion. If one does not answer, it still gets the rest.
+/// Clients of remote servers also get a ping after each batch. If one does not respond, it still gets the rest.
 #[test]
 fn a_foreign_client_that_does_not_answer_gets_the_whole_list() {
     let mut scenario = Scenario::federated(&[A]);
@@ -283,8 +284,8 @@ fn who_is_entering_is_in_when_the_room_moves() {
     assert_eq!((rest.len(), rest.last().map(String::as_str)), (152, Some("zoe")));
 }
 
-/// A room that was loaded again first waits for the answers of its occupants. A client that wants to enter waits as
-/// well. Meanwhile it can change its presence, and it can leave.
+/// A reloaded room first waits for the responses of its occupants. A client that wants to enter waits as well.
+/// Meanwhile it can change its presence, and it can leave.
 #[test]
 fn who_waits_to_enter_can_leave() {
     for has_left in [false, true] {

@@ -92,7 +92,7 @@ fn errors_name_the_limit() {
         (moderate, 1, "retractions that wait in a room is 256"),
     ];
     for (stanza, count, limit) in cases {
-        // The store does not answer a room that runs alone, so all retractions wait.
+        // An isolated room gets no results for its store queries, so all retractions stay pending.
         let sent = (0..count).flat_map(|_| scenario.send_to_room(R, &stanza));
         let errors = sent.filter(|sent| String::from_utf8_lossy(&sent.to_bytes()).contains(limit));
         assert_eq!(errors.count(), 1, "{stanza}");
@@ -115,12 +115,15 @@ fn all_refused_presence_is_repeated_in_portions() {
             &format!("<presence type='error' from='{client}' to='{other}'>{error}</presence>"),
         );
     }
-    for is_done in [false, true] {
+    let mut retransmit_batch = |missed: &mut BTreeSet<(String, String)>| {
         for stanza in scenario.room_timer_expires(R, PENDING_PRESENCE) {
             missed.remove(&(stanza.to().unwrap().to_string(), stanza.from().unwrap().to_string()));
         }
-        assert_eq!(missed.is_empty(), is_done);
-    }
+    };
+    retransmit_batch(&mut missed);
+    assert!(!missed.is_empty());
+    retransmit_batch(&mut missed);
+    assert!(missed.is_empty());
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn administers(scenario: &mut Scenario, client: &str, kind: &str, items: &str) {
     scenario.sends(client, &format!("<iq type='{kind}' id='q' to='{R}'>{query}</iq>"));
 }
 
-/// The successful answer to a request of `muc#admin`.
+/// The successful response to a request of `muc#admin`.
 fn done(to: &str) -> String {
     format!("<iq to='{to}' from='{R}' type='result' id='q'/>")
 }

@@ -1,4 +1,4 @@
-//! What people outside a room can learn of it, and do to it.
+//! The information and the actions that are available to people outside a room.
 
 use super::{A, B, C, R, administers, configures, discovers_room, join, room};
 use crate::Scenario;
@@ -28,9 +28,9 @@ fn another_server_cannot_lift_its_bans() {
 #[test]
 fn only_readers_see_subject_and_picture() {
     let card = "<vCard xmlns='vcard-temp'><PHOTO><TYPE>image/png</TYPE><BINVAL>AAAA</BINVAL></PHOTO></vCard>";
-    let asks_for_card = format!("<iq type='get' id='v' to='{R}'><vCard xmlns='vcard-temp'/></iq>");
+    let card_request = format!("<iq type='get' id='v' to='{R}'><vCard xmlns='vcard-temp'/></iq>");
     let password = [("passwordprotectedroom", "1"), ("roomsecret", "sesame"), ("publicroom", "0")];
-    // The configuration, and what a stranger sees: the subject, the picture.
+    // The configuration, and whether a non-occupant sees the subject and the picture.
     let table: [(&[_], _, _); 4] = [
         (&[("publicroom", "0")], true, true),
         (&[("membersonly", "1"), ("publicroom", "1")], false, true),
@@ -45,7 +45,7 @@ fn only_readers_see_subject_and_picture() {
         scenario.clear();
         for (client, expected) in [(A, (true, true)), (B, (subject, picture)), (C, (false, false))] {
             let subject = has(&mut scenario, client, &discovers_room(), ">4711<");
-            let picture = has(&mut scenario, client, &asks_for_card, "AAAA");
+            let picture = has(&mut scenario, client, &card_request, "AAAA");
             assert_eq!((subject, picture), expected, "{client} with {config:?}");
             assert_eq!(has(&mut scenario, client, &discovers_room(), "avatarhash"), picture);
         }

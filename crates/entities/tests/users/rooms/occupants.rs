@@ -210,7 +210,7 @@ fn occupant_ids_stay_the_same_at_each_visit() {
     assert_eq!([id(&history), id(&presence)], [id(&live), id(&live)]);
 }
 
-/// R2: a phone that sleeps stays in the room. When its time runs out, only this client is removed.
+/// A phone that sleeps stays in the room. When its resumption time expires, only this client is removed.
 #[test]
 fn a_sleeping_client_stays_in_the_room() {
     let mut scenario = room(&[], &[(B, "bob")]);
@@ -231,7 +231,7 @@ fn a_sleeping_client_stays_in_the_room() {
     scenario.assert_received(B, &[&said(B, "ann", "3")]);
 }
 
-/// R25: two messages with the same id are two messages.
+/// Two messages with the same id are two messages.
 #[test]
 fn messages_with_equal_ids_are_both_delivered() {
     let mut scenario = room(&[], &[(B, "bob")]);
@@ -241,27 +241,27 @@ fn messages_with_equal_ids_are_both_delivered() {
     }
 }
 
-/// R11: a client that changes its nickname gets a confirmation, even if another client of the same person keeps the
+/// A client that changes its nickname gets a confirmation, even if another client of the same person keeps the
 /// old one.
 #[test]
 fn one_client_of_several_changes_its_nickname() {
     let mut scenario = room(&[], &[(B, "bob")]);
     scenario.come_online(&[A2]);
     entered(&mut scenario, &[(A2, "ann")]);
-    // R23: a nickname may contain any character that an address may contain.
+    // A nickname may contain any character that an address may contain.
     scenario.sends(A2, &format!("<presence to='{R}/Ann \u{1fad6}'/>"));
-    let is_told = |scenario: &mut Scenario, nick: &str| {
+    let is_confirmed = |scenario: &mut Scenario, nick: &str| {
         let is_own = |got: &String| got.contains(&format!("/{nick}'><x")) && got.contains("code='110'");
         scenario.take(A2).iter().any(is_own)
     };
-    assert!(is_told(&mut scenario, "Ann \u{1fad6}"));
+    assert!(is_confirmed(&mut scenario, "Ann \u{1fad6}"));
     let got = scenario.take(B);
     assert!(!got.iter().any(|got| got.contains("unavailable")), "ann is still there: {got:#?}");
     scenario.sends(B, &says("1"));
     assert!([A, A2].into_iter().all(|client| scenario.take(client).concat().contains("<body>1<")));
     // The client returns to the nickname that the other client has.
     scenario.sends(A2, &format!("<presence to='{R}/ann'/>"));
-    assert!(is_told(&mut scenario, "ann"));
+    assert!(is_confirmed(&mut scenario, "ann"));
     assert!(scenario.take(B).concat().contains("/Ann \u{1fad6}' type='unavailable'"));
 }
 
@@ -278,7 +278,7 @@ fn a_full_room_takes_further_clients_of_who_is_in() {
     assert!(got.contains("<status code='110'/>") && !got.contains("type='error'"), "{got}");
 }
 
-/// R21: an entering client gets the others' presence, its own, the history, and the subject, in this order. The
+/// An entering client gets the others' presence, its own, the history, and the subject, in this order. The
 /// subject has the time when it was set. An empty subject means that it was removed.
 #[test]
 fn the_subject_ends_the_history() {
@@ -305,7 +305,7 @@ fn the_subject_ends_the_history() {
     }
 }
 
-/// R24: a client that asks for another person's nickname is refused at once. If the room is configured so, it gets a
+/// A client that requests another person's nickname is rejected at once. If the room is configured so, it gets a
 /// similar nickname instead.
 #[test]
 fn who_wants_a_nickname_that_is_taken_may_get_another() {

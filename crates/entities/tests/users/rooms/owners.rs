@@ -1,4 +1,4 @@
-//! XEP-0045 10: the configuration, the end of a room, and the service's list of rooms.
+//! XEP-0045 10: the configuration, the destruction of a room, and the service's list of rooms.
 
 use super::{A, B, C, R, configures, join, room};
 use stentor_entities::RoomCreators;
@@ -86,12 +86,12 @@ fn a_temporary_room_ends_with_its_last_occupant() {
 #[test]
 fn occupants_are_notified_of_a_changed_configuration() {
     let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
-    let told =
+    let notification =
         |code: u16| format!("<message …from='{R}' type='groupchat'>…<status code='{code}'/></x></message>");
     configures(&mut scenario, A, &[("roomname", "x")]);
-    scenario.assert_received(B, &[&told(104)]);
+    scenario.assert_received(B, &[&notification(104)]);
     configures(&mut scenario, A, &[("whois", "anyone")]);
-    scenario.assert_received(B, &[&told(172)]);
+    scenario.assert_received(B, &[&notification(172)]);
     configures(&mut scenario, A, &[("roomname", "y"), ("maxusers", "no")]);
     scenario.assert_received(B, &[]);
     configures(&mut scenario, B, &[("roomname", "y")]);

@@ -35,7 +35,7 @@ fn room_passes_requests_and_answers() {
         B,
         &["<iq to='bob@b.example/x' from='coven@rooms.a.example/carol' type='result' id='v'>…"],
     );
-    // If the occupant leaves without an answer, the room answers with an error.
+    // If the occupant leaves without responding, the room responds with an error.
     scenario.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
     scenario.closes(C);
     let got = scenario.take(B);
@@ -151,7 +151,7 @@ fn registered_nickname_is_reserved() {
     scenario.sends(B, &format!("<iq type='get' id='q' to='{R}'>{node}</iq>"));
     scenario
         .assert_received(B, &["<iq …<identity category='conference' type='text' name='bob'/></query></iq>"]);
-    // XEP-0077 3.2: who is not registered cannot remove his registration.
+    // XEP-0077 3.2: a user who is not registered cannot remove his registration.
     scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register("<remove/>")));
     scenario.assert_received(B, &["<message …<status code='101'/>…", &super::done(B)]);
     scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register("<remove/>")));
@@ -171,7 +171,7 @@ fn a_visitor_does_not_give_himself_voice() {
     scenario.assert_received(B, &["<message …type='error' id='1'><error type='auth'><forbidden …"]);
 }
 
-/// R18: the server answers the request for the person's account. The answer does not show the address.
+/// The server responds to the request on behalf of the person's account. The response does not show the address.
 #[test]
 fn occupant_vcard_is_that_of_the_account() {
     let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
@@ -179,13 +179,13 @@ fn occupant_vcard_is_that_of_the_account() {
     scenario.sends(C, &format!("<iq type='set' id='c'>{}</iq>", card("<FN>Carol</FN>")));
     scenario.clear();
     scenario.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{}</iq>", card("")));
-    let answer =
+    let response =
         format!("<iq to='{B}' from='{R}/carol' type='result' id='v'>{}</iq>", card("<FN>Carol</FN>"));
-    scenario.assert_received(B, &[&answer]);
+    scenario.assert_received(B, &[&response]);
     scenario.assert_received(C, &[]);
 }
 
-/// R27: each client gets the message, and the account's archive stores it once.
+/// Each client gets the message, and the account's archive stores it once.
 #[test]
 fn a_private_message_is_archived_once() {
     let mut scenario = crate::Scenario::archiving();
@@ -206,7 +206,7 @@ fn a_private_message_is_archived_once() {
     assert_eq!(log.iter().filter(|entry| entry.contains("archive='1'")).count(), 1, "{log:#?}");
 }
 
-/// R14: an invitation that is sent directly, and not through the room (XEP-0249), also waits for an offline user.
+/// An invitation that is sent directly, and not through the room (XEP-0249), is also stored for an offline user.
 #[test]
 fn a_direct_invitation_waits_for_who_is_away() {
     let mut scenario = room(&[], &[]);
@@ -219,20 +219,20 @@ fn a_direct_invitation_waits_for_who_is_away() {
     assert!(got.contains(&x), "{got}");
 }
 
-/// R20: a client answers several requests that had the same id at their senders. Each answer must reach the right
+/// A client responds to several requests that had the same id at their senders. Each response must reach the right
 /// sender.
 #[test]
 fn answers_find_the_requests_that_they_answer() {
     let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     let version = "<query xmlns='jabber:iq:version'/>";
-    let ask =
+    let version_request =
         |client: &str| (client.to_owned(), format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
-    for (client, request) in [A, B, A, B].map(ask) {
+    for (client, request) in [A, B, A, B].map(version_request) {
         scenario.sends(&client, &request);
     }
-    let asked = scenario.take(C);
+    let requests = scenario.take(C);
     let ids: Vec<&str> =
-        asked.iter().filter_map(|got| got.split(" id='").nth(1)?.split('\'').next()).collect();
+        requests.iter().filter_map(|got| got.split(" id='").nth(1)?.split('\'').next()).collect();
     assert_eq!(ids.len(), 4);
     for (id, nick) in ids.iter().zip(["ann", "bob", "ann", "bob"]).rev() {
         scenario.sends(C, &format!("<iq type='result' id='{id}' to='{R}/{nick}'/>"));
@@ -241,7 +241,7 @@ fn answers_find_the_requests_that_they_answer() {
     }
 }
 
-/// XEP-0452 (R30): a member who is mentioned and is not in the room gets the message.
+/// XEP-0452: a member who is mentioned and is not in the room gets the message.
 #[test]
 fn who_is_mentioned_while_away_hears_of_it() {
     let mut scenario = room(&[], &[(B, "bob")]);

@@ -1,5 +1,5 @@
-//! Private messages in a room, to a person with two clients there. The room sends one to each client. All have the id of
-//! the one in the archive (XEP-0359, XEP-0313).
+//! Private messages in a room, to a person with two clients there. The room sends a copy to each client. All copies
+//! have the id of the archived one (XEP-0359, XEP-0313).
 
 use crate::scene::Scenario;
 

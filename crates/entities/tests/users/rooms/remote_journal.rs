@@ -7,7 +7,7 @@ const A: &str = "alice@a.example/x";
 const ALICE: &str = "alice@a.example";
 const ROOM: &str = "den@rooms.there.example";
 
-/// Alice has asked to enter the room, on a managed stream.
+/// Alice has sent a join request to the room, on a managed stream.
 fn entering() -> Scenario {
     let mut scenario = Scenario::federated_as(true, &[A]);
     scenario.enables_sm(A, true);
@@ -32,7 +32,7 @@ fn says(scenario: &mut Scenario, body: usize) {
     ));
 }
 
-/// Another member takes the account over. Returns what the client gets from the room then.
+/// Another member takes the account over. Returns the stanzas that the client then gets from the room.
 fn takeover(scenario: &mut Scenario) -> Vec<String> {
     scenario.clear();
     scenario.moves(ALICE);
@@ -46,7 +46,11 @@ fn next_owner_sends_what_the_session_lacks() {
     let mut scenario = entering();
     lets_in(&mut scenario);
     says(&mut scenario, 1);
-    scenario.while_cut_off(A, |scenario| (2..=3).for_each(|body| says(scenario, body)));
+    scenario.while_cut_off(A, |scenario| {
+        for body in 2..=3 {
+            says(scenario, body);
+        }
+    });
     let got = takeover(&mut scenario);
     assert!(matches!(&*got, [two, three] if two.contains(">2<") && three.contains(">3<")), "{got:?}");
     assert_eq!(takeover(&mut scenario), [""; 0]);
@@ -92,7 +96,11 @@ fn journal_shrinks_with_acknowledgements_and_ends_with_the_stream() {
 fn client_that_missed_too_much_is_told() {
     let mut scenario = entering();
     lets_in(&mut scenario);
-    scenario.while_cut_off(A, |scenario| (0..2_001).for_each(|body| says(scenario, body)));
+    scenario.while_cut_off(A, |scenario| {
+        for body in 0..2_001 {
+            says(scenario, body);
+        }
+    });
     let got = takeover(&mut scenario);
     assert!(got.last().unwrap().contains("<status code='333'/>"), "{:?}", got.last());
 }

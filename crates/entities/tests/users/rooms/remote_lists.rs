@@ -94,7 +94,7 @@ fn acknowledged_presence_is_not_repeated() {
     assert_eq!(shown(&mut scenario), [""; 0]);
 }
 
-/// Romeo has cleared his list for the new stay, and may have got Bob's arrival after that.
+/// Romeo has cleared his list for the new occupant session, and may have received Bob's join presence after that.
 #[test]
 fn departure_in_an_ended_stay_is_repeated() {
     let (mut scenario, link) = room(false);

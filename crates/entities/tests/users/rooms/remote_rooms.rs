@@ -30,8 +30,8 @@ fn shows_in(scenario: &mut Scenario) {
     scenario.assert_received(A, &["<presence …<status code='110'/></x></presence>"]);
 }
 
-/// The connection is lost. The server makes a new one to ask the room whether the client is still there. Returns the
-/// id of that request.
+/// The connection is lost. The server opens a new one, and pings the room to check that the client is still in it.
+/// Returns the id of that ping.
 fn breaks(scenario: &mut Scenario, link: PeerConnectionId) -> String {
     scenario.peer_event(
         THERE,
@@ -56,8 +56,8 @@ fn error(condition: &str) -> String {
 fn client_rejoins_remote_room_after_an_outage() {
     let (mut scenario, link) = entered();
     let id = breaks(&mut scenario, link);
-    let answer = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{id}' from='{SEAT}' to='{A}'>{answer}</iq>"));
+    let response = error("not-acceptable");
+    scenario.arrives(&format!("<iq type='error' id='{id}' from='{SEAT}' to='{A}'>{response}</iq>"));
     let sent = scenario.sent_to_remote().concat();
     let join = "<x xmlns='http://jabber.org/protocol/muc'><password>open</password><history since='2023-11-14T22:14:20.000Z'/></x>";
     assert!(sent.contains(join) && sent.contains(&format!("to='{SEAT}'")), "{sent}");
@@ -68,9 +68,9 @@ fn client_rejoins_remote_room_after_an_outage() {
 #[test]
 fn client_learns_that_rejoining_failed() {
     let (mut scenario, link) = entered();
-    let asked = breaks(&mut scenario, link);
-    let answer = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{asked}' from='{SEAT}' to='{A}'>{answer}</iq>"));
+    let ping_id = breaks(&mut scenario, link);
+    let response = error("not-acceptable");
+    scenario.arrives(&format!("<iq type='error' id='{ping_id}' from='{SEAT}' to='{A}'>{response}</iq>"));
     let again = id(&scenario.sent_to_remote().concat());
     scenario.arrives(&format!(
         "<presence type='error' id='{again}' from='{SEAT}' to='{A}'>{}</presence>",
@@ -92,7 +92,7 @@ fn occupant_notices_nothing_after_an_outage() {
     scenario.arrives(&format!("<iq type='result' id='{id}' from='{SEAT}' to='{A}'/>"));
     assert_eq!(scenario.sent_to_remote(), [""; 0]);
     scenario.assert_received(A, &[]);
-    // 3.1: the server asks a silent room from time to time, and stops when the client has left.
+    // 3.1: the server pings a silent room from time to time, and stops when the client has left.
     scenario.advance_time(11 * 60);
     assert_eq!(scenario.sent_to_remote(), [""; 0]);
     scenario.advance_time(4 * 60);
@@ -115,7 +115,7 @@ fn remote_rooms_survive_the_loss_of_the_user() {
     assert!(sent.contains("<ping ") && sent.contains(SEAT), "{sent}");
 }
 
-/// The client is told about occupants who left while the room could not be reached.
+/// The client is notified of occupants who left while the room could not be reached.
 #[test]
 fn who_left_during_an_outage_is_shown_to_be_gone() {
     let (mut scenario, link) = entered();
@@ -127,8 +127,8 @@ fn who_left_during_an_outage_is_shown_to_be_gone() {
     scenario.arrives(&there("dave", " type='unavailable'"));
     scenario.take(A);
     let id = breaks(&mut scenario, link);
-    let answer = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{id}' from='{SEAT}' to='{A}'>{answer}</iq>"));
+    let response = error("not-acceptable");
+    scenario.arrives(&format!("<iq type='error' id='{id}' from='{SEAT}' to='{A}'>{response}</iq>"));
     scenario.arrives(&there("bob", ""));
     scenario.assert_received(A, &["<presence …/bob'/>"]);
     let x = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
@@ -207,7 +207,7 @@ fn rooms_are_asked_after_the_loss_of_any_member() {
     assert!(scenario.sent_to_remote().concat().contains("<ping "));
 }
 
-/// The room's answer to the departure arrives after the new request has left.
+/// The room's response to the leave presence arrives after the new join request was sent.
 #[test]
 fn quick_return_to_remote_room_leaves_no_ghost() {
     let (mut scenario, _) = entered();
@@ -237,7 +237,7 @@ fn lost_leaving_is_repeated_until_confirmed() {
     scenario.advance_time(20);
     assert_eq!(scenario.sent_to_remote(), [""; 0]);
 
-    // A repeat of the request to enter has reached the room after that.
+    // A retransmitted join request has reached the room after that.
     scenario.clear();
     shows_in(&mut scenario);
     scenario.advance_time(30);
@@ -250,7 +250,7 @@ fn lost_leaving_is_repeated_until_confirmed() {
     assert!(!scenario.sent_to_remote().concat().contains(&leaves), "the client has entered again");
 }
 
-/// The leaving is lost with the entity of the domain, and the account gets another owner before it is repeated.
+/// The leave presence is lost with the entity of the domain, and the account gets another owner before the retry.
 #[test]
 fn next_owner_repeats_a_lost_leaving() {
     const ALICE: &str = "alice@a.example";
@@ -297,7 +297,7 @@ fn next_owner_repeats_a_lost_leaving() {
     }
 }
 
-/// The room's answers are late: one more presence of the old stay, its end, and the new stay.
+/// The room's responses are late: one more presence of the old occupant session, its end, and the new session.
 #[test]
 fn late_answers_do_not_end_the_next_stay() {
     let (mut scenario, _) = entered();
@@ -315,7 +315,7 @@ fn late_answers_do_not_end_the_next_stay() {
     assert!(scenario.sent_to_remote().concat().contains("type='unavailable'"), "the client stays as a ghost");
 }
 
-/// The room would take the repeat for the end of the new stay.
+/// The room would mistake the retransmitted error for the end of the new occupant session.
 #[test]
 fn error_of_an_ended_stay_is_not_repeated() {
     let (mut scenario, link) = entered();

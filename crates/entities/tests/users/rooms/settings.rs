@@ -1,4 +1,4 @@
-//! Tests the whole configuration form, and the room's answers to service discovery.
+//! Tests the whole configuration form, and the room's responses to service discovery.
 
 use super::{A, B, C, R, join, refused, room};
 use crate::Scenario;
@@ -14,8 +14,8 @@ fn form(scenario: &mut Scenario) -> BTreeMap<String, ParsedFormField> {
     scenario.take(A);
     let query = "<query xmlns='http://jabber.org/protocol/muc#owner'/>";
     scenario.sends(A, &format!("<iq type='get' id='f' to='{R}'>{query}</iq>"));
-    let answer = Element::parse(&scenario.take(A).concat(), "jabber:client").expect("XML");
-    let query = answer.children().next().expect("an answer");
+    let response = Element::parse(&scenario.take(A).concat(), "jabber:client").expect("XML");
+    let query = response.children().next().expect("an answer");
     let fields = query.child("x", FORMS).expect("a form").children();
     let fields = fields.filter(|field| field.attribute("type") != Some("hidden"));
     let read = |field: stentor_xml::ElementRef<'_>| {
@@ -41,7 +41,7 @@ fn apps_learn_what_occupants_may_do() {
     }
 }
 
-/// R12: when the room has answered the form, all settings are stored.
+/// Once the room has responded to the form, all settings are stored.
 #[test]
 fn every_setting_survives_the_process() {
     let mut scenario = room(&[], &[]);
@@ -54,7 +54,7 @@ fn every_setting_survives_the_process() {
             ("boolean", _) => vec!["1".to_owned()],
             ("jid-multi", _) => [values.as_slice(), &["bob@b.example".to_owned()]].concat(),
             ("list-single", now) => {
-                vec![options.iter().find(|it| Some(it.as_str()) != now).expect("another").clone()]
+                vec![options.iter().find(|option| Some(option.as_str()) != now).expect("another").clone()]
             }
             ("list-multi", _) => options.iter().take(1).cloned().collect(),
             (_, Some(now)) if now.parse::<u32>().is_ok() => vec!["7".to_owned()],
@@ -157,7 +157,7 @@ fn a_room_that_was_never_configured_ends_with_its_creator() {
     assert!(scenario.take(B)[0].contains("code='201'"), "it can be made anew");
 }
 
-/// XEP-0317 (R28): only admins give hats. A client cannot give itself one.
+/// XEP-0317: only admins give hats. A client cannot give itself one.
 #[test]
 fn hats_are_given_by_admins() {
     let mut scenario = room(&[], &[(B, "bob")]);

@@ -1,4 +1,4 @@
-//! The beginning and the end of a stay, when they follow each other quickly or get lost.
+//! The start and the end of an occupant session, when they follow each other quickly or get lost.
 
 use super::catching_up::account_is_lost;
 use super::{A, B, R, configures, join, said, says};
@@ -39,23 +39,23 @@ fn has_left(got: &[String]) -> bool {
 
 #[test]
 fn answer_to_leaving_has_the_requests_id() {
-    let mut scene = scenario();
-    scene.sends(B, &leave());
-    scene.assert_received(B, &["<presence …type='unavailable' id='l1'>…<status code='110'/>…"]);
-    assert!(!scene.take(A).concat().contains("'l1'"));
+    let mut scenario = scenario();
+    scenario.sends(B, &leave());
+    scenario.assert_received(B, &["<presence …type='unavailable' id='l1'>…<status code='110'/>…"]);
+    assert!(!scenario.take(A).concat().contains("'l1'"));
 }
 
 #[test]
 fn quick_return_survives_a_move_and_leaves_no_ghost() {
-    let mut scene = scenario();
-    scene.sends_together(B, &[leave(), join("bob")]);
-    scene.room_dies(R);
-    scene.wakes_room(R);
-    assert!(!has_left(&scene.take(B)));
-    scene.sends(A, &says("1"));
-    scene.assert_received(B, &[&said(B, "ann", "1")]);
-    scene.closes(B);
-    assert!(has_left(&scene.take(A)));
+    let mut scenario = scenario();
+    scenario.sends_together(B, &[leave(), join("bob")]);
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    assert!(!has_left(&scenario.take(B)));
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
+    scenario.closes(B);
+    assert!(has_left(&scenario.take(A)));
 }
 
 #[test]
@@ -66,25 +66,25 @@ fn assigned_nickname_survives_a_move() {
     scenario.assert_received(B, &[&said(B, "ann", "1")]);
 }
 
-/// Bob logs in anew while the room moves. The cluster refuses the end of his old stay, and his request to enter.
+/// Bob logs in again while the room moves. The cluster rejects his old session's leave presence and his join request.
 #[test]
 fn refused_entry_is_repeated_with_the_whole_list() {
-    let mut scene = scenario();
-    scene.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
-    scene.closes(B);
-    scene.connects(B);
-    scene.clear();
-    scene.sends(B, &join("bob"));
-    for stanza in scene.cut_off.take().unwrap().1 {
-        scene.dispatch(
+    let mut scenario = scenario();
+    scenario.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
+    scenario.closes(B);
+    scenario.connects(B);
+    scenario.clear();
+    scenario.sends(B, &join("bob"));
+    for stanza in scenario.cut_off.take().unwrap().1 {
+        scenario.dispatch(
             key(B),
             EntityEvent::Relay(stanza.error_reply(StanzaCondition::ResourceConstraint.into()).unwrap()),
         );
     }
-    scene.sends(A, &says("1"));
-    scene.assert_received(B, &[]);
-    scene.advance_time(2);
-    scene.assert_received(
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[]);
+    scenario.advance_time(2);
+    scenario.assert_received(
         B,
         &["<presence …/ann'>…", "<presence …code='110'…", &said(B, "ann", "1"), "…<subject/>…"],
     );
@@ -92,69 +92,69 @@ fn refused_entry_is_repeated_with_the_whole_list() {
 
 #[test]
 fn late_refusal_of_an_earlier_attempt_is_hidden() {
-    let mut scene = scenario();
-    scene.sends(B, &leave());
-    let first = sends_undelivered(&mut scene, &[join("bob")]).remove(0);
-    scene.advance_time(5);
-    assert!(scene.take(B).concat().contains("<subject/>"));
+    let mut scenario = scenario();
+    scenario.sends(B, &leave());
+    let first = sends_undelivered(&mut scenario, &[join("bob")]).remove(0);
+    scenario.advance_time(5);
+    assert!(scenario.take(B).concat().contains("<subject/>"));
     let refusal = first.error_reply(StanzaCondition::ResourceConstraint.into()).unwrap();
-    scene.dispatch(
+    scenario.dispatch(
         key(B),
         EntityEvent::Relay(refusal.with(&first.child("x", stentor_xmpp::ns::MUC).unwrap())),
     );
-    scene.assert_received(B, &[]);
+    scenario.assert_received(B, &[]);
 }
 
 #[test]
 fn entry_that_is_lost_with_the_account_is_repeated() {
-    let mut scene = scenario();
-    scene.sends(B, &leave());
-    scene.clear();
-    assert_eq!(sends_undelivered(&mut scene, &[join("bob")]).len(), 1);
-    account_is_lost(&mut scene);
-    let got = scene.take(B).concat();
+    let mut scenario = scenario();
+    scenario.sends(B, &leave());
+    scenario.clear();
+    assert_eq!(sends_undelivered(&mut scenario, &[join("bob")]).len(), 1);
+    account_is_lost(&mut scenario);
+    let got = scenario.take(B).concat();
     assert!(got.contains("/ann'") && got.contains("code='110'") && got.contains("<subject/>"), "{got}");
 }
 
 #[test]
 fn lost_departure_is_repeated() {
-    let mut scene = scenario();
-    assert_eq!(sends_undelivered(&mut scene, &[leave()]).len(), 1);
-    scene.advance_time(5);
-    assert!(has_left(&scene.take(A)) && has_left(&scene.take(B)));
+    let mut scenario = scenario();
+    assert_eq!(sends_undelivered(&mut scenario, &[leave()]).len(), 1);
+    scenario.advance_time(5);
+    assert!(has_left(&scenario.take(A)) && has_left(&scenario.take(B)));
 }
 
 #[test]
 fn refused_second_entry_keeps_the_first_stay() {
-    let mut scene = scenario();
-    scene.sends(B, &join("ann"));
-    scene.assert_received(B, &["<presence …type='error'>…<conflict …"]);
-    scene.advance_time(30);
-    scene.sends(A, &says("1"));
-    scene.assert_received(B, &[&said(B, "ann", "1")]);
+    let mut scenario = scenario();
+    scenario.sends(B, &join("ann"));
+    scenario.assert_received(B, &["<presence …type='error'>…<conflict …"]);
+    scenario.advance_time(30);
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
 }
 
 #[test]
 fn occupant_learns_of_an_end_that_he_missed() {
-    let mut scene = scenario();
-    scene.send_to_room(R, &destroy(A));
-    account_is_lost(&mut scene);
-    let got = scene.take(B);
+    let mut scenario = scenario();
+    scenario.send_to_room(R, &destroy(A));
+    account_is_lost(&mut scenario);
+    let got = scenario.take(B);
     assert!(has_left(&got) && got.concat().contains("<destroy><reason>Over.</reason></destroy>"), "{got:#?}");
     assert!(!got.concat().contains("urn:stentor"), "{got:#?}");
 }
 
 #[test]
 fn private_message_outlives_its_room() {
-    let mut scene = scenario();
-    let whisper = format!("<message from='{A}' to='{R}/bob' type='chat'><body>psst</body></message>");
-    scene.send_to_room(R, &whisper);
-    scene.send_to_room(R, &destroy(A));
-    scene.room_dies(R);
-    scene.wakes_room(R);
-    scene.advance_time(60);
-    assert_eq!(scene.take(B).concat().matches("psst").count(), 1);
-    assert_eq!(scene.log_of_room(R), [""; 0]);
+    let mut scenario = scenario();
+    let private_message = format!("<message from='{A}' to='{R}/bob' type='chat'><body>psst</body></message>");
+    scenario.send_to_room(R, &private_message);
+    scenario.send_to_room(R, &destroy(A));
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    scenario.advance_time(60);
+    assert_eq!(scenario.take(B).concat().matches("psst").count(), 1);
+    assert_eq!(scenario.log_of_room(R), [""; 0]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ const SUBSCRIBES_MEMBERS: &str = "subscribemembers";
 
 fn request(attributes: &str, nodes: &[&str]) -> String {
     let events: String =
-        nodes.iter().map(|it| format!("<event node='urn:xmpp:mucsub:nodes:{it}'/>")).collect();
+        nodes.iter().map(|node| format!("<event node='urn:xmpp:mucsub:nodes:{node}'/>")).collect();
     format!("<iq type='set' id='q' to='{R}'><subscribe xmlns='{NS}' {attributes}>{events}</subscribe></iq>")
 }
 
@@ -32,7 +32,7 @@ fn scenario() -> Scenario {
 }
 
 fn speaks(scenario: &mut Scenario, texts: &[&str]) {
-    for text in texts.iter() {
+    for text in texts {
         scenario.sends(A, &says(text));
     }
 }
@@ -43,9 +43,9 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 
 /// The texts that a client got. Those that were wrapped are in brackets.
 fn texts(scenario: &mut Scenario, client: &str) -> String {
-    let text = |it: &String| match between(it, "<body>", "</body>") {
+    let text = |stanza: &String| match between(stanza, "<body>", "</body>") {
         "" => None,
-        body if it.contains("<event") => Some(format!("[{body}]")),
+        body if stanza.contains("<event") => Some(format!("[{body}]")),
         body => Some(body.to_owned()),
     };
     scenario.take(client).iter().filter_map(text).collect::<Vec<_>>().join(" ")
@@ -62,27 +62,27 @@ fn logs_in(scenario: &mut Scenario, client: &str) {
 fn chats(scenario: &mut Scenario) -> Vec<String> {
     scenario.clear();
     scenario.sends(B, "<iq type='get' id='q'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
-    let chat = |it: String| {
+    let chat = |stanza: String| {
         format!(
             "{} {} {}",
-            between(&it, " jid='", "'"),
-            between(&it, "<body>", "<"),
-            between(&it, " unread='", "'")
+            between(&stanza, " jid='", "'"),
+            between(&stanza, "<body>", "<"),
+            between(&stanza, " unread='", "'")
         )
     };
-    scenario.take(B).into_iter().filter(|it| it.contains("<entry")).map(chat).collect()
+    scenario.take(B).into_iter().filter(|stanza| stanza.contains("<entry")).map(chat).collect()
 }
 
 #[test]
 fn subscriber_gets_and_sends_wrapped_messages() {
-    let mut scene = scenario();
-    scene.sends(C, &request("nick='carol'", &["messages", "system", "subject"]));
+    let mut scenario = scenario();
+    scenario.sends(C, &request("nick='carol'", &["messages", "system", "subject"]));
     let events =
         "<event node='urn:xmpp:mucsub:nodes:messages'/><event node='urn:xmpp:mucsub:nodes:subject'/>";
-    scene.assert_received(C, &[&format!("<iq to='{C}' from='{R}' type='result' id='q'><subscribe xmlns='{NS}' nick='carol'>{events}</subscribe></iq>")]);
-    scene.sends(B, &says("hi"));
-    scene.assert_received(A, &[&said(A, "bob", "hi")]);
-    scene.assert_received(
+    scenario.assert_received(C, &[&format!("<iq to='{C}' from='{R}' type='result' id='q'><subscribe xmlns='{NS}' nick='carol'>{events}</subscribe></iq>")]);
+    scenario.sends(B, &says("hi"));
+    scenario.assert_received(A, &[&said(A, "bob", "hi")]);
+    scenario.assert_received(
         B,
         &[&format!(
             "<message to='{BOB}' from='{R}' id='…'><event xmlns='http://jabber.org/protocol/pubsub#event'>\
@@ -91,11 +91,12 @@ fn subscriber_gets_and_sends_wrapped_messages() {
              <occupant-id …/><stanza-id xmlns='urn:xmpp:sid:0' by='{R}' id='…'/></message></item></items></event></message>"
         )],
     );
-    scene.clear();
-    scene.sends(A, &format!("<message to='{R}' type='groupchat'><subject>spells</subject></message>"));
-    scene.assert_received(C, &["…<items node='urn:xmpp:mucsub:nodes:subject'>…<subject>spells</subject>…"]);
-    scene.sends(A, &format!("<message to='{R}/bob' type='chat' id='p'><body>psst</body></message>"));
-    scene.assert_received(
+    scenario.clear();
+    scenario.sends(A, &format!("<message to='{R}' type='groupchat'><subject>spells</subject></message>"));
+    scenario
+        .assert_received(C, &["…<items node='urn:xmpp:mucsub:nodes:subject'>…<subject>spells</subject>…"]);
+    scenario.sends(A, &format!("<message to='{R}/bob' type='chat' id='p'><body>psst</body></message>"));
+    scenario.assert_received(
         B,
         &[&format!("<message to='{BOB}' from='{R}/ann' type='chat' id='p'><body>psst</body>…")],
     );
@@ -104,9 +105,9 @@ fn subscriber_gets_and_sends_wrapped_messages() {
 #[test]
 fn subscription_is_decided_like_an_entry() {
     let check = |config: &[(&str, &str)], attributes: &str, expected: &str| {
-        let mut scene = subscribed(Scenario::archiving(), config);
-        scene.sends(C, &request(attributes, &["messages"]));
-        scene.assert_received(C, &[&format!("<iq to='{C}' from='{R}' …{expected} …")]);
+        let mut scenario = subscribed(Scenario::archiving(), config);
+        scenario.sends(C, &request(attributes, &["messages"]));
+        scenario.assert_received(C, &[&format!("<iq to='{C}' from='{R}' …{expected} …")]);
     };
     check(&[], "", "<bad-request");
     check(&[], "nick='ann'", "<conflict");
@@ -116,15 +117,15 @@ fn subscription_is_decided_like_an_entry() {
     check(&[("roomsecret", "toad")], "nick='x'", "<not-authorized");
     check(&[("roomsecret", "toad")], "nick='x' password='toad'", "type='result'");
 
-    let mut scene = scenario();
-    scene.sends(C, &join("bob"));
-    scene.assert_received(C, &["…<conflict …"]);
-    scene.sends(A, &request("nick='far' jid='far@far.example'", &["messages"]));
-    scene.assert_received(A, &["…<not-allowed …Only accounts of this server…"]);
-    scene.hosts_mut().level = FormatLevel::V2;
-    scene.reconfigures();
-    scene.sends(C, &request("nick='x'", &["messages"]));
-    scene.assert_received(C, &["…<not-allowed …upgrade…"]);
+    let mut scenario = scenario();
+    scenario.sends(C, &join("bob"));
+    scenario.assert_received(C, &["…<conflict …"]);
+    scenario.sends(A, &request("nick='far' jid='far@far.example'", &["messages"]));
+    scenario.assert_received(A, &["…<not-allowed …Only accounts of this server…"]);
+    scenario.hosts_mut().level = FormatLevel::V2;
+    scenario.reconfigures();
+    scenario.sends(C, &request("nick='x'", &["messages"]));
+    scenario.assert_received(C, &["…<not-allowed …upgrade…"]);
 }
 
 #[test]
@@ -156,114 +157,114 @@ fn first_subscriber_creates_the_room_and_lists_it() {
 
 #[test]
 fn absent_subscriber_reads_on_without_a_copy() {
-    let mut scene = scenario();
-    scene.closes(B);
-    scene.advance_time(30);
-    let rows = scene.rows(BOB);
-    let all: Vec<_> = (0..250).map(|it| it.to_string()).collect();
-    speaks(&mut scene, &all.iter().map(String::as_str).collect::<Vec<_>>());
-    scene.advance_time(30);
+    let mut scenario = scenario();
+    scenario.closes(B);
+    scenario.advance_time(30);
+    let rows = scenario.rows(BOB);
+    let all: Vec<_> = (0..250).map(|number| number.to_string()).collect();
+    speaks(&mut scenario, &all.iter().map(String::as_str).collect::<Vec<_>>());
+    scenario.advance_time(30);
     assert_eq!(
-        (scene.rows(BOB), scene.timers_of(&scene.key_of(R))),
+        (scenario.rows(BOB), scenario.timers_of(&scenario.key_of(R))),
         (rows, 1),
         "only the room's expiry is timed"
     );
-    scene.restarts();
-    scene.connects(B);
-    scene.sends(B, "<presence/>");
-    scene.flushes(B, 250);
-    let got = texts(&mut scene, B);
-    assert_eq!(got, all.iter().map(|it| format!("[{it}]")).collect::<Vec<_>>().join(" "));
+    scenario.restarts();
+    scenario.connects(B);
+    scenario.sends(B, "<presence/>");
+    scenario.flushes(B, 250);
+    let got = texts(&mut scenario, B);
+    assert_eq!(got, all.iter().map(|number| format!("[{number}]")).collect::<Vec<_>>().join(" "));
 }
 
 #[test]
 fn position_moves_only_by_acknowledgement() {
-    let mut scene = scenario();
-    scene.closes(B);
-    logs_in(&mut scene, B);
-    let before = scene.take(B).len() as u32;
-    speaks(&mut scene, &["1", "2", "3"]);
-    scene.acks(B, before + 1);
-    scene.advance_time(10);
-    scene.restarts();
-    logs_in(&mut scene, LAPTOP);
-    assert_eq!(texts(&mut scene, LAPTOP), "[2] [3]");
+    let mut scenario = scenario();
+    scenario.closes(B);
+    logs_in(&mut scenario, B);
+    let before = scenario.take(B).len() as u32;
+    speaks(&mut scenario, &["1", "2", "3"]);
+    scenario.acks(B, before + 1);
+    scenario.advance_time(10);
+    scenario.restarts();
+    logs_in(&mut scenario, LAPTOP);
+    assert_eq!(texts(&mut scenario, LAPTOP), "[2] [3]");
 }
 
 #[test]
 fn takeover_and_resumption_repeat_nothing() {
-    let mut scene = scenario();
-    scene.closes(B);
-    logs_in(&mut scene, B);
-    let before = scene.take(B).len() as u32;
-    speaks(&mut scene, &["1", "2"]);
-    scene.acks(B, before + 1);
-    scene.reloads(BOB);
-    speaks(&mut scene, &["3"]);
-    assert_eq!(texts(&mut scene, B), "[1] [2] [3]");
-    scene.loses_connection(B);
-    speaks(&mut scene, &["4"]);
-    scene.resumes(B, before + 3);
-    assert_eq!(texts(&mut scene, B), "[4]");
+    let mut scenario = scenario();
+    scenario.closes(B);
+    logs_in(&mut scenario, B);
+    let before = scenario.take(B).len() as u32;
+    speaks(&mut scenario, &["1", "2"]);
+    scenario.acks(B, before + 1);
+    scenario.reloads(BOB);
+    speaks(&mut scenario, &["3"]);
+    assert_eq!(texts(&mut scenario, B), "[1] [2] [3]");
+    scenario.loses_connection(B);
+    speaks(&mut scenario, &["4"]);
+    scenario.resumes(B, before + 3);
+    assert_eq!(texts(&mut scenario, B), "[4]");
 }
 
 #[test]
 fn stream_ending_after_a_takeover_passes_nothing_on() {
-    let mut scene = scenario();
-    logs_in(&mut scene, LAPTOP);
-    speaks(&mut scene, &["1"]);
-    scene.sends(LAPTOP, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
-    scene.sends(
+    let mut scenario = scenario();
+    logs_in(&mut scenario, LAPTOP);
+    speaks(&mut scenario, &["1"]);
+    scenario.sends(LAPTOP, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
+    scenario.sends(
         B,
         &format!("<message to='{A}' type='chat'><body>2</body><no-store xmlns='urn:xmpp:hints'/></message>"),
     );
-    assert_eq!(texts(&mut scene, LAPTOP), "[1] 2");
-    scene.reloads(BOB);
-    scene.closes(LAPTOP);
-    assert_eq!(texts(&mut scene, B), "[1]");
+    assert_eq!(texts(&mut scenario, LAPTOP), "[1] 2");
+    scenario.reloads(BOB);
+    scenario.closes(LAPTOP);
+    assert_eq!(texts(&mut scenario, B), "[1]");
 }
 
 #[test]
 fn lost_notice_is_repeated_after_a_crash() {
-    let mut scene = scenario();
-    scene.sends(A, &request("nick='ann'", &["messages"]));
-    scene.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
-    scene.cut_off = Some((key(BOB), Vec::new()));
-    speaks(&mut scene, &["1"]);
-    scene.cut_off = None;
-    scene.room_dies(R);
-    scene.wakes_room(R);
-    scene.advance_time(1);
-    assert_eq!(texts(&mut scene, B), "[1]");
-    scene.advance_time(30);
-    assert_eq!(texts(&mut scene, B), "");
+    let mut scenario = scenario();
+    scenario.sends(A, &request("nick='ann'", &["messages"]));
+    scenario.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
+    scenario.cut_off = Some((key(BOB), Vec::new()));
+    speaks(&mut scenario, &["1"]);
+    scenario.cut_off = None;
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    scenario.advance_time(1);
+    assert_eq!(texts(&mut scenario, B), "[1]");
+    scenario.advance_time(30);
+    assert_eq!(texts(&mut scenario, B), "");
 }
 
 #[test]
 fn client_that_enters_changes_at_one_position() {
-    let mut scene = scenario();
-    scene.closes(B);
-    speaks(&mut scene, &["1"]);
-    scene.connects(B);
-    scene.sends(B, &join("bob").replace("muc'/>", "muc'><history maxstanzas='0'/></x>"));
-    logs_in(&mut scene, LAPTOP);
-    scene.take(LAPTOP);
-    speaks(&mut scene, &["2"]);
-    scene.sends(B, "<presence/>");
-    scene.sends(B, &format!("<presence to='{R}/bob' type='unavailable'/>"));
-    speaks(&mut scene, &["3"]);
-    assert_eq!([texts(&mut scene, B), texts(&mut scene, LAPTOP)], ["[1] 2 [3]", "[2] [3]"]);
+    let mut scenario = scenario();
+    scenario.closes(B);
+    speaks(&mut scenario, &["1"]);
+    scenario.connects(B);
+    scenario.sends(B, &join("bob").replace("muc'/>", "muc'><history maxstanzas='0'/></x>"));
+    logs_in(&mut scenario, LAPTOP);
+    scenario.take(LAPTOP);
+    speaks(&mut scenario, &["2"]);
+    scenario.sends(B, "<presence/>");
+    scenario.sends(B, &format!("<presence to='{R}/bob' type='unavailable'/>"));
+    speaks(&mut scenario, &["3"]);
+    assert_eq!([texts(&mut scenario, B), texts(&mut scenario, LAPTOP)], ["[1] 2 [3]", "[2] [3]"]);
 
-    scene.closes(B);
-    scene.closes(LAPTOP);
-    speaks(&mut scene, &["4"]);
-    scene.connects(B);
-    scene.sends(B, &join("bob").replace("muc'/>", "muc'><history maxstanzas='0'/></x>"));
-    speaks(&mut scene, &["5"]);
-    assert_eq!(texts(&mut scene, B), "[4] 5");
-    scene.closes(B);
-    logs_in(&mut scene, B);
-    assert_eq!(texts(&mut scene, B), "");
+    scenario.closes(B);
+    scenario.closes(LAPTOP);
+    speaks(&mut scenario, &["4"]);
+    scenario.connects(B);
+    scenario.sends(B, &join("bob").replace("muc'/>", "muc'><history maxstanzas='0'/></x>"));
+    speaks(&mut scenario, &["5"]);
+    assert_eq!(texts(&mut scenario, B), "[4] 5");
+    scenario.closes(B);
+    logs_in(&mut scenario, B);
+    assert_eq!(texts(&mut scenario, B), "");
 }
 
 #[test]
@@ -281,37 +282,43 @@ fn each_end_fixes_the_last_message() {
         scenario.assert_received(B, &["…type='error'…"]);
         scenario.advance_time(30);
         assert!(
-            !scenario.memory.rows().any(|it| format!("{it:?}").contains("subscription ")),
+            !scenario.memory.rows().any(|row| format!("{row:?}").contains("subscription ")),
             "a record is left"
         );
     };
     check(
         &[],
-        |it| administers(it, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>"),
+        |scenario| administers(scenario, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>"),
         "[before]",
     );
-    check(&[], |it| administers(it, A, "set", "<item affiliation='outcast' jid='b.example'/>"), "[before]");
-    check(&[], |it| configures(it, A, &[("membersonly", "1")]), "[before]");
     check(
         &[],
-        |it| it.sends(B, &format!("<iq type='set' id='u' to='{R}'><unsubscribe xmlns='{NS}'/></iq>")),
+        |scenario| administers(scenario, A, "set", "<item affiliation='outcast' jid='b.example'/>"),
         "[before]",
     );
-    let destroy = |it: &mut Scenario| {
+    check(&[], |scenario| configures(scenario, A, &[("membersonly", "1")]), "[before]");
+    check(
+        &[],
+        |scenario| {
+            scenario.sends(B, &format!("<iq type='set' id='u' to='{R}'><unsubscribe xmlns='{NS}'/></iq>"))
+        },
+        "[before]",
+    );
+    let destroy = |scenario: &mut Scenario| {
         let query = "<query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query>";
-        it.sends(A, &format!("<iq type='set' id='d' to='{R}'>{query}</iq>"));
+        scenario.sends(A, &format!("<iq type='set' id='d' to='{R}'>{query}</iq>"));
     };
     check(&[], destroy, "");
 }
 
 #[test]
 fn next_holder_of_a_name_inherits_no_subscription() {
-    let mut scene = scenario();
-    scene.commands(key(BOB), EntityCommand::RemoveAccount);
-    scene.come_online(&[B]);
-    speaks(&mut scene, &["1"]);
-    scene.sends(C, &join("bob"));
-    assert_eq!([texts(&mut scene, B), texts(&mut scene, C)], ["", "1"]);
+    let mut scenario = scenario();
+    scenario.commands(key(BOB), EntityCommand::RemoveAccount);
+    scenario.come_online(&[B]);
+    speaks(&mut scenario, &["1"]);
+    scenario.sends(C, &join("bob"));
+    assert_eq!([texts(&mut scenario, B), texts(&mut scenario, C)], ["", "1"]);
 }
 
 #[test]
@@ -343,22 +350,22 @@ fn room_subscribes_its_members() {
 
 #[test]
 fn unstored_events_reach_only_connected_clients() {
-    let mut scene = scenario();
-    scene
+    let mut scenario = scenario();
+    scenario
         .sends(B, &request("nick='bob'", &["messages", "presence", "subscribers", "config", "affiliations"]));
     let typing = format!(
         "<message to='{R}' type='groupchat'><composing xmlns='http://jabber.org/protocol/chatstates'/></message>"
     );
-    let happens = |scene: &mut Scenario| {
-        scene.clear();
-        scene.sends(A, &typing);
-        scene.sends(A, &format!("<presence to='{R}/ann'><show>away</show></presence>"));
-        scene.sends(C, &request("nick='carol'", &[]));
-        configures(scene, A, &[("whois", "anyone")]);
-        administers(scene, A, "set", "<item affiliation='member' jid='carol@a.example'/>");
+    let happens = |scenario: &mut Scenario| {
+        scenario.clear();
+        scenario.sends(A, &typing);
+        scenario.sends(A, &format!("<presence to='{R}/ann'><show>away</show></presence>"));
+        scenario.sends(C, &request("nick='carol'", &[]));
+        configures(scenario, A, &[("whois", "anyone")]);
+        administers(scenario, A, "set", "<item affiliation='member' jid='carol@a.example'/>");
     };
-    happens(&mut scene);
-    scene.assert_received(
+    happens(&mut scenario);
+    scenario.assert_received(
         B,
         &[
             "…nodes:messages'><item><message …<composing …",
@@ -368,38 +375,43 @@ fn unstored_events_reach_only_connected_clients() {
             "…nodes:affiliations'>…affiliation='member' jid='carol@a.example'…",
         ],
     );
-    scene.closes(B);
-    happens(&mut scene);
-    logs_in(&mut scene, B);
-    assert!(!scene.take(B).concat().contains("mucsub"));
+    scenario.closes(B);
+    happens(&mut scenario);
+    logs_in(&mut scenario, B);
+    assert!(!scenario.take(B).concat().contains("mucsub"));
 }
 
 #[test]
 fn list_of_chats_counts_in_the_room() {
-    let mut scene = scenario();
-    speaks(&mut scene, &["1", "2"]);
-    assert_eq!(chats(&mut scene), [format!("{R} 2 2")]);
-    scene.advance_time(1);
-    scene.sends(C, "<message to='bob@b.example' type='chat' id='c'><body>c</body></message>");
-    scene.advance_time(1);
-    speaks(&mut scene, &["3", "4"]);
-    let id = between(&scene.take(B).into_iter().find(|it| it.contains(">3<")).unwrap(), "<item id='", "'")
-        .to_owned();
-    assert_eq!(chats(&mut scene), [format!("{R} 4 4"), "carol@a.example c 1".to_owned()]);
-    scene.sends(B, &format!("<message to='{R}' type='groupchat' id='d'><displayed xmlns='urn:xmpp:chat-markers:0' id='{id}'/></message>"));
-    assert_eq!(chats(&mut scene)[0], format!("{R} 4 1"));
-    scene.sends(B, &says("mine"));
-    assert_eq!(chats(&mut scene)[0], format!("{R} mine 0"));
-    administers(&mut scene, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
-    assert_eq!(chats(&mut scene), ["carol@a.example c 1"]);
+    let mut scenario = scenario();
+    speaks(&mut scenario, &["1", "2"]);
+    assert_eq!(chats(&mut scenario), [format!("{R} 2 2")]);
+    scenario.advance_time(1);
+    scenario.sends(C, "<message to='bob@b.example' type='chat' id='c'><body>c</body></message>");
+    scenario.advance_time(1);
+    speaks(&mut scenario, &["3", "4"]);
+    let id = between(
+        &scenario.take(B).into_iter().find(|stanza| stanza.contains(">3<")).unwrap(),
+        "<item id='",
+        "'",
+    )
+    .to_owned();
+    assert_eq!(chats(&mut scenario), [format!("{R} 4 4"), "carol@a.example c 1".to_owned()]);
+    scenario.sends(B, &format!("<message to='{R}' type='groupchat' id='d'><displayed xmlns='urn:xmpp:chat-markers:0' id='{id}'/></message>"));
+    assert_eq!(chats(&mut scenario)[0], format!("{R} 4 1"));
+    scenario.sends(B, &says("mine"));
+    assert_eq!(chats(&mut scenario)[0], format!("{R} mine 0"));
+    administers(&mut scenario, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
+    assert_eq!(chats(&mut scenario), ["carol@a.example c 1"]);
 }
 
 #[test]
 fn webhook_names_absent_subscribers() {
-    let mut scene = scenario();
-    scene.has_webhooks(&[webhook("all", &[WebhookEventKind::RoomMessageOffline])]);
-    speaks(&mut scene, &["1"]);
-    scene.sends(B, &says("own"));
-    let absent: Vec<_> = scene.receives("all").iter().map(|it| it["data"]["absent"].to_string()).collect();
+    let mut scenario = scenario();
+    scenario.has_webhooks(&[webhook("all", &[WebhookEventKind::RoomMessageOffline])]);
+    speaks(&mut scenario, &["1"]);
+    scenario.sends(B, &says("own"));
+    let absent: Vec<_> =
+        scenario.receives("all").iter().map(|event| event["data"]["absent"].to_string()).collect();
     assert_eq!(absent, [r#"["bob@b.example"]"#]);
 }

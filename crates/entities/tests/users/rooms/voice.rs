@@ -17,7 +17,7 @@ fn asks(scenario: &mut Scenario, client: &str) {
     scenario.sends(client, &form(&[("muc#role", "participant")]));
 }
 
-/// Alice allows the request of this person, who had this nickname when he asked.
+/// Alice approves the voice request of this person, who had this nickname at the time of the request.
 fn approves(scenario: &mut Scenario, jid: &str, nick: &str) {
     let fields = [("muc#jid", jid), ("muc#roomnick", nick), ("muc#request_allow", "true")];
     scenario.sends(A, &form(&fields));
@@ -62,7 +62,7 @@ fn moderator_grants_and_revokes_voice() {
     );
 }
 
-/// R29: if no moderator is in the room, the next one who enters gets the request. So does an occupant who becomes a
+/// If no moderator is in the room, the next one who enters gets the request. So does an occupant who becomes a
 /// moderator.
 #[test]
 fn a_request_for_voice_waits_for_a_moderator() {
@@ -100,7 +100,7 @@ fn who_has_lost_voice_may_ask_again() {
     }
 }
 
-/// A nickname may belong to somebody else when the moderator answers.
+/// A nickname may belong to somebody else when the moderator responds.
 #[test]
 fn voice_goes_to_the_person_who_asked() {
     let mut scenario = room(MODERATED, &[(B, "bob"), (C, "carol")]);
@@ -110,7 +110,7 @@ fn voice_goes_to_the_person_who_asked() {
     scenario.clear();
     scenario.sends(A, &form(&[("muc#roomnick", "carol"), ("muc#request_allow", "true")]));
     scenario.assert_received(A, &["<message …type='error' id='v'>…<item-not-found …"]);
-    // The request also has an answer if the room was loaded again.
+    // The request can also be approved after the room was reloaded.
     scenario.room_dies(R);
     approves(&mut scenario, C, "carol");
     scenario.assert_received(C, &["<presence …/cat'>…role='participant' …"]);
@@ -130,7 +130,7 @@ fn an_old_request_takes_nothing_from_an_admin() {
     assert!(scenario.take(B).concat().contains("nick='bob' role='moderator'"));
 }
 
-/// 5.1: what a moderator has decided also counts at the next visit, and for a second device with another nickname.
+/// 5.1: a moderator's decision also applies at the next visit, and to a second device with another nickname.
 #[test]
 fn voice_lasts_for_later_visits() {
     let phone = "bob@b.example/phone";
@@ -158,7 +158,7 @@ fn voice_lasts_for_later_visits() {
         scenario.sends(C, &join("carol"));
         assert!(!speaks(&mut scenario, B) && speaks(&mut scenario, C), "restart: {is_restart}");
     }
-    // 5.1.3: an affiliation decides anew.
+    // 5.1.3: a change of affiliation resets the decision.
     leaves(&mut scenario, C, "carol");
     for affiliation in ["outcast", "none"] {
         let item = format!("<item jid='carol@a.example' affiliation='{affiliation}'/>");
@@ -166,7 +166,7 @@ fn voice_lasts_for_later_visits() {
     }
     scenario.sends(C, &join("carol"));
     assert!(!speaks(&mut scenario, C));
-    // A new account with the same name begins anew too.
+    // A new account with the same name does not inherit the decision either.
     administers(&mut scenario, A, "set", "<item nick='carol' role='participant'/>");
     scenario.command("carol@a.example", stentor_engine::EntityCommand::RemoveAccount);
     scenario.account("carol@a.example");

@@ -1,4 +1,4 @@
-//! Orders of operators.
+//! Admin commands of operators.
 
 use super::{Scenario, bare};
 use serde::de::DeserializeOwned;
@@ -12,7 +12,7 @@ impl Scenario {
         self.hosts.entity_of(&jid.to_jid()).unwrap_or(EntityKey::User(jid))
     }
 
-    /// The answer to an order. `None` if nothing exists at the address.
+    /// Sends an admin command, and returns its response. `None` if nothing exists at the address.
     pub(crate) fn admin_command<T: DeserializeOwned>(
         &mut self,
         jid: &str,
@@ -20,20 +20,20 @@ impl Scenario {
     ) -> Option<T> {
         self.dispatch(self.key_of(jid), EntityEvent::Command(RequestId(1), admin_command.to_command()));
         match self.replies.pop() {
-            Some(CommandReply::Response(answer)) => {
-                Some(parse_response(&answer).unwrap_or_else(|| panic!("{answer:?}")))
+            Some(CommandReply::Response(response)) => {
+                Some(parse_response(&response).unwrap_or_else(|| panic!("{response:?}")))
             }
             Some(CommandReply::NotFound) => None,
             other => panic!("{other:?}"),
         }
     }
 
-    /// The store's answers about an account, a host or a room.
+    /// Runs store queries for an account, a host or a room, and returns their results.
     pub(crate) fn read(&self, jid: &str, queries: &[StoreQuery]) -> Vec<QueryResult> {
         queries.iter().map(|query| self.memory.query(&self.key_of(jid), query)).collect()
     }
 
-    /// True if a ban of the sender would ask this account or room.
+    /// True if a ban of the sender would send a purge command to this account or room.
     pub(crate) fn is_probed_for(&self, jid: &str, sender: &str) -> bool {
         let key = self.key_of(jid);
         let sender = bare(sender);

@@ -26,7 +26,7 @@ impl Scenario {
         let writes = (1..=count).map(put).collect();
         let set = WriteSet { owner, epoch: Epoch(1), ticket: 1, writes, offer_role: None };
         assert!(self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] }).is_empty());
-        // Loads the room, and ends its wait for answers from these occupants.
+        // Loads the room, and ends its wait for responses from these occupants.
         self.run_isolated(room, |shell, now, out| shell.handle(now, EntityEvent::Timer(1), out));
     }
 
@@ -57,7 +57,7 @@ impl Scenario {
         let new = |out: &mut Vec<ShellOutput>| Shell::new(key.clone(), Epoch(1), &hosts, out);
         let shell = self.shells.entry(key.clone()).or_insert_with(|| new(&mut out));
         act(shell, self.now, &mut out);
-        let mut effect = Vec::new();
+        let mut stanzas = Vec::new();
         while !out.is_empty() {
             for output in std::mem::take(&mut out) {
                 match output {
@@ -74,25 +74,25 @@ impl Scenario {
                         shell.on_committed(ticket, &mut out);
                     }
                     ShellOutput::Send(OutgoingEffect::Event(_, EntityEvent::Relay(stanza))) => {
-                        effect.push(stanza)
+                        stanzas.push(stanza)
                     }
-                    ShellOutput::Send(OutgoingEffect::Broadcast(broadcast)) => effect.extend(broadcast),
+                    ShellOutput::Send(OutgoingEffect::Broadcast(broadcast)) => stanzas.extend(broadcast),
                     ShellOutput::Send(_) | ShellOutput::Timer(..) => {}
                 }
             }
         }
-        effect
+        stanzas
     }
 
-    /// A client enters a large room, and answers the ping after each portion of the list. Returns the portions and
+    /// A client enters a large room, and responds to the ping after each batch of the list. Returns the batches and
     /// the last stanzas. Other occupants get stanzas as well.
     pub(crate) fn enters_large_room(&mut self, room: &str, client: &str, join: &str) -> Vec<Vec<Stanza>> {
-        let is_its = |stanza: &Stanza| stanza.to().map(Jid::as_str) == Some(client);
+        let is_for_client = |stanza: &Stanza| stanza.to().map(Jid::as_str) == Some(client);
         let mut batches = vec![self.send_to_room(room, join)];
         loop {
             let last = batches.last_mut().expect("there is one");
             let ping = last.pop_if(|stanza| stanza.has_child("ping", "urn:xmpp:ping"));
-            let Some(ping) = ping.filter(is_its) else { return batches };
+            let Some(ping) = ping.filter(is_for_client) else { return batches };
             let id = ping.id().expect("an id").to_owned();
             batches.push(
                 self.send_to_room(

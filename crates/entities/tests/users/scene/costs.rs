@@ -9,7 +9,7 @@ use stentor_engine::{
 use stentor_entities::AnyEntity;
 use stentor_xmpp::Stanza;
 
-/// The least of five stanzas. Only the counts are for assertions.
+/// The minimum cost measured over five stanzas. Only the counts are meant for assertions.
 #[derive(Debug)]
 pub(crate) struct StanzaCost {
     pub(crate) effects: usize,
@@ -18,13 +18,15 @@ pub(crate) struct StanzaCost {
 }
 
 impl Scenario {
-    /// Stores so many subscribers of a node, as it would have spread them over its relays.
+    /// Stores `count` subscribers of a node, spread over its relays as the node would have done.
     pub(crate) fn fills_node(&mut self, node: &str, count: usize) {
         let owner = EntityKey::Node(super::bare(node));
         self.dies(&owner);
         let put = |number: usize| {
-            let relay =
-                (number / 1_000).checked_sub(1).map(|it| format!(r#","relay":{it}"#)).unwrap_or_default();
+            let relay = (number / 1_000)
+                .checked_sub(1)
+                .map(|relay| format!(r#","relay":{relay}"#))
+                .unwrap_or_default();
             StoreWrite::Put {
                 collection: Collection("subscribers"),
                 key: format!("person{number}@a.example").into(),

@@ -1,4 +1,4 @@
-//! The hosts of a scene.
+//! The hosts of a scenario.
 
 use super::START;
 use stentor_entities::{
@@ -49,9 +49,9 @@ impl super::Scenario {
     }
 
     /// Serves further hosts, for entities that are loaded later.
-    pub(crate) fn adds_hosts(&mut self, domain_table: impl Iterator<Item = String>) {
+    pub(crate) fn adds_hosts(&mut self, domains: impl Iterator<Item = String>) {
         let hosts = self.hosts.domains.configured().map(|served| served.host.clone());
-        let further = domain_table.map(|domain| VirtualHost::new(&domain, HostProfile::default()));
+        let further = domains.map(|domain| VirtualHost::new(&domain, HostProfile::default()));
         self.hosts_mut().domains = DomainTable::new(hosts.chain(further).collect());
     }
 

@@ -1,4 +1,4 @@
-//! Drops idle entities, which are loaded again when something comes for them.
+//! Drops idle entities, which are loaded again when they receive an event.
 
 use super::Scenario;
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey, RequestId};
@@ -21,7 +21,7 @@ impl Scenario {
         }
     }
 
-    /// Does what the runtime does each hour: the owners that the store lists as due remove their old messages. Returns
+    /// Runs the runtime's hourly expiry: the owners that the store lists as due remove their old messages. Returns
     /// their addresses.
     pub(crate) fn expires(&mut self) -> Vec<String> {
         let today = u32::try_from(self.now.unix / 86_400_000).unwrap();

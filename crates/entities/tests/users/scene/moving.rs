@@ -7,7 +7,7 @@ use stentor_engine::{
 };
 
 impl Scenario {
-    /// Like [`Scenario::online`], in a cluster.
+    /// Creates a scenario in a cluster, with these clients online as in [`Scenario::online`].
     pub(crate) fn clustered(clients: &[&str]) -> Self {
         let mut scenario = Self::new();
         std::sync::Arc::get_mut(&mut scenario.hosts).unwrap().is_clustered = true;
@@ -49,7 +49,7 @@ impl Scenario {
         self.peer_commands.clear();
     }
 
-    /// The entity of another server moves by plan. The stanzas that it passes on arrive behind those of `meanwhile`.
+    /// The entity of a remote server moves as planned. The stanzas that it passes on arrive after those of `meanwhile`.
     pub(crate) fn domain_moves(&mut self, domain: &str, meanwhile: impl FnOnce(&mut Self)) {
         let key = EntityKey::Domain(super::bare(domain));
         let mut outputs = Vec::new();
@@ -84,7 +84,7 @@ impl Scenario {
         );
     }
 
-    /// Like [`Scenario::hands_over`]. All sessions then attach at the new owner.
+    /// Hands the slot over with [`Scenario::hands_over`]. All sessions then attach at the new owner.
     pub(crate) fn hands_over_and_attaches(&mut self, jid: &str) {
         self.hands_over(jid);
         self.gathered(jid);
@@ -110,10 +110,10 @@ impl Scenario {
     /// The client's session is asked to attach, and does so.
     pub(crate) fn attaches(&mut self, client: &str) {
         let client = self.clients.get_mut(client).unwrap();
-        let told = client.handle(ToSession::Reattach).expect("it is attached");
+        let attach = client.handle(ToSession::Reattach).expect("it is attached");
         let key = client.key.clone();
         let session = client.session;
-        self.dispatch(key, EntityEvent::Session(session, told));
+        self.dispatch(key, EntityEvent::Session(session, attach));
     }
 
     /// The member that accepted the clients' connections dies.

@@ -1,4 +1,4 @@
-//! Other servers, all reached by one connection.
+//! Simulates remote servers, which all share one connection.
 
 use super::Scenario;
 use stentor_engine::{
@@ -14,7 +14,7 @@ impl Scenario {
         Self::federated_as(false, clients)
     }
 
-    /// The same, in a cluster or not.
+    /// Like [`Scenario::online`], with connections to other servers, and optionally in a cluster.
     pub(crate) fn federated_as(is_clustered: bool, clients: &[&str]) -> Self {
         let mut scenario = Self::new();
         scenario.hosts_mut().is_clustered = is_clustered;
@@ -34,14 +34,14 @@ impl Scenario {
         self.opens(domain, true)
     }
 
-    /// The same, if an entity has asked for one.
+    /// Completes the connection to this domain, if an entity has requested one.
     pub(crate) fn reaches_if_asked(&mut self, domain: &str) {
         if let [PeerCommand::Connect(..)] = *self.peer_commands {
             self.reaches(domain);
         }
     }
 
-    /// The same for a server that does not count stanzas (XEP-0198).
+    /// Completes the requested connection to a server that has no stream management (XEP-0198).
     pub(crate) fn reaches_unmanaged(&mut self, domain: &str) -> PeerConnectionId {
         self.opens(domain, false)
     }
@@ -97,12 +97,12 @@ impl Scenario {
         InboundQueue::new(self.serial)
     }
 
-    /// The stream brings a stanza, which is not passed on yet.
+    /// Queues a stanza on an inbound stream without dispatching it.
     pub(crate) fn brings(&self, inbound_queue: &mut InboundQueue, xml: &str) {
         inbound_queue.push(&self.hosts, Stanza::parse(xml).unwrap());
     }
 
-    /// Passes a stanza of a stream on, and returns the answer.
+    /// Dispatches a stanza of an inbound stream and returns the reply.
     pub(crate) fn dispatches(&mut self, dispatch: InboundDispatch) -> CommandReply {
         match dispatch {
             InboundDispatch::Deliver(key, delivery) => {
@@ -144,10 +144,12 @@ impl Scenario {
         sent.collect()
     }
 
-    /// The stanzas that were sent to other servers. These acknowledge them.
+    /// Takes and acknowledges the stanzas that were sent to other servers.
     pub(crate) fn sent_to_remote(&mut self) -> Vec<String> {
         let sent = self.sent_unacknowledged();
-        if let Some((domain, link, count)) = self.peer.as_mut().filter(|_| !sent.is_empty()) {
+        if !sent.is_empty()
+            && let Some((domain, link, count)) = self.peer.as_mut()
+        {
             *count += sent.len() as u64;
             let handled = EntityEvent::Peer(PeerEvent::Handled(*link, *count));
             let domain = domain.clone();
@@ -156,9 +158,9 @@ impl Scenario {
         sent
     }
 
-    /// The stanzas that were sent to other servers, which do not acknowledge them.
+    /// Takes the stanzas that were sent to other servers, without acknowledging them.
     pub(crate) fn sent_unacknowledged(&mut self) -> Vec<String> {
-        let sent = self.peer_commands.drain(..).filter_map(|order| match order {
+        let sent = self.peer_commands.drain(..).filter_map(|command| match command {
             PeerCommand::Send(_, stanza) => {
                 let mut bytes = Vec::new();
                 stanza.write_to(&mut bytes);

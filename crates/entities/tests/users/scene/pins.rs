@@ -1,8 +1,8 @@
-//! Compares what a scene does with the files in `tests/golden/`. `STENTOR_BLESS=1` writes them.
+//! Compares a scenario's output with the files in `tests/golden/`. `STENTOR_BLESS=1` writes them.
 //!
 //! - `formats.txt` has one example of each internal element and each record, with the test that makes it. Members of
 //!   the previous release read these bytes, so a change needs a format level.
-//! - `effects.txt` has a digest of the ordered effects of some scenes. `STENTOR_EFFECTS=FOLDER` writes them out, to
+//! - `effects.txt` has a digest of the ordered effects of some scenarios. `STENTOR_EFFECTS=FOLDER` writes them out, to
 //!   compare two commits.
 
 use sha2::{Digest, Sha256};
@@ -15,17 +15,17 @@ use stentor_engine::{
 };
 use stentor_xmpp::Stanza;
 
-/// The effects of one scene that count. Scenes with more only repeat themselves.
+/// The maximum number of effects recorded per scenario. Longer scenarios only repeat themselves.
 const EFFECTS_MAX: usize = 2_000;
 
-/// The scenes whose effects are pinned. Backends and phones see their order, and no answer to a client shows it.
+/// The scenarios whose effects are pinned. Backends and phones see their order, but no response to a client shows it.
 const PINNED: [&str; 4] = ["webhooks::", "listeners::push::", "listeners::sleeping::", "listeners::groups::"];
 
 static FORMATS: LazyLock<GoldenFile> = LazyLock::new(|| GoldenFile::read("formats.txt"));
 static EFFECTS: LazyLock<GoldenFile> = LazyLock::new(|| GoldenFile::read("effects.txt"));
 
 thread_local! {
-    /// The scenes that this thread's test has ended.
+    /// The number of scenarios that this thread's test has finished.
     static SCENARIOS: Cell<usize> = const { Cell::new(0) };
 }
 
@@ -40,7 +40,7 @@ impl GoldenFile {
         Self(path, Mutex::new(lines.map(|(name, value)| (name.into(), value.into())).collect()))
     }
 
-    /// Checks a value, if the file's line with this name `is_meant`.
+    /// Compares a value with the line of this name. Skips the check if `is_meant` rejects the stored value.
     fn check(&self, name: &str, value: String, is_meant: impl Fn(&str) -> bool) {
         let mut lines = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         let known = lines.get(name);
@@ -55,7 +55,7 @@ impl GoldenFile {
     }
 }
 
-/// What a scene has done so far.
+/// Records the effects and formats that a scenario produces.
 #[derive(Default)]
 pub(super) struct GoldenRecorder {
     effects: String,
@@ -73,7 +73,7 @@ impl GoldenRecorder {
         match output {
             // The token of a timer never leaves its entity.
             ShellOutput::Timer(after, _) => writeln!(self.effects, "{} timer {after}", key.jid()).unwrap(),
-            // The tie is the shell's doing, and no effect of the entity.
+            // `offer_role` is set by the shell, so it is not an effect of the entity.
             ShellOutput::Write(WriteSet { owner, epoch, ticket, writes, offer_role: _ }) => {
                 let fields =
                     format!("owner: {owner:?}, epoch: {epoch:?}, ticket: {ticket}, writes: {writes:?}");
@@ -103,8 +103,9 @@ impl GoldenRecorder {
     fn record_stanza(&mut self, stanza: &Stanza) {
         for child in stanza.children().filter(|child| child.namespace.starts_with("urn:stentor:")) {
             let element = stanza.element(child);
-            let names = element.root().attributes().map(|it| it.name);
-            let names: Vec<&str> = names.chain(element.children().take(1).map(|it| it.name())).collect();
+            let names = element.root().attributes().map(|attribute| attribute.name);
+            let names: Vec<&str> =
+                names.chain(element.children().take(1).map(|nested| nested.name())).collect();
             self.add(format!("{} {} {}", child.namespace, child.name, names.join(",")), &stanza.to_bytes());
         }
     }
@@ -115,12 +116,17 @@ impl GoldenRecorder {
         match write {
             StoreWrite::Put { collection, key, value, .. } => {
                 let is_single = ["state", "room", "account"].contains(&collection.0);
-                let name = key.split([' ', ':', '/']).next().filter(|_| is_single).unwrap_or_default();
+                let name = if is_single { key.split([' ', ':', '/']).next().unwrap_or_default() } else { "" };
                 self.add(format!("{owner} record {} {name}", collection.0), value);
             }
             StoreWrite::Append(entry) => {
                 let head = String::from_utf8_lossy(&entry.value);
-                let names = head.split('>').next().unwrap().split(' ').filter_map(|it| it.split_once('='));
+                let names = head
+                    .split('>')
+                    .next()
+                    .unwrap()
+                    .split(' ')
+                    .filter_map(|attribute| attribute.split_once('='));
                 let names: Vec<&str> = names.map(|(name, _)| name).collect();
                 self.add(format!("{owner} entry {}", names.join(",")), &entry.value);
             }

@@ -1,11 +1,11 @@
-//! Answers of the server.
+//! Builds the responses that tests expect from the server.
 
-/// The same as [`error`] as a pattern, with a text that has these words.
+/// A pattern for an [`error`] whose text contains these words.
 pub(crate) fn error_with_text(head: &str, kind: &str, condition: &str, words: &str) -> String {
     error(head, kind, condition).replace("</error>", &format!("<text …{words}…</text></error>"))
 }
 
-/// The error that answers a stanza, as the server writes it.
+/// The error response to a stanza, as the server serializes it.
 pub(crate) fn error(head: &str, kind: &str, condition: &str) -> String {
     let name = head.split_whitespace().next().unwrap_or_default().trim_start_matches('<');
     let code = if condition == "item-not-found" { " code='404'" } else { "" };

@@ -7,10 +7,10 @@ use stentor_engine::{
 };
 
 impl super::Scenario {
-    /// Stores a record that an earlier version wrote. `place` has the record's collection and key.
-    pub(crate) fn stores(&mut self, owner: &str, place: (&'static str, &str), value: &str) {
-        let collection = Collection(place.0);
-        let key = place.1.into();
+    /// Stores a record that an earlier version wrote. `location` has the record's collection and key.
+    pub(crate) fn stores(&mut self, owner: &str, location: (&'static str, &str), value: &str) {
+        let collection = Collection(location.0);
+        let key = location.1.into();
         self.writes(
             owner,
             vec![StoreWrite::Put {

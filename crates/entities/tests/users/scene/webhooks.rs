@@ -1,4 +1,4 @@
-//! Webhooks, and a receiver that takes their events as a member does.
+//! Webhooks, and a receiver that consumes their events as a cluster member does.
 
 use super::Scenario;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ impl Scenario {
         self.reconfigures();
     }
 
-    /// Takes all events that wait for a webhook, queue by queue.
+    /// Takes all pending events of a webhook, queue by queue.
     pub(crate) fn receives(&mut self, webhook: &str) -> Vec<Value> {
         let mut events = Vec::new();
         for queue in (0..QUEUE_COUNT).map(|number| queue_key(webhook, number).unwrap()) {
@@ -55,14 +55,14 @@ impl Scenario {
         QueueHead::from_rows(&self.rows_of(queue, &QueueHead::queries())).unwrap()
     }
 
-    /// The number of events that wait for a webhook, their bytes, and the number of dropped ones.
+    /// The number of pending events of a webhook, their size in bytes, and the number of dropped events.
     pub(crate) fn backlog(&self, webhook: &str) -> [u64; 3] {
         let heads = || (0..QUEUE_COUNT).map(|number| self.head(&queue_key(webhook, number).unwrap()));
         [QueueHead::event_count, QueueHead::bytes, QueueHead::dropped_count]
             .map(|stat| heads().map(|head| stat(&head)).sum())
     }
 
-    /// Sends a command to any entity. Returns its answer, if there is one already.
+    /// Sends a command to any entity. Returns its reply, if there is one already.
     pub(crate) fn command_entity(&mut self, key: EntityKey, command: EntityCommand) -> Option<CommandReply> {
         self.replies.clear();
         self.dispatch(key, EntityEvent::Command(RequestId(1), command));
@@ -72,19 +72,19 @@ impl Scenario {
     /// The process crashes. The next one loads only the entities that the store lists as having something to send.
     pub(crate) fn crashes(&mut self) {
         self.restarts();
-        for mark in self.memory.index_entries(
+        for entry in self.memory.index_entries(
             &OwnerList::InSlots(PreloadReason::Sending, Slot::all().collect()),
             None,
             usize::MAX,
         ) {
             self.command_entity(
-                EntityKey::from_parts(mark.owner.kind, &mark.owner.address).unwrap(),
+                EntityKey::from_parts(entry.owner.kind, &entry.owner.address).unwrap(),
                 EntityCommand::Flush,
             );
         }
     }
 
-    /// The queues lose what they have only in memory.
+    /// Drops the in-memory state of the webhook queues.
     pub(crate) fn queues_die(&mut self) {
         self.shells.retain(|key, _| !key.jid().as_str().starts_with("+webhook."));
     }

@@ -17,7 +17,7 @@ fn turn_server_has_a_temporary_password() {
         all.contains("<service type='stun' host='turn.a.example' port='3478' transport='udp'/>"),
         "{all}"
     );
-    // The scene starts at 1,700,000,000 seconds. The password is valid for one week.
+    // The scenario starts at 1,700,000,000 seconds. The password is valid for one week.
     let turn = "<service type='turn' host='turn.a.example' port='3478' transport='udp' username='1700604800:";
     assert!(all.contains(turn) && all.contains("expires='2023-11-21T22:13:20.000Z'"), "{all}");
     let only = ask(&mut scenario, "<services xmlns='urn:xmpp:extdisco:2' type='turn'/>");

@@ -15,7 +15,7 @@ fn operates(scenario: &mut Scenario, whom: &str, kind: IqType, payload: &Element
     let mut request = Stanza::iq(kind, "1");
     request.push(payload);
     match scenario.command(whom, EntityCommand::Request(request)) {
-        CommandReply::Response(answer) => answer,
+        CommandReply::Response(response) => response,
         other => panic!("{other:?}"),
     }
 }
@@ -115,7 +115,7 @@ fn person_removes_a_device() {
     let got = runs(&mut scenario, remove, &form("phone"));
     assert!(got.contains("status='completed'") && got.contains("<note type='info'>"), "{got}");
     assert!(scenario.take(OTHER).contains(&"end: not-authorized".to_owned()));
-    // The client that removes itself gets the answer before its stream ends.
+    // The client that removes itself gets the response before its stream ends.
     let got = runs(&mut scenario, remove, &form("/orchard"));
     assert!(got.contains("status='completed'") && got.ends_with("end: not-authorized"), "{got}");
 }
@@ -155,13 +155,13 @@ fn guest_of_a_user_may_have_an_account() {
     let claimed = claimed.payload().unwrap();
     assert_eq!(claimed.attribute("contact"), Some("romeo@a.example"));
     // An account can have only a limited number of open invitations.
-    let answers: Vec<String> = (0..20).map(|_| runs(&mut scenario, invite, "")).collect();
-    let refused = answers.iter().filter(|answer| answer.contains("<resource-constraint ")).count();
-    assert_eq!(refused, 1, "{answers:?}");
+    let responses: Vec<String> = (0..20).map(|_| runs(&mut scenario, invite, "")).collect();
+    let refused = responses.iter().filter(|response| response.contains("<resource-constraint ")).count();
+    assert_eq!(refused, 1, "{responses:?}");
     // Clients cannot send this request to the host themselves.
-    let order = "<invite xmlns='urn:stentor:invitations:1' token='mine' ends='9999999999999'/>";
+    let request = "<invite xmlns='urn:stentor:invitations:1' token='mine' ends='9999999999999'/>";
     for client in [ROMEO, JULIET] {
-        scenario.sends(client, &format!("<iq type='set' to='a.example' id='1'>{order}</iq>"));
+        scenario.sends(client, &format!("<iq type='set' to='a.example' id='1'>{request}</iq>"));
         let got = scenario.take(client).concat();
         assert!(got.contains("<service-unavailable "), "{got}");
     }
@@ -175,15 +175,15 @@ fn disabled_account_lets_nobody_in_and_keeps_its_mail() {
     let state = ElementBuilder::new("state", "urn:stentor:clients:1").build();
     operates(&mut scenario, "romeo@a.example", IqType::Set, &disable);
     assert!(scenario.take(ROMEO).contains(&"end: not-authorized".to_owned()));
-    for restarts in [false, true] {
-        if restarts {
-            scenario.restarts();
-        }
+    let assert_disabled = |scenario: &mut Scenario| {
         scenario.connects(ROMEO);
         scenario.assert_received(ROMEO, &["no resource: not-allowed"]);
-        let told = operates(&mut scenario, "romeo@a.example", IqType::Get, &state).payload().unwrap();
-        assert_eq!(told.attribute("reason"), Some("not paid"));
-    }
+        let response = operates(scenario, "romeo@a.example", IqType::Get, &state).payload().unwrap();
+        assert_eq!(response.attribute("reason"), Some("not paid"));
+    };
+    assert_disabled(&mut scenario);
+    scenario.restarts();
+    assert_disabled(&mut scenario);
     scenario.come_online(&[JULIET]);
     scenario.sends(JULIET, "<message to='romeo@a.example' type='chat' id='m'><body>Romeo?</body></message>");
     scenario.assert_received(JULIET, &[]);

@@ -1,4 +1,4 @@
-//! Answers of the server for itself and for accounts: XEP-0012, 0030, 0092, 0115, 0157, 0199, 0202.
+//! Responses of the server for itself and for accounts: XEP-0012, 0030, 0092, 0115, 0157, 0199, 0202.
 
 use crate::{Scenario, error};
 
@@ -28,16 +28,16 @@ fn check(scenario: &mut Scenario, to: &str, kind: &str, payload: &str, expected:
 const UNAVAILABLE: ExpectedIqResult = Err(("cancel", "service-unavailable"));
 const NOT_ALLOWED: ExpectedIqResult = Err(("cancel", "not-allowed"));
 
-/// All occupants of a room do this when somebody enters.
+/// All occupants of a room request the vCard of a user who joins.
 #[test]
 fn many_ask_at_once() {
     let mut scenario = Scenario::online(&[A, B]);
     scenario.sends(A, "<iq type='set' id='s'><vCard xmlns='vcard-temp'><FN>Alice</FN></vCard></iq>");
-    let ask =
+    let request =
         |id: usize| format!("<iq type='get' id='{id}' to='alice@a.example'><vCard xmlns='vcard-temp'/></iq>");
-    scenario.sends_together(B, &(0..300).map(ask).collect::<Vec<_>>());
+    scenario.sends_together(B, &(0..300).map(request).collect::<Vec<_>>());
     let got = scenario.take(B);
-    assert_eq!(got.iter().filter(|answer| answer.contains("<FN>Alice</FN>")).count(), 300);
+    assert_eq!(got.iter().filter(|response| response.contains("<FN>Alice</FN>")).count(), 300);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn server_answers_standard_requests() {
     }
 }
 
-/// XEP-0030 8: a stranger gets the same answer for an account as for a name without one.
+/// XEP-0030 8: a non-contact gets the same response whether or not the account exists.
 #[test]
 fn stranger_gets_no_items() {
     for account in ["alice@a.example", "nobody@a.example"] {
@@ -191,14 +191,14 @@ fn capabilities_node_has_the_servers_features() {
     assert_eq!(caps.attribute("hash"), Some("sha-1"));
     let node = format!("{}#{}", caps.attribute("node").unwrap(), caps.attribute("ver").unwrap());
     let mut scenario = Scenario::online(&[A]);
-    let mut ask = |node: &str| {
+    let mut request = |node: &str| {
         let query = format!("<query xmlns='http://jabber.org/protocol/disco#info'{node}/>");
         scenario.sends(A, &format!("<iq type='get' id='1' to='a.example'>{query}</iq>"));
         scenario.take(A).pop().unwrap()
     };
     let node = format!(" node='{node}'");
-    assert_eq!(ask(&node).replace(&node, ""), ask(""));
-    assert!(ask(&node).contains(&node));
+    assert_eq!(request(&node).replace(&node, ""), request(""));
+    assert!(request(&node).contains(&node));
 }
 
 /// XEP-0012 3: contacts who see an account's presence can ask how long it has been away, and with which status.
@@ -206,19 +206,19 @@ fn capabilities_node_has_the_servers_features() {
 fn last_activity() {
     let mut scenario = Scenario::online(&[A, B]);
     scenario.befriends("alice@a.example", "bob@b.example");
-    let ask = "<query xmlns='jabber:iq:last'/>";
-    check(&mut scenario, "bob@b.example", "get", ask, Ok("<query xmlns='jabber:iq:last' seconds='0'/>"));
+    let request = "<query xmlns='jabber:iq:last'/>";
+    check(&mut scenario, "bob@b.example", "get", request, Ok("<query xmlns='jabber:iq:last' seconds='0'/>"));
     scenario.sends(B, "<presence type='unavailable'><status>home</status></presence>");
     scenario.closes(B);
     scenario.clear();
     scenario.advance_time(903);
     let away = Ok("<query xmlns='jabber:iq:last' seconds='903'>home</query>");
-    check(&mut scenario, "bob@b.example", "get", ask, away);
+    check(&mut scenario, "bob@b.example", "get", request, away);
     scenario.restarts();
     scenario.come_online(&[A]);
     let away = Ok("<query xmlns='jabber:iq:last' seconds='904'>home</query>");
-    check(&mut scenario, "bob@b.example", "get", ask, away);
+    check(&mut scenario, "bob@b.example", "get", request, away);
     scenario.account("carol@b.example");
-    check(&mut scenario, "carol@b.example", "get", ask, UNAVAILABLE);
-    check(&mut scenario, "nobody@b.example", "get", ask, UNAVAILABLE);
+    check(&mut scenario, "carol@b.example", "get", request, UNAVAILABLE);
+    check(&mut scenario, "nobody@b.example", "get", request, UNAVAILABLE);
 }

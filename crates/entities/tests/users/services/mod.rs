@@ -1,4 +1,4 @@
-//! Requests that the server answers itself.
+//! Requests that the server handles itself.
 
 mod calls;
 mod commands;

@@ -7,7 +7,7 @@ use stentor_upload::{UploadSigningKey, UploadSlot};
 const CAROL: &str = "carol@memory.example/x";
 const ALICE: &str = "alice@a.example/x";
 
-/// The answer of the service to this client.
+/// Sends a request from this client and returns the service's response.
 fn ask(scenario: &mut Scenario, client: &str, to: &str, payload: &str) -> String {
     scenario.sends(client, &format!("<iq type='get' id='1' to='{to}'>{payload}</iq>"));
     scenario.take(client).pop().expect("an answer")
@@ -42,10 +42,10 @@ fn clients_discover_the_upload_service() {
 #[test]
 fn upload_slot_is_verified_by_its_key() {
     let mut scenario = Scenario::online(&[CAROL]);
-    let answer = ask(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
-    let url = answer.split("<get url='https://memory.example/upload/").nth(1).expect("an address");
+    let response = ask(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
+    let url = response.split("<get url='https://memory.example/upload/").nth(1).expect("an address");
     let name = url.strip_suffix("/a%20b.jpg'/></slot></iq>").expect("the file's name");
-    let put = answer.split("?slot=").nth(1).expect("a ticket");
+    let put = response.split("?slot=").nth(1).expect("a ticket");
     let ticket = put.split('\'').next().expect("its end");
     let slot = UploadSlot::verify(
         ticket,
@@ -63,8 +63,8 @@ fn upload_slot_is_verified_by_its_key() {
 fn invalid_upload_request_is_refused() {
     let mut scenario = Scenario::online(&[CAROL, ALICE]);
     let mut check = |client: &str, request: &str, expected: &str| {
-        let answer = ask(&mut scenario, client, "upload.memory.example", request);
-        assert!(answer.contains(expected), "{request}: {answer}");
+        let response = ask(&mut scenario, client, "upload.memory.example", request);
+        assert!(response.contains(expected), "{request}: {response}");
     };
     check(CAROL, &request("a.jpg", "1001"), "<max-file-size>1000</max-file-size>");
     check(CAROL, &request("a.jpg", "0"), "<bad-request");

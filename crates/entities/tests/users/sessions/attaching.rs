@@ -1,5 +1,5 @@
-//! Sessions survive the loss of their user. The store refuses a commit, the user is loaded again, and clients notice
-//! nothing.
+//! Sessions survive the loss of their user entity. The store rejects a commit, the entity is reloaded, and clients
+//! notice nothing.
 
 use crate::scene::{Scenario, key};
 use stentor_engine::{EntityEvent, FromSession};
@@ -71,7 +71,7 @@ fn missing_session_is_given_up_after_a_while() {
     scenario.clear();
     scenario.vanishes(A);
     scenario.reloads(ALICE);
-    // A contact that asks in the meantime waits for the answer.
+    // A contact that probes in the meantime has to wait for the response.
     scenario.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
     scenario.assert_received(B, &[]);
     scenario.advance_time(10);
@@ -142,7 +142,7 @@ fn delivered_entry_is_not_sent_again() {
     scenario.acks(A, 2);
     scenario.advance_time(10);
     assert_eq!(scenario.log(ALICE), Vec::<String>::new());
-    // The same holds for a stream that was resumed.
+    // A resumed stream does not get an acknowledged message again either.
     scenario.sends(B, &chat(ALICE, "3"));
     scenario.acks(A, 3);
     scenario.take(A);

@@ -1,4 +1,4 @@
-//! Messages that arrive while a client logs in, and logins at the same time.
+//! Messages that arrive while a client logs in, and concurrent logins.
 
 use crate::scene::key;
 use crate::{Scenario, error};
@@ -100,8 +100,7 @@ fn message_waits_until_the_client_sends_something() {
     assert_eq!(got(&mut scenario, ALICE), ["m", "n"]);
 }
 
-/// A message to the full address does not overtake stored messages. A client that never sends presence gets it all
-/// the same.
+/// A message to the full address does not overtake stored messages. A client that never sends presence still gets it.
 #[test]
 fn stored_messages_come_before_those_to_the_full_address() {
     for is_available in [true, false] {
@@ -176,15 +175,15 @@ fn repeated_refused_message_gets_one_error() {
     scenario.sends(ALICE, MESSAGE);
     assert_eq!(scenario.take(ALICE).len(), 1);
     scenario.loses_connection(ALICE);
-    for restarts in [false, true] {
-        if restarts {
-            scenario.restarts();
-        }
+    let retransmit = |scenario: &mut Scenario| {
         scenario.connects("alice@a.example/y");
         scenario.sends("alice@a.example/y", MESSAGE);
         scenario.assert_received("alice@a.example/y", &[]);
         scenario.closes("alice@a.example/y");
-    }
+    };
+    retransmit(&mut scenario);
+    scenario.restarts();
+    retransmit(&mut scenario);
     scenario.connects(ALICE);
     scenario.sends(ALICE, "<presence/>");
     let delayed = refusal(ALICE).replace("</message>", "<delay …");

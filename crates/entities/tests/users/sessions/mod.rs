@@ -1,4 +1,4 @@
-//! Clients log in, resume their streams, and survive the loss of their user.
+//! Clients log in, resume their streams, and survive the loss of their user entity.
 
 mod attaching;
 mod logging_in;

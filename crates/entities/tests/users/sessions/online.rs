@@ -1,4 +1,4 @@
-//! Clients that were available when their member died. Contacts are notified once that they have gone.
+//! Clients that were available when their cluster member died. Contacts get their unavailable presence once.
 
 use crate::scene::Scenario;
 
@@ -49,7 +49,7 @@ fn second_takeover_repeats_only_missed_notices() {
     scenario.assert_received(B, &[GONE]);
     dies(&mut scenario);
     scenario.assert_received(B, &[]);
-    // Simulates that the notice was lost: Bob's new user does not know of it.
+    // Simulates a lost notification: Bob's new user entity does not know of it.
     scenario.moves(BOB);
     scenario.attaches(B);
     scenario.gathered(BOB);
@@ -88,10 +88,10 @@ fn planned_move_repeats_no_unavailable() {
     }
     scenario.advance_time(5);
     for client in [A2, B] {
-        let told = scenario.take(client);
-        assert!(told.iter().all(|presence| !presence.contains("unavailable")), "{client}: {told:?}");
+        let received = scenario.take(client);
+        assert!(received.iter().all(|presence| !presence.contains("unavailable")), "{client}: {received:?}");
     }
-    // When Alice's user is lost now, the notice is repeated to contacts whose users do not know it.
+    // If Alice's entity is lost now, the notification is resent to contacts whose entities do not know of it.
     scenario.moves(ALICE);
     scenario.attaches(A2);
     scenario.gathered(ALICE);
@@ -110,7 +110,7 @@ fn departure_just_before_a_move_is_repeated() {
     scenario.closes(A);
     scenario.assert_received(B, &[GONE]);
     scenario.advance_time(2);
-    // A contact may have had no room for the notice. It then tells the next owner.
+    // A contact may have had no capacity for the notification. It then reports this to the next owner.
     for (user, client) in [(BOB, B), (ALICE, A2)] {
         scenario.hands_over(user);
         scenario.attaches(client);
@@ -119,38 +119,35 @@ fn departure_just_before_a_move_is_repeated() {
     scenario.assert_received(B, &[GONE]);
 }
 
-/// An owner may give the slot away before it has asked which notices its users missed.
+/// An owner may hand the slot over before it has requested the notifications that its users missed.
 #[test]
 fn missed_departure_is_requested_before_the_next_move() {
     let mut scenario = friends();
     scenario.closes(A);
-    // The notice was lost together with the owner.
+    // The notification was lost together with the owner.
     scenario.clear();
-    for is_given in [false, true] {
-        if is_given {
-            scenario.hands_over(BOB)
-        } else {
-            scenario.moves(BOB)
-        }
-        scenario.attaches(B);
-        scenario.gathered(BOB);
-    }
-    let told = scenario.take(B);
+    scenario.moves(BOB);
+    scenario.attaches(B);
+    scenario.gathered(BOB);
+    scenario.hands_over(BOB);
+    scenario.attaches(B);
+    scenario.gathered(BOB);
+    let received = scenario.take(B);
     let is_gone = |presence: &&String| presence.contains(" from='alice@a.example/x' type='unavailable'");
-    assert_eq!(told.iter().filter(is_gone).count(), 1, "{told:?}");
+    assert_eq!(received.iter().filter(is_gone).count(), 1, "{received:?}");
     scenario.advance_time(5);
-    let told = scenario.take(B);
-    assert!(told.iter().all(|presence| !presence.contains("unavailable")), "{told:?}");
+    let received = scenario.take(B);
+    assert!(received.iter().all(|presence| !presence.contains("unavailable")), "{received:?}");
 }
 
-/// An owner that gives a slot away tells contacts that it has not accepted notices that waited for the slot. If this
-/// owner is lost at once, that answer is lost too.
+/// An owner that hands a slot over reports to contacts that it has not accepted the notifications that were queued for
+/// the slot. If this owner dies immediately, that response is lost too.
 #[test]
 fn missed_departure_is_requested_if_the_giver_dies() {
     for lost_after in [None, Some(0), Some(20)] {
         let mut scenario = friends();
         scenario.closes(A);
-        // The notice waited for the slot. The answer that it was not accepted reached nobody.
+        // The notification was queued for the slot. The response that it was not accepted reached nobody.
         scenario.clear();
         scenario.hands_over(BOB);
         scenario.attaches(B);
@@ -163,10 +160,10 @@ fn missed_departure_is_requested_if_the_giver_dies() {
             scenario.previous_owner_dies(BOB);
         }
         scenario.advance_time(5);
-        let told = scenario.take(B);
+        let received = scenario.take(B);
         let is_gone = |presence: &&String| presence.contains(" from='alice@a.example/x' type='unavailable'");
         let expected = usize::from(lost_after.is_some());
-        assert_eq!(told.iter().filter(is_gone).count(), expected, "{lost_after:?}: {told:?}");
+        assert_eq!(received.iter().filter(is_gone).count(), expected, "{lost_after:?}: {received:?}");
     }
 }
 
@@ -197,7 +194,7 @@ fn late_session_learns_of_its_accounts_other_clients() {
     assert!(scenario.take(A).iter().any(|got| got.contains(&format!("from='{A2}'><show>away<"))));
 }
 
-/// The presence was on its way to the other client's session when the account's member died.
+/// The presence was in flight to the other client's session when the account's cluster member died.
 #[test]
 fn own_clients_learn_of_each_other_after_takeover() {
     let mut scenario = friends();
@@ -210,12 +207,12 @@ fn own_clients_learn_of_each_other_after_takeover() {
     assert!(scenario.take(A).iter().any(|got| got.contains(&format!("from='{A2}'><show>away<"))));
 }
 
-/// The same holds if a contact had no room for a notice.
+/// A notification that a contact rejected for lack of capacity is recovered even if the slot moves again.
 #[test]
 fn refused_notice_is_repeated_before_the_next_move() {
     let mut scenario = friends();
     scenario.closes(A);
-    // The notice reached the owner, but not the client.
+    // The notification reached the owner, but not the client.
     scenario.clear();
     let moves = |scenario: &mut Scenario| {
         scenario.hands_over(BOB);
@@ -227,13 +224,13 @@ fn refused_notice_is_repeated_before_the_next_move() {
     scenario.assert_received(B, &["<presence …from='alice@a.example/y'/>"]);
     scenario.sends(A2, &format!("<presence type='error' to='{BOB}'>{NO_ROOM}</presence>"));
     moves(&mut scenario);
-    let told = scenario.take(B);
+    let received = scenario.take(B);
     let is_gone = |presence: &String| presence.contains(" from='alice@a.example/x' type='unavailable'");
-    assert!(told.iter().any(is_gone), "{told:?}");
+    assert!(received.iter().any(is_gone), "{received:?}");
 }
 
 /// The limit on records applies to clients whose contacts have been notified. They do not displace a client whose
-/// contact may have missed the notice.
+/// contact may have missed the notification.
 #[test]
 fn known_departures_do_not_displace_a_missed_one() {
     let others: Vec<_> = (0..8).map(|number| format!("{ALICE}/z{number}")).collect();
@@ -251,7 +248,7 @@ fn known_departures_do_not_displace_a_missed_one() {
     scenario.gathered(ALICE);
     scenario.advance_time(5);
     scenario.assert_received(B, &[GONE, "<presence …from='alice@a.example/y'/>"]);
-    // Simulates that the notice was lost: Bob's new user does not know of it.
+    // Simulates a lost notification: Bob's new user entity does not know of it.
     scenario.hands_over(BOB);
     scenario.attaches(B);
     scenario.gathered(BOB);
@@ -259,13 +256,13 @@ fn known_departures_do_not_displace_a_missed_one() {
     scenario.assert_received(B, &["<presence …from='alice@a.example/y'/>"]);
     scenario.sends(B, &format!("<presence type='error' to='{A}'>{NO_ROOM}</presence>"));
     scenario.advance_time(5);
-    let told = scenario.take(B);
+    let received = scenario.take(B);
     let is_gone = |presence: &String| presence.contains(" from='alice@a.example/x' type='unavailable'");
-    assert!(told.iter().any(is_gone), "{told:?}");
+    assert!(received.iter().any(is_gone), "{received:?}");
 }
 
-/// The contact reports that it had no room. By then another owner has the slot, and its record says that all contacts
-/// were notified.
+/// The contact reports that it had no capacity. By then another owner has the slot, and its record says that all
+/// contacts were notified.
 #[test]
 fn next_owner_repeats_a_refused_notice() {
     let mut scenario = friends();
@@ -293,7 +290,7 @@ fn normal_logout_deletes_the_presence_record() {
     scenario.advance_time(121);
     scenario.sends(A2, "<presence type='unavailable'/>");
     scenario.advance_time(121);
-    // One record was added: the time since which he has been away.
+    // One record was added: the time since which the user has been offline.
     assert_eq!(scenario.rows(ALICE), rows - 2 + 1);
     scenario.clear();
     scenario.moves(ALICE);
@@ -359,7 +356,7 @@ fn missed_presence_of_contacts_is_requested() {
     scenario.attaches(A);
     scenario.gathered(ALICE);
     scenario.advance_time(5);
-    // The notice that Bob has gone went to the owner before, and comes again.
+    // Bob's unavailable presence was sent to the previous owner, and is sent again.
     let got = scenario.take(A);
     assert!(
         got.iter().any(|presence| presence.contains("'bob@b.example/x' type='unavailable'")
@@ -378,7 +375,7 @@ fn departure_after_a_takeover_is_reported_once() {
     scenario.assert_received(B, &[GONE]);
     scenario.advance_time(5);
     let here = "<presence …from='alice@a.example/y'/>";
-    // Each of them sends presence, because the other's user asked for it.
+    // Each of them sends presence, because the other's user entity requested it.
     scenario.assert_received(B, &[here]);
     scenario.assert_received(A2, &[GONE, "<presence …from='bob@b.example/x'/>"]);
 }
@@ -405,7 +402,7 @@ fn single_server_keeps_no_presence_records() {
     assert_eq!(alone.rows(ALICE) + 1, clustered.rows(ALICE));
 }
 
-/// RFC 6121 8.5.2.1.2, 8.5.3.1: only the repeats of the server itself are dropped.
+/// RFC 6121 8.5.2.1.2, 8.5.3.1: only duplicates that the server itself generates are dropped.
 #[test]
 fn every_unavailable_of_a_client_is_delivered() {
     let mut scenario = friends();

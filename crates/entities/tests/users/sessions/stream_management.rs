@@ -1,4 +1,4 @@
-//! XEP-0198, the part of the user: counts, resumption, stanzas that a client never acknowledged, and limits.
+//! XEP-0198 in the user entity: counts, resumption, stanzas that a client never acknowledged, and limits.
 
 use crate::Scenario;
 use stentor_engine::EntityCommand;
@@ -60,7 +60,7 @@ fn impossible_count_ends_the_stream() {
         scene.acks(A, h);
         scene.assert_received(A, &["end: undefined-condition"]);
     }
-    // A count that goes back.
+    // A count that decreases.
     let mut scene = scenario();
     for id in ["1", "2"] {
         scene.sends(B, &message("alice@a.example", id));
@@ -76,8 +76,8 @@ fn impossible_count_ends_the_stream() {
     scene.assert_received(A, &["not resumed, handled 0"]);
 }
 
-/// 5: the time for a resumption has run out. The messages go to other clients of the account, or wait for the next
-/// one.
+/// 5: the resumption timeout has passed. The messages are delivered to other clients of the account, or stored for the
+/// next one.
 #[test]
 fn messages_of_an_expired_stream_go_elsewhere() {
     for (to, has_other) in [
@@ -118,18 +118,19 @@ fn messages_of_an_expired_stream_go_elsewhere() {
 #[test]
 fn requests_that_nobody_took() {
     let mut scene = scenario();
-    let ask = |id: &str| format!("<iq type='get' id='{id}' to='{A}'><query xmlns='jabber:iq:version'/></iq>");
-    scene.sends(B, &ask("1"));
+    let request =
+        |id: &str| format!("<iq type='get' id='{id}' to='{A}'><query xmlns='jabber:iq:version'/></iq>");
+    scene.sends(B, &request("1"));
     scene.acks(A, 1);
     scene.loses_connection(A);
-    scene.sends(B, &ask("2"));
+    scene.sends(B, &request("2"));
     scene.advance_time(599);
     scene.assert_received(B, &[]);
     scene.advance_time(2);
     scene.assert_received(B, &["<iq …type='error' id='2'>…<service-unavailable …"]);
 }
 
-/// A message to a certain resource goes to no other while that resource is connected, even if it reads slowly.
+/// A message to a full address reaches no other resource while that one is connected, even if it reads slowly.
 #[test]
 fn named_messages_wait_for_their_resource() {
     let mut scene = scenario();
@@ -196,8 +197,8 @@ fn failed_resumption_reports_the_exact_count() {
     scene.assert_received(A, &["not resumed, handled unknown"]);
 }
 
-/// Messages that are kept wait in the log until the client acknowledges. Other stanzas cannot wait, so too many of
-/// them end the stream.
+/// Stored messages stay in the log until the client acknowledges. Other stanzas are not stored, so too many of them
+/// end the stream.
 #[test]
 fn too_many_unacknowledged_stanzas_end_the_stream() {
     for resume in [true, false] {
@@ -227,7 +228,7 @@ fn too_many_unacknowledged_stanzas_end_the_stream() {
         scenario.advance_time(10);
         assert_eq!(scenario.log("alice@a.example"), Vec::<String>::new());
     }
-    // The client is away.
+    // The client is disconnected.
     let limits = UserLimits { unacknowledged_bytes_max: 1_000, ..UserLimits::default() };
     let mut scenario = Scenario::with_limits(limits);
     scenario.come_online(&[A, B]);

@@ -1,5 +1,5 @@
-//! Streams that have ended or belong to another session, while their old session does not know it yet. Then the
-//! user's owner dies.
+//! The user's owner dies while an old session does not know yet that its stream has ended or belongs to another
+//! session.
 
 use crate::scene::{Scenario, key};
 use stentor_engine::EntityEvent;
@@ -52,8 +52,11 @@ fn stanzas_after_the_reported_count_are_dropped() {
     scenario.moves(ALICE);
     scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
     scenario.gathered(ALICE);
-    let told = scenario.take(B);
-    assert!(!told.iter().any(|told| told.contains("<body>2<")), "its client sends it again: {told:?}");
+    let received = scenario.take(B);
+    assert!(
+        !received.iter().any(|stanza| stanza.contains("<body>2<")),
+        "its client sends it again: {received:?}"
+    );
 }
 
 /// Nothing of the stream was on disk when its owner died, so the new owner does not know it. The same holds if the
@@ -76,8 +79,11 @@ fn stanzas_of_an_unknown_stream_are_dropped() {
             scenario.gathered(ALICE);
         }
         scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
-        let told = scenario.take(B);
-        assert!(!told.iter().any(|told| told.contains("<body>1<")), "its client sends it again: {told:?}");
+        let received = scenario.take(B);
+        assert!(
+            !received.iter().any(|stanza| stanza.contains("<body>1<")),
+            "its client sends it again: {received:?}"
+        );
         scenario.resumes(A, 0);
         scenario.assert_received(A, &["not resumed, handled unknown"]);
     }

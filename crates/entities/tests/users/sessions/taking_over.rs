@@ -141,11 +141,11 @@ fn stream_handed_over_twice_counts_once() {
         let (_, more) = scenario.would_attach(A);
         scenario.clear();
         scenario.moves(ALICE);
-        let mut told = [(session, less), (SessionKey { serial: 1_000, ..session }, more)];
+        let mut handovers = [(session, less), (SessionKey { serial: 1_000, ..session }, more)];
         if is_first {
-            told.reverse();
+            handovers.reverse();
         }
-        for (session, attach) in told {
+        for (session, attach) in handovers {
             let FromSession::Attach(stream) = &attach else { panic!("{attach:?}") };
             let lost = FromSession::Detached { attachment: stream.attachment, resumable: true };
             scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
@@ -153,13 +153,13 @@ fn stream_handed_over_twice_counts_once() {
         }
         scenario.gathered(ALICE);
         scenario.resumes(A, 0);
-        let told = scenario.take(A);
-        let messages: Vec<_> = told.iter().filter(|told| told.starts_with("<message")).collect();
-        assert_eq!(messages.len(), 2, "{told:?}");
-        assert!(told.first().is_some_and(|told| told.starts_with("resumed")), "{told:?}");
+        let received = scenario.take(A);
+        let messages: Vec<_> = received.iter().filter(|stanza| stanza.starts_with("<message")).collect();
+        assert_eq!(messages.len(), 2, "{received:?}");
+        assert!(received.first().is_some_and(|line| line.starts_with("resumed")), "{received:?}");
         scenario.advance_time(5);
-        let told = scenario.take(B);
-        assert!(told.iter().all(|presence| !presence.contains("unavailable")), "{told:?}");
+        let received = scenario.take(B);
+        assert!(received.iter().all(|presence| !presence.contains("unavailable")), "{received:?}");
     }
 }
 
@@ -189,7 +189,7 @@ fn delivered_message_stays_for_the_other_client() {
         scenario.gathered(ALICE);
         scenario.assert_received(A, &[]);
         scenario.assert_received(A2, &["<message …<body>1</body>…<delay …</message>"]);
-        // The message leaves the log when both clients have it.
+        // The message is deleted from the log when both clients have it.
         scenario.acks(A2, 1);
         scenario.advance_time(10);
         assert_eq!(scenario.log(ALICE), Vec::<String>::new());
@@ -232,7 +232,7 @@ fn acknowledged_message_is_not_sent_again() {
     }
 }
 
-/// The user had ended the older session, but was lost before the message left.
+/// The user entity had ended the older session, but was lost before it sent the message that says so.
 #[test]
 fn contacts_do_not_notice_a_replaced_session() {
     let mut scenario = friends();
@@ -262,8 +262,8 @@ fn unknown_session_attaches_when_it_sends() {
     scenario.requests_ack(A);
     let got: Vec<_> = scenario.take(B).into_iter().filter(|stanza| stanza.starts_with("<message")).collect();
     assert_eq!(got.len(), 1, "{got:?}");
-    // The session attached late. Contacts may have been told that it had gone. So its presence is sent again, and the
-    // client sees it too.
+    // The session attached late, so contacts may have received its unavailable presence. Its presence is sent again,
+    // and the client sees it too.
     scenario.assert_received(A, &["<presence …from='alice@a.example/x'/>", "handled 3"]);
     scenario.sends(B, &chat(ALICE, "2"));
     scenario.assert_received(A, &["…<body>2<…"]);

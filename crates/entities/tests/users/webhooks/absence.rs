@@ -128,12 +128,12 @@ fn unacknowledged_messages_have_events_once_in_order() {
     ];
     for (way, vanish) in ways {
         let mut scene = scenario();
-        // The store knows that the account has nothing to send, so no start would load it.
+        // The store lists the account as having nothing to send, so a restart would not load it.
         scene.sends(JULIET, &chat(ROMEOS, "old"));
         has_events(&mut scene, &["old"]);
         scene.advance_time(60);
         comes_managed(&mut scene, ROMEO);
-        // More than are read at once.
+        // More messages than fit into one page of the log.
         for id in 0..=120 {
             scene.sends(JULIET, &chat(ROMEOS, id));
         }

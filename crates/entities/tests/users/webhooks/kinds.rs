@@ -31,13 +31,13 @@ fn each_account_has_one_event_for_a_message() {
     );
     scenario.sends(JULIET, &chat("juliet@a.example", 2));
     let events = scenario.receives(HOOK);
-    let told = |event: &Value| {
+    let describe = |event: &Value| {
         format!("{} {} {}", event["type"], event["data"]["account"], event["data"]["message_id"])
     };
-    let mut told: Vec<_> = events.iter().map(|event| told(event).replace('"', "")).collect();
-    told.sort();
+    let mut summaries: Vec<_> = events.iter().map(|event| describe(event).replace('"', "")).collect();
+    summaries.sort();
     assert_eq!(
-        told,
+        summaries,
         [
             "message.received romeo@b.example 1",
             "message.sent juliet@a.example 1",
@@ -201,7 +201,7 @@ fn client_cannot_forge_an_event() {
     assert_eq!(scenario.backlog(HOOK), [0; 3]);
 }
 
-/// The write sets of a conversation with an online and an offline user, and all that it leaves in the store.
+/// Runs a conversation with an online and an offline user. Returns the number of write sets and all stored rows.
 fn cost(prepare: impl FnOnce(&mut Scenario)) -> (u64, String) {
     let mut scenario = webhook_scenario(&[]);
     scenario.account("nurse@b.example");
@@ -220,7 +220,7 @@ fn cost(prepare: impl FnOnce(&mut Scenario)) -> (u64, String) {
 #[test]
 fn message_without_webhook_costs_the_same() {
     let without = cost(|_| {});
-    // Two for each message, and some that settle several messages together. It was 414 before webhooks too.
+    // Two write sets per message, and some that settle several messages together. It was 414 before webhooks too.
     assert_eq!(without.0, 2 * 200 + 14);
     let elsewhere =
         Webhook { domains: ["memory.example".to_owned()].into(), ..webhook("elsewhere", &all_kinds()) };
@@ -232,7 +232,7 @@ fn message_without_webhook_costs_the_same() {
         scenario.has_webhooks(&[webhook(HOOK, &all_kinds())]);
     };
     assert!(cost(unfinished_upgrade) == without, "the format level 1");
-    // One more for each event, at its queue. The others settle them, and note that Romeo has watched entries.
+    // One more write set per event, at its queue. The rest settle the events and record that Romeo has watched entries.
     let with =
         cost(|scenario| scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::MessageOffline])])).0;
     assert!((without.0 + 100..without.0 + 220).contains(&with), "{with}");

@@ -1,4 +1,4 @@
-//! Events for webhooks: which changes make one, and how they wait for their receiver.
+//! Webhook events: which changes cause one, and how they are queued for their receiver.
 
 mod absence;
 mod kinds;

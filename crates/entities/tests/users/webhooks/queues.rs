@@ -1,4 +1,4 @@
-//! The way of events from their source into a queue, and the limits of both.
+//! The delivery of events from their source to a queue, and the limits of both.
 
 use super::*;
 use stentor_engine::CommandReply;

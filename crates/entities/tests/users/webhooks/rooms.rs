@@ -136,7 +136,7 @@ fn occupant_lost_in_a_crash_counts_as_absent() {
     // His account makes one event, and the room the other.
     let ids = each(&events, "/data/message_id");
     assert!(
-        ["while the room has him", "after that"].iter().all(|id| ids.iter().any(|it| it == id)),
+        ["while the room has him", "after that"].iter().all(|id| ids.iter().any(|event_id| event_id == id)),
         "{ids:?}"
     );
     assert_eq!(each(&events, "/data/absent/0"), [ROMEOS; 2]);

@@ -1,9 +1,9 @@
 //! XEP-0410, version 1.1.0: clients that have left a room of another server, but may still be in it.
 //!
-//! Presence is not stored. So a member that dies can lose the `unavailable`, and when the domain's entity moves, a repeat
-//! of the request to enter can follow it. The occupant would stay as a ghost. The account therefore watches the room's
-//! answers for a while, and repeats the `unavailable` unless the last answer says that the client is out.
-//! A record names the leavings without such an answer, so that the account's next owner goes on with them.
+//! Presence is not stored. So a member that dies can lose the `unavailable`, and when the domain's entity moves, a
+//! retransmitted join request can follow it. The occupant would stay as a ghost. The account therefore watches the
+//! room's responses for a while, and resends the `unavailable` unless the last response says that the client is out.
+//! A record lists the leaves without such a response, so that the account's next owner continues with them.
 
 use super::{JOINING_PROPERTY_PREFIX, RECONNECT_PING_DELAY, REMOTE_OCCUPANTS_MAX, RemoteOccupants};
 use crate::stanza::xep_0045_status::codes;
@@ -16,28 +16,28 @@ use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, StanzaKind, ns};
 
-/// Milliseconds from the leaving to each check.
+/// Milliseconds from the leave to each check.
 const CHECK_DELAYS: [u64; 4] = [10_000, 30_000, 60_000, 120_000];
 /// The name of the [`StoredPendingLeaves`] record.
 pub(super) const RECORD: &str = "leaving";
 
-/// The leavings that no room has confirmed: each client, and its address in the room.
+/// The leaves that no room has confirmed: each client, and its address in the room.
 #[derive(Debug, Serialize, Deserialize)]
 struct StoredPendingLeaves {
     v: u8,
     seats: Vec<(String, String)>,
 }
 
-/// A seat that its client has left.
+/// A client's leave from a remote room, which is still being checked.
 #[derive(Debug)]
 pub(super) struct PendingLeave {
     client: FullJid,
     address: FullJid,
-    /// When the checks began, on the monotonic clock. `None` for a stored leaving, until all sessions have attached.
+    /// When the checks began, on the monotonic clock. `None` for a stored leave, until all sessions have attached.
     at: Option<u64>,
     /// The number of checks that are done.
     checks: usize,
-    /// True if the room's last answer says that the client is out.
+    /// True if the room's last response says that the client is out.
     is_confirmed: bool,
 }
 
@@ -58,20 +58,21 @@ impl PendingLeave {
 }
 
 impl RemoteOccupants {
-    /// Begins the checks of a leaving, unless there are too many.
+    /// Begins the checks of a leave, unless there are too many.
     pub(super) fn watch_leaving(&mut self, now: Option<Now>, client: FullJid, address: FullJid) {
-        self.pending_leaves.retain(|it| !it.matches(client.as_str(), address.as_str()));
+        self.pending_leaves.retain(|leave| !leave.matches(client.as_str(), address.as_str()));
         if self.pending_leaves.len() < REMOTE_OCCUPANTS_MAX {
             let at = now.map(|now| now.monotonic);
             self.pending_leaves.push(PendingLeave { client, address, at, checks: 0, is_confirmed: false });
         }
     }
 
-    /// Restores the stored leavings.
+    /// Restores the stored leaves.
     pub(super) fn recover_leaving(&mut self, record: &[u8]) {
         self.has_record = true;
-        for (client, address) in
-            stored::decode::<StoredPendingLeaves>(record).into_iter().flat_map(|it| it.seats)
+        for (client, address) in stored::decode::<StoredPendingLeaves>(record)
+            .into_iter()
+            .flat_map(|stored_leaves| stored_leaves.seats)
         {
             if let (Ok(client), Ok(address)) = (FullJid::parse(&client), FullJid::parse(&address)) {
                 self.watch_leaving(None, client, address);
@@ -79,17 +80,15 @@ impl RemoteOccupants {
         }
     }
 
-    /// The room itself has ended this stay, so there is no leaving to repeat.
+    /// Ends the checks of a leave. The room itself has ended this occupant session, so there is nothing to resend.
     pub(super) fn end_checks(&mut self, client: &str, address: &str) {
-        let pending_leaves =
-            self.pending_leaves.iter_mut().filter(|pending_leaves| pending_leaves.matches(client, address));
-        for pending_leaves in pending_leaves {
-            pending_leaves.checks = CHECK_DELAYS.len();
+        for leave in self.pending_leaves.iter_mut().filter(|leave| leave.matches(client, address)) {
+            leave.checks = CHECK_DELAYS.len();
         }
     }
 }
 
-/// True if an `unavailable` of a room gives no reason, so it answers the client's own (XEP-0045 7.14).
+/// True if an `unavailable` of a room gives no reason, so it echoes the client's own (XEP-0045 7.14).
 fn is_echo(presence: &Stanza) -> bool {
     presence.presence_type() == PresenceType::Unavailable
         && !codes(presence).iter().any(|code| (300..400).contains(code))
@@ -97,12 +96,11 @@ fn is_echo(presence: &Stanza) -> bool {
 }
 
 impl User {
-    /// All sessions have attached, so the checks of stored leavings can tell who has entered again.
+    /// All sessions have attached, so the checks of stored leaves can determine which clients have rejoined.
     pub(crate) fn resume_leaving(&mut self, now: Now, effects: &mut Effects) {
-        if self.rooms.remote_occupants.pending_leaves.iter().any(|pending_leaves| pending_leaves.at.is_none())
-        {
-            for pending_leaves in self.rooms.remote_occupants.pending_leaves.iter_mut() {
-                pending_leaves.at = pending_leaves.at.or(Some(now.monotonic));
+        if self.rooms.remote_occupants.pending_leaves.iter().any(|leave| leave.at.is_none()) {
+            for leave in self.rooms.remote_occupants.pending_leaves.iter_mut() {
+                leave.at = leave.at.or(Some(now.monotonic));
             }
             self.schedule_self_pings(now, effects);
         }
@@ -128,7 +126,7 @@ impl User {
         }
     }
 
-    /// Stores the leavings that are not confirmed.
+    /// Stores the leaves that are not confirmed.
     pub(super) fn record_leaving(&mut self, effects: &mut Effects) {
         if self.rooms.remote_occupants.pending_leaves.len() >= REMOTE_OCCUPANTS_MAX {
             effects.limit_reached(format!(
@@ -140,16 +138,15 @@ impl User {
             .remote_occupants
             .pending_leaves
             .iter()
-            .filter(|pending_leaves| pending_leaves.has_checks() && !pending_leaves.is_confirmed);
-        let remote_occupants: Vec<_> = open
-            .map(|pending_leaves| (pending_leaves.client.to_string(), pending_leaves.address.to_string()))
-            .collect();
-        if !remote_occupants.is_empty() && self.account.is_some() {
+            .filter(|leave| leave.has_checks() && !leave.is_confirmed);
+        let unconfirmed: Vec<_> =
+            open.map(|leave| (leave.client.to_string(), leave.address.to_string())).collect();
+        if !unconfirmed.is_empty() && self.account.is_some() {
             self.rooms.remote_occupants.has_record = true;
             effects.put(
                 STATE,
                 RECORD,
-                serde_json::json!(StoredPendingLeaves { v: 1, seats: remote_occupants }).to_string(),
+                serde_json::json!(StoredPendingLeaves { v: 1, seats: unconfirmed }).to_string(),
             );
         } else if self.rooms.remote_occupants.has_record {
             self.rooms.remote_occupants.has_record = false;
@@ -165,14 +162,14 @@ impl User {
         if let Some((address, client)) = stanza.from().zip(stanza.to()) {
             let is_confirmed = stanza.presence_type() != PresenceType::Available;
             let pending_leaves = self.rooms.remote_occupants.pending_leaves.iter_mut();
-            for it in pending_leaves.filter(|it| it.matches(client.as_str(), address.as_str())) {
-                it.is_confirmed = is_confirmed;
+            for leave in pending_leaves.filter(|leave| leave.matches(client.as_str(), address.as_str())) {
+                leave.is_confirmed = is_confirmed;
             }
         }
     }
 
-    /// Handles the late answer to a leaving, for a client that has asked to enter again. A presence of the old stay may
-    /// have passed for the answer to that request. So the client counts as entering once more.
+    /// Handles the late response to a leave, for a client that has asked to join again. A presence of the old occupant
+    /// session may have been taken for the response to that request. So the client counts as joining once more.
     pub(super) fn on_leave_echo(
         &mut self,
         now: Now,
@@ -181,21 +178,30 @@ impl User {
         effects: &mut Effects,
     ) {
         let RemoteOccupants { occupants, pending_leaves, .. } = &mut *self.rooms.remote_occupants;
-        let Some(seat) = occupants.get_mut(occupant_index).filter(|_| is_echo(presence)) else { return };
-        let has_left =
-            |it: &PendingLeave| it.has_checks() && it.matches(seat.client.as_str(), seat.address.as_str());
-        let resource = self.resources.iter_mut().find(|it| it.jid == seat.client && !seat.is_joining(it));
-        if let Some(resource) = resource.filter(|_| pending_leaves.iter().any(has_left)) {
-            resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", seat.address), Some(""));
+        if !is_echo(presence) {
+            return;
+        }
+        let Some(occupant) = occupants.get_mut(occupant_index) else { return };
+        let has_left = |leave: &PendingLeave| {
+            leave.has_checks() && leave.matches(occupant.client.as_str(), occupant.address.as_str())
+        };
+        let resource = self
+            .resources
+            .iter_mut()
+            .find(|resource| resource.jid == occupant.client && !occupant.is_joining(resource));
+        if let Some(resource) = resource
+            && pending_leaves.iter().any(has_left)
+        {
+            resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", occupant.address), Some(""));
             resource.send_snapshot(effects);
-            seat.next_ping = now.monotonic + RECONNECT_PING_DELAY;
+            occupant.next_ping = now.monotonic + RECONNECT_PING_DELAY;
             self.schedule_self_pings(now, effects);
         }
     }
 
     /// Does the checks that are due. A client that has entered the room again is left alone.
     pub(super) fn retry_leaves(&mut self, now: Now, effects: &mut Effects) {
-        let mut repeats = Vec::new();
+        let mut retries = Vec::new();
         let mut has_checked = false;
         let is_due =
             |pending_leave: &&mut PendingLeave| pending_leave.due().is_some_and(|due| due <= now.monotonic);
@@ -204,13 +210,13 @@ impl User {
             has_checked = true;
             let resource = self.resources.iter().filter(|resource| resource.jid == pending_leave.client);
             let mut directed =
-                resource.flat_map(|it| it.directed.iter().flat_map(|directed| directed.iter()));
+                resource.flat_map(|resource| resource.directed.iter().flat_map(|directed| directed.iter()));
             if !pending_leave.is_confirmed && !directed.any(|to| to.bare() == pending_leave.address.bare()) {
                 let presence = bare_presence(PresenceType::Unavailable, pending_leave.client.to_jid());
-                repeats.push(presence.with_to(&pending_leave.address));
+                retries.push(presence.with_to(&pending_leave.address));
             }
         }
-        for presence in repeats {
+        for presence in retries {
             self.route(presence, effects);
         }
         if has_checked {
@@ -221,7 +227,7 @@ impl User {
         }
     }
 
-    /// Forgets the seats whose checks are done. Call it only if no message of the account is under way.
+    /// Forgets the leaves whose checks are done. Call it only if no message of the account is in flight.
     pub(super) fn prune_leaves(&mut self) {
         if !self.rooms.remote_occupants.pending_leaves.is_empty() {
             self.rooms.remote_occupants.pending_leaves.retain(PendingLeave::has_checks);

@@ -21,7 +21,7 @@ pub(super) struct RemoteOccupant {
     pub(super) is_joined: bool,
     /// When the last stanza came from the room, in milliseconds since 1970 UTC.
     pub(super) last_received: u64,
-    /// When the room is asked next, on the monotonic clock.
+    /// When the room is pinged next, on the monotonic clock.
     pub(super) next_ping: u64,
     /// The nicknames of the other occupants that the client was shown.
     pub(super) others: BTreeSet<Box<str>>,
@@ -30,24 +30,24 @@ pub(super) struct RemoteOccupant {
 }
 
 impl RemoteOccupant {
-    /// True if this resource is the client, and waits for the answer to its request to enter.
+    /// True if this resource is the client, and waits for the response to its join request.
     pub(super) fn is_joining(&self, resource: &Resource) -> bool {
         resource.jid == self.client
             && resource.properties.get(&format!("{JOINING_PROPERTY_PREFIX}{}", self.address)).is_some()
     }
 }
 
-/// The seats of an account.
+/// The account's clients in remote rooms.
 #[derive(Debug, Default)]
 pub(crate) struct RemoteOccupants {
     pub(super) occupants: Vec<RemoteOccupant>,
-    /// When the timer runs out, on the monotonic clock.
+    /// When the timer fires, on the monotonic clock.
     pub(super) due: Option<u64>,
-    /// The seats that clients have left lately, or while messages of the account were under way.
+    /// The leaves that happened recently, or while messages of the account were in flight.
     pub(super) pending_leaves: Vec<PendingLeave>,
-    /// True if the store has a record of some of them.
+    /// True if the store has a record of pending leaves.
     pub(super) has_record: bool,
-    /// True if the account was told that it has reached [`NICKS_MAX`].
+    /// True if the account was notified that it has reached [`NICKS_MAX`].
     is_nick_limit_reported: bool,
 }
 
@@ -73,7 +73,8 @@ impl RemoteOccupants {
         let next_ping = now.monotonic + if is_joined { RECONNECT_PING_DELAY } else { SELF_PING_INTERVAL };
         let client = client.clone();
         let address = address.clone();
-        let (others, unseen) = Default::default();
+        let others = BTreeSet::new();
+        let unseen = BTreeSet::new();
         self.occupants.push(RemoteOccupant {
             client,
             address,
@@ -96,25 +97,31 @@ impl RemoteOccupants {
     ) -> Option<String> {
         let nick = from.resource()?;
         let has_room = self.occupants.iter().map(|occupant| occupant.others.len()).sum::<usize>() < NICKS_MAX;
-        let is_of = |occupant: &&mut RemoteOccupant| {
+        let is_match = |occupant: &&mut RemoteOccupant| {
             occupant.client == *client && occupant.address.bare() == from.bare()
         };
         for occupant in
-            self.occupants.iter_mut().filter(is_of).filter(|occupant| occupant.address.resource() != nick)
+            self.occupants.iter_mut().filter(is_match).filter(|occupant| occupant.address.resource() != nick)
         {
             match presence {
-                PresenceType::Available if has_room => drop(occupant.others.insert(nick.into())),
-                PresenceType::Unavailable => drop(occupant.others.remove(nick)),
+                PresenceType::Available if has_room => {
+                    occupant.others.insert(nick.into());
+                }
+                PresenceType::Unavailable => {
+                    occupant.others.remove(nick);
+                }
                 _ => {}
             }
             occupant.unseen.remove(nick);
         }
-        (!has_room && !std::mem::replace(&mut self.is_nick_limit_reported, true)).then(|| {
-            format!(
-                "The limit of occupants that the server remembers in your rooms on other servers is {NICKS_MAX}. \
-                 After an outage, these rooms can show people who have left."
-            )
-        })
+        if has_room || self.is_nick_limit_reported {
+            return None;
+        }
+        self.is_nick_limit_reported = true;
+        Some(format!(
+            "The limit of occupants that the server remembers in your rooms on other servers is {NICKS_MAX}. \
+             After an outage, these rooms can show people who have left."
+        ))
     }
 
     /// True if no client is in a room of another server.
@@ -133,8 +140,8 @@ mod tests {
         let client = jid("a@a.example/x");
         let mut occupants = RemoteOccupants::default();
         occupants.add(Now::default(), &client, &jid("den@b.example/ann"), true);
-        for seat in occupants.occupants.iter_mut() {
-            seat.others.extend((1..NICKS_MAX).map(|it| it.to_string().into()));
+        for occupant in occupants.occupants.iter_mut() {
+            occupant.others.extend((1..NICKS_MAX).map(|number| number.to_string().into()));
         }
         let others = ["den@b.example/x", "den@b.example/y", "den@b.example/z"];
         let notices =

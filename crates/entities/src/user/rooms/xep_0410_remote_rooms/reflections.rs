@@ -24,21 +24,18 @@ impl User {
             client.as_str() == to.as_str() && address.as_str() == from.as_str()
         };
         let remote_occupants = &self.rooms.remote_occupants;
-        if !remote_occupants.occupants.iter().any(|seat| is_own(&seat.client, &seat.address))
-            && !remote_occupants
-                .pending_leaves
-                .iter()
-                .any(|pending_leaves| pending_leaves.matches(to.as_str(), from.as_str()))
+        if !remote_occupants.occupants.iter().any(|occupant| is_own(&occupant.client, &occupant.address))
+            && !remote_occupants.pending_leaves.iter().any(|leave| leave.matches(to.as_str(), from.as_str()))
         {
             return;
         }
         let room = from.to_bare();
         let Some(sent) = self.delivery.find_in_flight(&room.to_jid(), id) else { return };
         let domain = room.to_domain();
-        let told = ReflectionNotice { id: sent }.to_message(&self.jid, &domain);
+        let notice = ReflectionNotice { id: sent }.to_message(&self.jid, &domain);
         let target = EntityKey::Domain(domain);
-        effects.send(target.clone(), EntityEvent::Relay(told));
-        // The domain's entity may be lost, so the outbox does not wait for its answer.
+        effects.send(target.clone(), EntityEvent::Relay(notice));
+        // The domain's entity may be lost, so the outbox does not wait for its confirmation.
         self.on_confirm(
             now,
             ForwardConfirmation { id: sent, target, outcome: ForwardOutcome::Accepted },

@@ -1,4 +1,4 @@
-//! A group is more than its id, and its room stays as the group has it.
+//! Groups that reuse an id are distinct, and a group's room is kept in sync with the group.
 
 use super::*;
 
