@@ -10,8 +10,8 @@ use stentor_engine::{
 
 /// The managed streams without a session. The slot's next owner learns of them in two ways:
 /// - The last owner hands over streams that wait to be resumed, and those whose sessions were at a removed member.
-/// - If a session ended a moment ago, its own member hands over the stream. The last owner may not have heard of the
-///   end, or may have lost the slot before.
+/// - If a session ended a moment ago, its own member hands over the stream. The last owner may not have been notified
+///   of the end, or may have lost the slot before.
 #[derive(Debug, Default)]
 pub(crate) struct DetachedStreams {
     /// Streams of users that were unloaded because their slot moves. Each has its session, if there was one.
@@ -37,7 +37,7 @@ pub enum SessionEndReason {
     Closed,
     /// The connection was lost.
     Lost,
-    /// The server ended it: its user asked for it, and so knows of the end, or there was no room.
+    /// The server ended it: its user entity requested that, and so knows of the end, or there was no capacity.
     ByServer,
 }
 
@@ -79,12 +79,12 @@ impl DetachedStreams {
         }
         let attachment = attachment.number();
         let resumable = reason != SessionEndReason::Closed;
-        let told = attach.into_iter().chain([FromSession::Detached { attachment, resumable }]);
-        told.map(move |event| EntityEvent::Session(session, event))
+        let events = attach.into_iter().chain([FromSession::Detached { attachment, resumable }]);
+        events.map(move |event| EntityEvent::Session(session, event))
     }
 
-    /// Adds an ended stream. Streams that are too old stay until [`DetachedStreams::expire`]. To look for them here would
-    /// make each of many ends slower.
+    /// Adds an ended stream. Streams that are too old stay until [`DetachedStreams::expire`], because looking for them
+    /// here would be slow when many sessions end at once.
     fn record_ended(&mut self, now: u64, user: EntityKey, session: SessionKey, stream: SessionHandover) {
         let kept = stream.snapshot.management.map_or(0, |managed| u64::from(managed.max) * 1_000);
         // If more sessions end at once, some of them cannot be resumed in case their users move at that moment.
@@ -128,14 +128,14 @@ impl DetachedStreams {
     /// The slot has moved by this table, and this member was its owner. Returns the streams that nobody else hands
     /// over to the next owner.
     pub(crate) fn take(&mut self, slot: Slot, table: &RoutingTable) -> Vec<(EntityKey, SessionHandover)> {
-        let is_spoken_for = |session: &SessionKey| table.member(session.member).is_some();
+        let has_live_member = |session: &SessionKey| table.member(session.member).is_some();
         let streams = self.retired.remove(&slot).unwrap_or_default().into_iter();
-        let lost = streams.filter(|(_, session, _)| !session.as_ref().is_some_and(is_spoken_for));
+        let lost = streams.filter(|(_, session, _)| !session.as_ref().is_some_and(has_live_member));
         lost.map(|(user, _, stream)| (user, stream)).collect()
     }
 }
 
-/// The events that tell a user's next owner of a stream without a session. They are the same as for a session that
+/// The events that notify a user's next owner of a stream without a session. They are the same as for a session that
 /// attaches and loses its connection at once.
 pub(crate) fn detached_stream_events(session: SessionKey, stream: SessionHandover) -> [EntityEvent; 2] {
     let lost = FromSession::Detached { attachment: stream.attachment, resumable: true };
@@ -209,9 +209,9 @@ mod tests {
         let mut streams = DetachedStreams::default();
         let sessions = [None, Some(session(MemberId(3), 2)), Some(session(OTHER, 3))];
         streams.retired(&user, sessions.into_iter().zip((1..).map(attach)).collect());
-        let told = streams.take(user.slot(), &table);
-        let told: Vec<u64> = told.into_iter().map(|(_, stream)| stream.attachment).collect();
-        assert_eq!(told, [1, 2], "it waits, or its member is gone");
+        let handed_over = streams.take(user.slot(), &table);
+        let handed_over: Vec<u64> = handed_over.into_iter().map(|(_, stream)| stream.attachment).collect();
+        assert_eq!(handed_over, [1, 2], "it waits, or its member is gone");
         assert!(streams.take(user.slot(), &table).is_empty(), "once");
     }
 
@@ -243,16 +243,16 @@ mod tests {
         let mut ends = |max, reason, attachments: &PendingAttachments, table: &RoutingTable| {
             let attachment = attached(max);
             let end = SessionEnd { session: of, user: &user, attachment: &attachment, peer: None, reason };
-            let told = streams.on_session_end(5, end, attachments, table);
-            let told = told.map(|event| match event {
+            let events = streams.on_session_end(5, end, attachments, table);
+            let events = events.map(|event| match event {
                 EntityEvent::Session(_, FromSession::Attach(_)) => "attach",
                 EntityEvent::Session(_, FromSession::Detached { .. }) => "detached",
                 _ => "other",
             });
-            let told: Vec<_> = told.collect();
+            let events: Vec<_> = events.collect();
             let moved = |now: u64, streams: &mut DetachedStreams| streams.on_slots_moved(now, &slots).len();
             let before = moved(5 + 999, &mut streams);
-            (told, before, moved(5 + 999, &mut streams))
+            (events, before, moved(5 + 999, &mut streams))
         };
         let lost = SessionEndReason::Lost;
         let none = PendingAttachments::default();

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 /// Events of an arbiter that wait for slots which are about to move or have just arrived. The limit is some seconds
-/// of a busy arbiter. Beyond the limit, each event is answered as full: forwards stay in their outbox, sessions are
+/// of a busy arbiter. Beyond the limit, each event is rejected: forwards stay in their outbox, sessions are
 /// closed and resume.
 pub const HELD_EVENTS_MAX: usize = 65_536;
 
@@ -11,21 +11,22 @@ pub const HELD_EVENTS_MAX: usize = 65_536;
 /// arbiter. Beyond the limit, the arbiter accepts no more events.
 pub const STALLED_EFFECTS_MAX: usize = 65_536;
 
-/// Stanzas of broadcasts that are handed out at a time, for each thread of the cluster. A thread delivers them in about
-/// two milliseconds.
+/// Stanzas in one batch of a broadcast, for each thread of the cluster. A thread delivers them in about two
+/// milliseconds.
 pub const BROADCAST_BATCH_SIZE: usize = 256;
-/// The same for all threads together. The sender's thread routes them in about as long.
+/// Stanzas in one batch of a broadcast, for all threads together. The sender's thread routes them in about two
+/// milliseconds.
 pub const BROADCAST_BATCH_SIZE_MAX: usize = 16_384;
 /// Receivers of the broadcasts that wait at an arbiter: ten messages of the largest room.
 pub const BROADCAST_BACKLOG_MAX: usize = 1_000_000;
 
-/// Sessions of an arbiter that ended in the last [`GATHER_TIMEOUT_MS`]. If their user moves, the arbiter hands over their
-/// streams. Each takes about 1 kB, and the stanzas that its client has not acknowledged.
+/// Sessions of an arbiter that ended in the last [`GATHER_TIMEOUT_MS`]. If their user moves, the arbiter hands over
+/// their streams. Each takes about 1 kB, and the stanzas that its client has not acknowledged.
 pub const ENDED_STREAMS_MAX: usize = 10_000;
 /// Events of an arbiter that another member returned, and that wait for the newer table.
 pub const RETURNED_EVENTS_MAX: usize = 65_536;
 
-/// The limit of open questions, from administration and from other members. Each message of another server counts as
+/// The limit of pending requests, from administration and from other members. Each message of another server counts as
 /// one until it is durable: up to 64 for each stream. So there are many when the store does not respond.
 pub const PENDING_REQUESTS_MAX: usize = 65_536;
 
@@ -45,14 +46,14 @@ pub const OBSERVATION_GAP_MS: u64 = 1_500;
 pub const FRESH_MS: u64 = 2_000;
 /// How long each live member with a lower id has to fence a silent member, before this one does it, in ms.
 pub const FENCE_STAGGER_MS: u64 = RENEW_INTERVAL_MS;
-/// The highest number of such members to wait for.
+/// The most members with a lower id for which this one waits before it fences a silent member.
 pub const FENCE_STAGGER_MAX: u64 = 3;
-/// The pause after a question that was not answered, before the next of its kind, in ms.
+/// The pause after a failed request to the register, before the next of its kind, in ms.
 pub const RETRY_DELAY_MS: u64 = 500;
 /// After a change was refused because another member's came first, the pause before the next is a random number of
 /// these units, in ms.
 pub const CHANGE_BACKOFF_MS: u64 = 20;
-/// The upper limit of that number.
+/// The upper limit of the random number of backoff units after a refused change.
 pub const CHANGE_BACKOFF_UNITS_MAX: u64 = 32;
 /// Slots of a member that move away at the same time. Their users wait meanwhile.
 pub const MOVES_MAX: usize = 256;
@@ -67,10 +68,11 @@ pub const GATHER_TIMEOUT_MS: u64 = 12_000;
 /// How long a link must be down until a slot's next owner no longer waits for that member, in ms. By then a dead
 /// member is usually removed, and a lost connection was tried several times.
 pub const UNLINKED_TIMEOUT_MS: u64 = 5_000;
-/// The same if the link was silent for [`PEER_TIMEOUT_MS`] before. The time is enough for a new connection.
+/// How long a slot's next owner waits for a member whose link was lost after [`PEER_TIMEOUT_MS`] of silence, in ms. The
+/// time is enough for a new connection.
 pub const UNLINKED_AFTER_SILENCE_MS: u64 = 1_000;
 /// The most slots of a member, in percent of its share by weight. A lower limit moves more slots between other members
-/// when one comes or goes. Clusters of up to some ten members hardly ever reach it.
+/// when one joins or leaves. Clusters of up to some ten members hardly ever reach it.
 pub const SHARE_PERCENT_MAX: u64 = 110;
 
 const _: () = assert!(
@@ -99,19 +101,19 @@ pub const LIST_ITEMS_MAX: usize = 65_536;
 pub const FANOUT_TARGETS_MAX: usize = 512;
 
 /// Events of a link that the other member has not acknowledged, including frames that must stay behind them. A busy
-/// pair exchanges this many while one of them stands still for nearly a lease. Beyond the limit, each event is
-/// answered as full.
+/// pair exchanges this many while one of them is paused for nearly a lease. Beyond the limit, each event is rejected.
 pub const LINK_EVENTS_MAX: usize = 65_536;
-/// The bytes of these events. The event that exceeds the limit is still accepted.
+/// The bytes of a link's unacknowledged events. The event that exceeds the limit is still accepted.
 pub const LINK_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The bytes of events that each link may hold, whatever the others hold. A link that works needs no more.
 pub const LINK_OWN_BYTES: usize = CREDIT_BYTES as usize;
-/// The bytes beyond that, of all links of a member together. That is enough for eight members that stand still.
+/// The bytes that all links of a member together may hold beyond their own allowance. That is enough for eight paused
+/// members.
 pub const LINKS_BYTES_MAX: usize = 8 * LINK_BYTES_MAX;
-/// Events that may be on the way to a member, or wait there to be handed to their entities.
+/// Events that may be in flight to a member, or wait there to be handed to their entities.
 pub const CREDIT_EVENTS: u64 = 2_048;
-/// The bytes of these events. The event that exceeds the limit is still sent. A pair within one site is a millisecond
-/// apart, and a fast network carries far less than this in that time.
+/// The bytes of the events that may be in flight to a member or wait there. The event that exceeds the limit is still
+/// sent. A pair within one site is a millisecond apart, and a fast network carries far less than this in that time.
 pub const CREDIT_BYTES: u64 = 1024 * 1024;
 /// Frames that may be received before an acknowledgement must be sent. Until then it waits for other data to travel
 /// with.
@@ -126,7 +128,7 @@ pub const PEER_TIMEOUT_MS: u64 = 6_000;
 pub const CONNECT_TIMEOUT_MS: u64 = 5_000;
 /// The pause between a lost connection and the next attempt, in ms. It doubles with each failure.
 pub const BACKOFF_MS: u64 = 100;
-/// The longest pause.
+/// The longest pause between two connection attempts, in ms.
 pub const BACKOFF_MAX_MS: u64 = 3_000;
 
 const _: () = assert!(PEER_TIMEOUT_MS > 2 * HEARTBEAT_INTERVAL_MS, "one heartbeat may be late");
@@ -145,26 +147,24 @@ pub const GOSSIP_KEYS_MAX: usize = 8;
 /// Senders whose datagrams gossip remembers, and members in one list. The limit is several times a large cluster.
 pub const GOSSIP_SENDERS_MAX: usize = 4_096;
 
-/// How often another member is probed. The two times below are how long it has to answer before others are asked to
-/// probe it, and how long it is suspected before it counts as dead. With these values, all of 100 members know of a
-/// crash within 10 seconds.
+/// How often another member is probed. With this interval and the timeouts for probes and suspicion, all of 100 members
+/// know of a crash within 10 seconds.
 pub const GOSSIP_PROBE_INTERVAL: Duration = Duration::from_millis(500);
-/// See [`GOSSIP_PROBE_INTERVAL`].
+/// How long a probed member has to respond before others are asked to probe it.
 pub const GOSSIP_PROBE_TIMEOUT: Duration = Duration::from_millis(150);
-/// See [`GOSSIP_PROBE_INTERVAL`].
+/// How long a member is suspected before it counts as dead.
 pub const GOSSIP_SUSPICION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often a member exchanges its whole list with another. A few rounds are enough after many members joined at
 /// once.
 pub const GOSSIP_SYNC_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often this member announces itself to members of the table that gossip does not know. This is the time while
-/// it knows no member at all; the next is for all other cases.
+/// How often this member announces itself to members of the table while gossip knows no member at all.
 pub const GOSSIP_ANNOUNCE_ALONE_INTERVAL: Duration = Duration::from_secs(1);
-/// See [`GOSSIP_ANNOUNCE_ALONE_INTERVAL`].
+/// How often this member announces itself to members of the table that gossip does not know, if it knows others.
 pub const GOSSIP_ANNOUNCE_MISSING_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The number of members to announce to at a time. Each that answers names the others.
+/// The number of members to announce to at a time. Each that responds names the others.
 pub const GOSSIP_ANNOUNCE_MISSING_MAX: usize = 3;
 
 const _: () = assert!(

@@ -16,7 +16,7 @@ pub enum PeerMessage {
     },
     /// The sender is about to give slots away. It has sent everything that it had to send as their owner.
     MoveBarrier(u64),
-    /// The answer to the [`PeerMessage::MoveBarrier`] with this number. Everything that came before that was delivered.
+    /// Acknowledges the [`PeerMessage::MoveBarrier`] with this number. Everything received before it was delivered.
     MoveBarrierAck(u64),
     /// The sender's whole list of members, for gossip.
     Membership(Bytes),

@@ -1,11 +1,11 @@
 //! Decides about each event for an entity: handle it here, send it to the member that owns the slot, or let it wait
 //! while the slot moves.
 //!
-//! Each arbiter has one [`SlotRouter`], and asks it before every event. A slot that this member has gained is *gathering*
-//! until all other members have handed over their sessions. Until then only attachments are let in, because all other
-//! decisions depend on which sessions exist. A slot that is about to move is *quiescing*: no event is let in until it
-//! has another owner. Before the first table, no slot has an owner. Events for a slot without an owner wait for the
-//! table that gives it one.
+//! Each arbiter has one [`SlotRouter`], and consults it before every event. A slot that this member has gained is
+//! *gathering* until all other members have handed over their sessions. Until then only attachments are admitted,
+//! because all other decisions depend on which sessions exist. A slot that is about to move is *quiescing*: no event is
+//! admitted until it has another owner. Before the first table, no slot has an owner. Events for a slot without an
+//! owner wait for the table that gives it one.
 
 use crate::arbiter::is_overtaken;
 use crate::limits::HELD_EVENTS_MAX;
@@ -24,7 +24,7 @@ pub enum RouteDecision {
     Remote(MemberId, Epoch, EntityEvent),
     /// The event waits here until the slot is gathered, or has another owner.
     HeldSlot,
-    /// The event would have to wait, but the limit is reached. The caller answers it by `declined`.
+    /// The event would have to wait, but the limit is reached. The caller must reject it.
     Rejected(EntityEvent),
 }
 
@@ -33,7 +33,7 @@ pub enum RouteDecision {
 pub struct SlotChanges {
     /// Slots with another owner or epoch. The sessions of their users must attach again.
     pub slots: HashSet<Slot>,
-    /// The slots among them that this member owned. Their entities have ended, and none of their effects may leave.
+    /// The changed slots that this member owned. Their entities have ended, and none of their effects may be sent.
     pub lost: BTreeSet<Slot>,
     /// Events that waited for these slots, in order. They must be admitted again. Timers are not among them, because
     /// only the entity that set a timer understands it.
@@ -76,7 +76,7 @@ impl HeldSlot {
     }
 }
 
-/// The slots as one arbiter sees them. See the module's documentation.
+/// Routes an arbiter's events by slot, and holds them while a slot is gathering, quiescing or without an owner.
 #[derive(Debug)]
 pub struct SlotRouter {
     me: MemberId,
@@ -91,7 +91,7 @@ pub struct SlotRouter {
 }
 
 impl SlotRouter {
-    /// With the first table. All slots of this member are open.
+    /// Creates a router from the first table. All slots of this member are open.
     pub fn new(me: MemberId, table: Arc<RoutingTable>) -> Self {
         Self { me, table, held: BTreeMap::new(), waiting: 0, given: BTreeMap::new() }
     }
@@ -163,7 +163,10 @@ impl SlotRouter {
 
     /// The epoch of a slot that this member owns, and for which no event waits.
     pub fn open_epoch(&self, slot: Slot) -> Option<Epoch> {
-        self.owned_epoch(slot).filter(|_| !self.held.contains_key(&slot))
+        if self.held.contains_key(&slot) {
+            return None;
+        }
+        self.owned_epoch(slot)
     }
 
     /// True if this epoch of a slot is over. The message then comes from a former owner.

@@ -1,5 +1,5 @@
-//! Hands out broadcasts in portions, so that other entities get their turns in between. The later events of a
-//! broadcast's sender wait behind it, so none overtakes it.
+//! Sends broadcasts in batches, so that other entities can run in between. Later events of a broadcast's sender are
+//! queued behind it, so none overtakes it.
 
 use super::Arbiter;
 use super::driver::{ArbiterDriver, ArbiterTimer};
@@ -11,13 +11,13 @@ use stentor_engine::{EntityEvent, EntityKey, Epoch, OutgoingEffect, Slot};
 /// An event takes about as much memory as this many addresses.
 const EVENT_WEIGHT: usize = 10;
 
-/// The effects that wait, by their sender.
+/// The queued effects, by sender.
 #[derive(Debug, Default)]
 pub(super) struct BroadcastQueues {
     queues: BTreeMap<EntityKey, VecDeque<(Epoch, OutgoingEffect)>>,
-    /// Their sum, in addresses.
+    /// The total size of the queued effects, in addresses.
     weight: usize,
-    /// The sender of the last portion. Senders take turns.
+    /// The sender of the last batch. Senders are served round-robin.
     last_sender: Option<EntityKey>,
     is_timer_set: bool,
 }
@@ -47,27 +47,27 @@ impl BroadcastQueues {
 }
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
-    /// Puts an effect into its sender's queue. Beyond the limit, portions go without a pause. The arbiter is then
-    /// behind, and its sessions stop reading.
+    /// Adds an effect to its sender's queue. Above the backlog limit, batches are sent without a pause. The arbiter
+    /// then falls behind, and its sessions stop reading.
     pub(super) fn enqueue(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
-        let it = &mut self.0.state().broadcasts;
-        it.weight += weight(&effect);
-        it.queues.entry(owner.clone()).or_default().push_back((epoch, effect));
-        let excess = it.weight.saturating_sub(BROADCAST_BACKLOG_MAX);
+        let broadcasts = &mut self.0.state().broadcasts;
+        broadcasts.weight += weight(&effect);
+        broadcasts.queues.entry(owner.clone()).or_default().push_back((epoch, effect));
+        let excess = broadcasts.weight.saturating_sub(BROADCAST_BACKLOG_MAX);
         self.send_round_robin(excess);
         if !self.0.state().broadcasts.is_timer_set {
             self.send_next_batch();
         }
     }
 
-    /// Hands out a portion, and sets the timer for the next. It has as many stanzas for each thread of the cluster.
+    /// Sends a batch and sets the timer for the next. The batch size grows with the number of threads in the cluster.
     pub(super) fn send_next_batch(&mut self) {
         let state = self.0.state();
         let threads = usize::from(state.arbiters) * state.table().members().len().max(1);
         self.send_round_robin((D::BROADCAST_BATCH_SIZE * threads).min(BROADCAST_BATCH_SIZE_MAX));
-        let it = &mut self.0.state().broadcasts;
-        it.is_timer_set = !it.is_empty();
-        if it.is_timer_set {
+        let broadcasts = &mut self.0.state().broadcasts;
+        broadcasts.is_timer_set = !broadcasts.is_empty();
+        if broadcasts.is_timer_set {
             // Timers run only after the work that is ready.
             self.0.set_timer(1, ArbiterTimer::BroadcastBatch);
         }
@@ -82,7 +82,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Hands out everything from the entities of a slot that is about to move.
+    /// Sends all queued effects of the entities of a slot that is about to move.
     pub(super) fn finish_broadcasts(&mut self, slot: Slot) {
         let senders = self.0.state().broadcasts.queues.keys().filter(|key| key.slot() == slot);
         for owner in senders.cloned().collect::<Vec<_>>() {
@@ -92,7 +92,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Sends up to `budget` events of one sender. Returns the room that is left.
+    /// Sends up to `budget` events of one sender. Returns the remaining budget.
     fn send_queued(&mut self, owner: &EntityKey, mut budget: usize) -> usize {
         let Some(mut queue) = self.0.state().broadcasts.queues.remove(owner) else { return budget };
         while budget > 0

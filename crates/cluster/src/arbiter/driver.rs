@@ -17,10 +17,10 @@ use stentor_xmpp::{Jid, Stanza};
 /// The operations that the server and the simulator implement differently: mailboxes, clocks, the store, and sending
 /// to other arbiters and members.
 pub trait ArbiterDriver: Sized {
-    /// A part of this process that waits for an answer.
+    /// A part of this process that waits for a response.
     type Requester: Requester;
 
-    /// See [`BROADCAST_BATCH_SIZE`]. The simulator's rooms are small, so its portions are too.
+    /// See [`BROADCAST_BATCH_SIZE`]. The simulator's rooms are small, so its batches are too.
     const BROADCAST_BATCH_SIZE: usize = BROADCAST_BATCH_SIZE;
 
     /// The arbiter's own data.
@@ -40,19 +40,19 @@ pub trait ArbiterDriver: Sized {
     /// The entity that is responsible for an address.
     fn entity_of(&self, address: &Jid) -> Option<EntityKey>;
 
-    /// The questions of this member.
+    /// The pending requests of this member.
     fn requests(&self) -> &PendingRequests<Self::Requester>;
 
     /// Puts an event into the mailbox of an entity that was loaded in this epoch, if its gate admits the event.
     fn try_deliver(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) -> MailboxResult;
 
-    /// Puts mail into the mailbox of an entity that was loaded in this epoch, without asking its gate.
+    /// Puts a message into the mailbox of an entity that was loaded in this epoch, bypassing its gate.
     fn post(&mut self, key: &EntityKey, epoch: Epoch, message: SupervisorMessage);
 
     /// Loads an entity in this epoch of its slot. It replaces an entity of an older epoch.
     fn load(&mut self, key: &EntityKey, epoch: Epoch);
 
-    /// Calls `notify` for each entity, and puts the result into its mailbox without asking its gate.
+    /// Calls `notify` for each entity, and puts the result into its mailbox, bypassing its gate.
     fn notify_entities(&mut self, notify: impl FnMut(&EntityKey) -> Option<ToEntity>);
 
     /// Ends the entities of these slots at once. Effects that they still hold back are never sent.
@@ -70,12 +70,12 @@ pub trait ArbiterDriver: Sized {
     /// A new session key, which was never used before.
     fn next_session_key(&mut self) -> SessionKey;
 
-    /// Sends to an arbiter of this member, which may be this one. The order of messages to it is kept.
-    fn send_to_arbiter(&mut self, arbiter: u16, what: ToArbiter);
+    /// Sends a message to an arbiter of this member, which may be this one. Messages to one arbiter stay in order.
+    fn send_to_arbiter(&mut self, arbiter: u16, message: ToArbiter);
 
-    /// Sends to another member. The order of messages to it is kept. If there is no room for a message, it comes back
-    /// by [`Arbiter::on_send_failed`].
-    fn send_to_member(&mut self, member: MemberId, what: ToMember);
+    /// Sends a message to another member. Messages to one member stay in order. If the link is full, the message is
+    /// returned through [`Arbiter::on_send_failed`].
+    fn send_to_member(&mut self, member: MemberId, message: ToMember);
 
     /// Sends everything that is still buffered for other arbiters and members.
     fn flush(&mut self);
@@ -83,11 +83,12 @@ pub trait ArbiterDriver: Sized {
     /// Sends a report to the member that this arbiter is part of.
     fn report(&mut self, report: ArbiterReport);
 
-    /// Asks the store to commit this write set. Once the store has the set, `offer` may go to its recipient's arbiter,
-    /// behind all earlier messages. That arbiter asks [`Arbiter::epoch_for_offer`] with the version of this one's table.
+    /// Asks the store to commit this write set. Once the store has the set, `offer` may be sent to its recipient's
+    /// arbiter, behind all earlier messages. That arbiter calls [`Arbiter::epoch_for_offer`] with the version of this
+    /// arbiter's table.
     fn write(&mut self, set: WriteSet, offer: Option<Arc<CommitOffer>>);
 
-    /// Asks the store for an entity: with a token, or to load it.
+    /// Queries the store on behalf of an entity. Without a token, the results are used to load the entity.
     fn query_store(&mut self, owner: &EntityKey, epoch: Epoch, queries: Vec<StoreQuery>, token: Option<u64>);
 
     /// Calls [`Arbiter::on_timer`] after this many milliseconds.
@@ -96,24 +97,24 @@ pub trait ArbiterDriver: Sized {
     /// Derives the keys of a password. The result comes back as an event with this token.
     fn derive_keys(&mut self, owner: &EntityKey, epoch: Epoch, token: u64, password: Password);
 
-    /// Passes an order to the component that makes connections to other servers.
-    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, order: PeerCommand);
+    /// Passes a command to the component that makes connections to other servers.
+    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, command: PeerCommand);
 
-    /// Delivers an entity's answer to an asker in this process.
+    /// Delivers an entity's reply to a requester in this process.
     fn reply(&mut self, requester: Self::Requester, reply: CommandReply);
 
-    /// Delivers another member's own answer to an asker in this process.
-    fn deliver_member_response(&mut self, requester: Self::Requester, answer: Bytes);
+    /// Delivers another member's response to a requester in this process.
+    fn deliver_member_response(&mut self, requester: Self::Requester, response: Bytes);
 
-    /// Handles a question that another member asks this member itself. The driver must send back
-    /// [`ToMember::Response`], even if the answer is empty.
+    /// Handles a request that another member addressed to this member itself. The driver must send back
+    /// [`ToMember::Response`], even if the response is empty.
     fn handle_member_request(&mut self, member: MemberId, request_id: RequestId, request: Bytes);
 
     /// Loads the entities of these slots that have work to do and are not loaded otherwise.
     fn preload(&mut self, slots: BTreeSet<Slot>);
 
     /// Counts an event for the metrics.
-    fn record_metric(&mut self, what: MetricEvent);
+    fn record_metric(&mut self, event: MetricEvent);
 
     /// Called when an effect of an entity is sent. Tests and the simulator use it for their checks.
     fn on_effect_sent(&mut self, _owner: &EntityKey, _epoch: Epoch, _sent: &OutgoingEffect) {}
@@ -133,9 +134,9 @@ pub enum MailboxResult {
 /// A message to a loaded entity.
 #[derive(Debug)]
 pub enum ToEntity {
-    /// Something has happened.
+    /// An event for the entity to handle.
     Event(EntityEvent),
-    /// The entity's slot is about to move. It ends once nothing of it is under way.
+    /// The entity's slot is about to move. The entity stops once it has no work in flight.
     Retire,
 }
 
@@ -146,9 +147,9 @@ pub enum ArbiterTimer {
     Entity(EntityKey, Epoch, u64),
     /// An entity that was loaded in this epoch has been idle for a while.
     Idle(EntityKey, Epoch),
-    /// The arbiter itself, which drops streams of sessions that ended long ago.
+    /// Drops the streams of sessions that ended long ago.
     ExpireStreams,
-    /// The arbiter itself, which hands out the next portion of its broadcasts.
+    /// Sends the next batch of queued broadcasts.
     BroadcastBatch,
 }
 
@@ -156,21 +157,20 @@ pub enum ArbiterTimer {
 /// in the cluster.
 #[derive(Debug)]
 pub enum ToArbiter {
-    /// An event for an entity. By that version of the table, this arbiter routes it. The version is 0 if it does not
-    /// matter.
+    /// An event for an entity, which this arbiter has to route.
     Event {
-        /// The version.
+        /// The version of the table by which the event was sent, or 0 if the version does not matter.
         table: u64,
         /// The sender.
         source: EventSource,
         /// The receiver.
         key: EntityKey,
-        /// The content.
+        /// The event to deliver.
         event: EntityEvent,
     },
     /// A message for a session, from an entity in this slot and epoch.
     Session((Slot, Epoch), SessionKey, ToSession),
-    /// Handles messages of another member. Its table was not newer than this arbiter's.
+    /// Messages from another member, whose table was not newer than this arbiter's.
     FromMember(MemberId, Vec<ToMember>),
     /// A newer table.
     Table(Arc<RoutingTable>),
@@ -178,9 +178,9 @@ pub enum ToArbiter {
     Attached {
         /// The reporting arbiter.
         arbiter: u16,
-        /// Its table.
+        /// The version of the table that the reporting arbiter uses.
         table: u64,
-        /// The version.
+        /// The version up to which its sessions have attached.
         version: u64,
     },
     /// All members have handed over their sessions of these slots.
@@ -208,14 +208,14 @@ impl ToArbiter {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ArbiterReport {
     /// Every session of this member has attached to its user's new owner, according to this version of the table. The
-    /// attachments that go through this arbiter are on their way to the other members.
+    /// attachments that pass through this arbiter are in flight to the other members.
     HandedOver {
         /// The reporting arbiter.
         arbiter: u16,
         /// The table's version.
         version: u64,
     },
-    /// A slot that quiesces has no more work under way. All messages of its entities have been sent.
+    /// A quiescing slot has no more work in flight. All messages of its entities have been sent.
     Quiesced(Slot),
 }
 
@@ -249,7 +249,7 @@ pub enum MetricEvent {
     Rejected(RejectReason),
     /// An event waits until its slot has moved.
     Held,
-    /// This many items came from another member.
+    /// This many messages were received from another member.
     FromMembers(usize),
     /// A message of a slot's previous owner was dropped. The field is the member that sent it, if it was another one.
     Stale(Option<MemberId>),
@@ -267,10 +267,10 @@ pub enum MetricEvent {
     Reported(AbuseReport),
     /// This entity has met a stored value that it cannot read.
     Unreadable(EntityKey, UnreadableValue),
-    /// This entity has left something out because of the limit that the text names.
+    /// This entity has omitted something because of the limit that the text names.
     LimitReached(EntityKey, String),
-    /// The next owner of a user was told about a stream that can be resumed.
+    /// The next owner of a user was notified of a stream that can be resumed.
     StreamMoved,
-    /// The next owner of a user was told about a connection that was lost while the slot moved.
+    /// The next owner of a user was notified of a connection that was lost while the slot moved.
     StreamInterrupted,
 }

@@ -25,9 +25,9 @@ impl FrameBatch {
             coalescer.push(carried(item, &mut owners), &mut all);
         }
         coalescer.flush(&mut all);
-        let frames = all.into_iter().map(|carried| {
-            let frame = encode(version, &carried).map_err(&mut failed).ok();
-            (frame, carried)
+        let frames = all.into_iter().map(|payload| {
+            let frame = encode(version, &payload).map_err(&mut failed).ok();
+            (frame, payload)
         });
         Self { frames: frames.collect(), owners }
     }
@@ -35,17 +35,17 @@ impl FrameBatch {
     /// Puts frames on the link until it is full, and returns the rest unchanged. Without a link, it returns
     /// everything.
     pub fn send_on(self, mut link: Option<&mut Link>) -> Vec<ToMember> {
-        let mut back = Vec::new();
-        for (frame, carried) in self.frames {
+        let mut unsent = Vec::new();
+        for (frame, payload) in self.frames {
             let is_taken = match (&mut link, frame) {
                 (Some(link), Some(frame)) => link.send(frame).is_ok(),
                 _ => false,
             };
             if !is_taken {
-                push_unsent(&self.owners, carried, &mut back);
+                push_unsent(&self.owners, payload, &mut unsent);
             }
         }
-        back
+        unsent
     }
 }
 
@@ -84,7 +84,7 @@ fn push_unsent(owners: &[(SessionKey, EntityKey)], frame_payload: FramePayload, 
     }
 }
 
-/// Unpacks what came over a link into messages for arbiters. Messages that are not for arbiters are skipped.
+/// Unpacks a received frame into messages for arbiters. Messages that are not for arbiters are skipped.
 pub fn unpack(frame_payload: FramePayload, items: &mut Vec<ToMember>) {
     match frame_payload {
         FramePayload::Event { source, target, epoch, event } => {
@@ -113,10 +113,10 @@ pub fn unpack(frame_payload: FramePayload, items: &mut Vec<ToMember>) {
     }
 }
 
-/// The messages that a removed member has not accepted. Events for entities are routed again, by this version of the
-/// table. All others were for the member's sessions or questions, and are dropped.
+/// Reroutes the messages that a removed member has not accepted. Events for entities are routed again, by this version
+/// of the table. All others were for the member's sessions or requests, and are dropped.
 pub fn rerouted(version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
-    let again = |item| match item {
+    let reroute = |item| match item {
         ToMember::Event { key, event, .. } => Some(ToMember::Returned { version, key, event }),
         ToMember::Session { .. }
         | ToMember::Reply(..)
@@ -124,5 +124,5 @@ pub fn rerouted(version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
         | ToMember::Response(..)
         | ToMember::Returned { .. } => None,
     };
-    items.into_iter().filter_map(again).collect()
+    items.into_iter().filter_map(reroute).collect()
 }

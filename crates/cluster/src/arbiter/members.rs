@@ -19,11 +19,11 @@ pub enum ToMember {
     Event {
         /// The sender.
         source: EventSource,
-        /// To whom.
+        /// The target entity.
         key: EntityKey,
         /// The epoch in which, as far as the sender knows, the receiver owns the entity's slot.
         epoch: Epoch,
-        /// The event or message that is sent.
+        /// The event to deliver.
         event: EntityEvent,
     },
     /// A message for a session of that member.
@@ -32,16 +32,16 @@ pub enum ToMember {
         owner: Option<EntityKey>,
         /// The user's slot, and the epoch in which it was loaded.
         source: (Slot, Epoch),
-        /// To whom.
+        /// The target session.
         session: SessionKey,
-        /// The event or message that is sent.
+        /// The message to deliver.
         message: ToSession,
     },
-    /// The answer to a question of that member.
+    /// An entity's reply to a request of that member.
     Reply(RequestId, CommandReply),
-    /// A question to the member itself.
+    /// A request to the member itself.
     Request(RequestId, Bytes),
-    /// The member's own answer to a question. Empty if it has none.
+    /// The response to a request that was addressed to the member itself. Empty if it has none.
     Response(RequestId, Bytes),
     /// An event that is returned, because the receiver does not own its target in that epoch. Its sender routes it
     /// again, by a newer table.
@@ -50,7 +50,7 @@ pub enum ToMember {
         version: u64,
         /// The event's target.
         key: EntityKey,
-        /// The event or message that is sent.
+        /// The returned event.
         event: EntityEvent,
     },
 }
@@ -74,9 +74,9 @@ pub fn group_by_arbiter<A: Requester>(
 ) -> Vec<Vec<ToMember>> {
     let mut sorted: Vec<Vec<ToMember>> = (0..arbiters).map(|_| Vec::new()).collect();
     for item in items {
-        if let ToMember::Returned { event: EntityEvent::Command(ask, _), .. } = &item {
-            // Notes first that the question is back here. Otherwise it would fail if the other member is lost next.
-            requests.set_responder(*ask, None);
+        if let ToMember::Returned { event: EntityEvent::Command(request_id, _), .. } = &item {
+            // Record first that the request is back here. Otherwise it would fail if the other member is lost next.
+            requests.set_responder(*request_id, None);
         }
         if let Some(items) = sorted.get_mut(usize::from(item.arbiter(arbiters))) {
             items.push(item);
@@ -86,7 +86,7 @@ pub fn group_by_arbiter<A: Requester>(
 }
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
-    /// Handles a message for which there was no room on a link, so that its sender learns of the loss.
+    /// Handles a message that did not fit on a link, so that its sender learns of the loss.
     pub fn on_send_failed(&mut self, item: ToMember) {
         match item {
             ToMember::Event { key, event, .. } | ToMember::Returned { key, event, .. } => {
@@ -105,12 +105,12 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                     EntityEvent::Session(session, FromSession::Aborted),
                 );
             }
-            ToMember::Request(ask, _) => self.on_member_response(ask, None),
+            ToMember::Request(request_id, _) => self.on_member_response(request_id, None),
             ToMember::Session { owner: None, .. } | ToMember::Reply(..) | ToMember::Response(..) => {}
         }
     }
 
-    /// Handles a message of another member. Its table was not newer than this arbiter's.
+    /// Handles messages from another member, whose table was not newer than this arbiter's.
     pub(super) fn handle_member_messages(&mut self, member: MemberId, items: Vec<ToMember>) {
         self.0.record_metric(MetricEvent::FromMembers(items.len()));
         for item in items {
@@ -135,9 +135,13 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                 ToMember::Session { source, session, message, .. } => {
                     self.send_to_local_session(source, session, message);
                 }
-                ToMember::Reply(ask, reply) => self.deliver_reply(ask, reply),
-                ToMember::Request(ask, request) => self.0.handle_member_request(member, ask, request),
-                ToMember::Response(ask, answer) => self.on_member_response(ask, Some(answer)),
+                ToMember::Reply(request_id, reply) => self.deliver_reply(request_id, reply),
+                ToMember::Request(request_id, request) => {
+                    self.0.handle_member_request(member, request_id, request)
+                }
+                ToMember::Response(request_id, response) => {
+                    self.on_member_response(request_id, Some(response))
+                }
                 ToMember::Returned { key, event, .. } if is_overtaken(&event) => {
                     self.0.record_metric(MetricEvent::Overtaken);
                     self.decline(&key, event);
@@ -149,15 +153,15 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Gives a question of another member a number of this member. If too many questions wait, the question fails and
-    /// is not carried out: its answer could not be delivered, and the other member would ask again.
+    /// Assigns a local id to a request of another member. If too many requests are pending, the request fails and is
+    /// not executed: its reply could not be delivered, and the other member would retry.
     fn register_remote_request(&mut self, member: MemberId, event: EntityEvent) -> Option<EntityEvent> {
-        let EntityEvent::Command(ask, command) = event else { return Some(event) };
-        let own = self.0.requests().register_remote(member, ask);
-        if own.is_none() {
-            self.0.send_to_member(member, ToMember::Reply(ask, CommandReply::Failed));
+        let EntityEvent::Command(request_id, command) = event else { return Some(event) };
+        let local_id = self.0.requests().register_remote(member, request_id);
+        if local_id.is_none() {
+            self.0.send_to_member(member, ToMember::Reply(request_id, CommandReply::Failed));
         }
-        own.map(|own| EntityEvent::Command(own, command))
+        local_id.map(|local_id| EntityEvent::Command(local_id, command))
     }
 
     /// A member was removed, and its sessions with it. Their events are dropped, and entities detach them.

@@ -1,7 +1,7 @@
 //! An arbiter is a thread of a member. It has the entities of some slots, and some sessions.
 //!
 //! This module decides where an event goes, what happens while a slot moves, what to do when a member is lost, and
-//! who gets an answer. The server runs it with actors and sockets, the simulator with a loop. Both implement
+//! who gets a response. The server runs it with actors and sockets, the simulator with a loop. Both implement
 //! [`ArbiterDriver`], and call the decisions by [`ArbiterDriver::decide`]. The arbiter's data is in [`ArbiterState`].
 
 mod broadcasts;

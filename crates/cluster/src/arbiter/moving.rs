@@ -13,8 +13,8 @@ use stentor_engine::{
 };
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
-    /// Installs a newer table. Entities of lost slots are dropped with their waiting effects, and their questions
-    /// fail. Sessions attach to the next owners of their users. Waiting events are routed again.
+    /// Installs a newer table. Entities of lost slots are dropped with their queued effects, and pending requests to
+    /// them fail. Sessions attach to the next owners of their users. Held events are routed again.
     pub(super) fn install_table(&mut self, table: Arc<RoutingTable>) {
         let version = table.version();
         let moved = self.0.state().slots.install(table);
@@ -24,8 +24,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             let number = state.number;
             let arbiters = state.arbiters;
             let is_lost = |slot| moved.lost.contains(&slot) && arbiter_of(slot, arbiters) == number;
-            for ask in self.0.requests().delivered_in(is_lost) {
-                self.deliver_reply(ask, CommandReply::Failed);
+            for request_id in self.0.requests().delivered_in(is_lost) {
+                self.deliver_reply(request_id, CommandReply::Failed);
             }
         }
         for slot in moved.lost {
@@ -70,7 +70,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         self.notify_attached();
     }
 
-    /// Notifies all arbiters behind the attachments, because some of these pass through other arbiters.
+    /// Notifies all arbiters after the attachments were sent, because some of these pass through other arbiters.
     pub(super) fn notify_attached(&mut self) {
         let state = self.0.state();
         let arbiter = state.number;
@@ -95,7 +95,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         let state = self.0.state();
         let arbiter = state.number;
         if let Some(version) = state.handovers.take_completed(state.slots.table().version()) {
-            // Behind the messages that passed through this arbiter.
+            // The report must follow the messages that passed through this arbiter.
             self.0.flush();
             self.0.report(ArbiterReport::HandedOver { arbiter, version });
         }
@@ -126,7 +126,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// These slots are about to move. Each of their entities ends once nothing of it is under way.
+    /// Quiesces slots that are about to move. Each of their entities stops once it has no work in flight.
     pub(super) fn quiesce(&mut self, slots: &[Slot]) {
         let state = self.0.state();
         let number = state.number;
@@ -176,14 +176,14 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Reports slots whose entities have ended. While effects wait for the lease, no slot is quiet.
+    /// Reports slots whose entities have stopped. While effects wait for the lease, no slot counts as quiesced.
     pub(super) fn report_quiesced(&mut self) {
         let mut any = false;
         while self.0.state().stalled.is_empty()
             && let Some(slot) = self.0.state().retiring.take_quiesced()
         {
             self.finish_broadcasts(slot);
-            // Behind the messages of the slot's entities, because some of these pass through other arbiters.
+            // The barrier follows the messages of the slot's entities, because some pass through other arbiters.
             let arbiters = self.0.state().arbiters;
             let barrier = ArbiterBarrier::new(usize::from(arbiters));
             for to in 0..arbiters {

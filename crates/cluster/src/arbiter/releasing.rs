@@ -1,4 +1,4 @@
-//! Sends the effects of entities, and delivers answers to those who asked.
+//! Sends the effects of entities, and delivers replies to their requesters.
 
 use super::driver::{ArbiterDriver, ArbiterTimer, MetricEvent};
 use super::requests::RequestOrigin;
@@ -38,10 +38,10 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// is that of the table by which the offer was sent.
     pub fn epoch_for_offer(&mut self, key: &EntityKey, version: u64) -> Option<Epoch> {
         let state = self.0.state();
-        state
-            .slots
-            .open_epoch(key.slot())
-            .filter(|_| state.stalled.is_empty() && version <= state.table().version())
+        if !state.stalled.is_empty() || version > state.table().version() {
+            return None;
+        }
+        state.slots.open_epoch(key.slot())
     }
 
     /// The lease is valid again. Sends the effects that have waited, except for those of slots that have moved.
@@ -56,9 +56,10 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     }
 
     fn release(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
-        match self.0.state().broadcasts.must_queue(owner, &effect) {
-            true => self.enqueue(owner, epoch, effect),
-            false => self.send_now(owner, epoch, effect),
+        if self.0.state().broadcasts.must_queue(owner, &effect) {
+            self.enqueue(owner, epoch, effect);
+        } else {
+            self.send_now(owner, epoch, effect);
         }
     }
 
@@ -73,9 +74,9 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             OutgoingEffect::Event(key, event) => self.dispatch(EventSource::Entity(slot, epoch), key, event),
             OutgoingEffect::Broadcast(_) => self.enqueue(owner, epoch, effect),
             OutgoingEffect::Session(session, message) => self.send_to_session(owner, epoch, session, message),
-            OutgoingEffect::Reply(ask, reply) => self.deliver_reply(ask, reply),
+            OutgoingEffect::Reply(request_id, reply) => self.deliver_reply(request_id, reply),
             OutgoingEffect::Query(token, queries) => self.0.query_store(owner, epoch, queries, Some(token)),
-            OutgoingEffect::Peer(order) => self.0.send_peer_command(owner, epoch, order),
+            OutgoingEffect::Peer(command) => self.0.send_peer_command(owner, epoch, command),
             OutgoingEffect::DeriveKeys(token, password) => self.0.derive_keys(owner, epoch, token, password),
             OutgoingEffect::Call(request) => self.0.record_metric(MetricEvent::ServerCall(request)),
             OutgoingEffect::Unreadable(value) => {
@@ -88,7 +89,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Delivers an entity's answer to the asker, in this process or at another member.
+    /// Delivers an entity's reply to the requester, in this process or at another member.
     pub(super) fn deliver_reply(&mut self, request_id: RequestId, reply: CommandReply) {
         match self.0.requests().take(request_id) {
             Some(RequestOrigin::Local(requester)) => self.0.reply(requester, reply),
@@ -99,21 +100,21 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Asks another member a question that is for the member itself. If too many questions are open, `requester` is
+    /// Sends a request that is addressed to another member itself. If too many requests are pending, `requester` is
     /// dropped.
     pub fn send_member_request(&mut self, member: MemberId, requester: D::Requester, request: Bytes) {
-        if let Some(ask) = self.0.requests().register(requester) {
-            self.0.requests().set_responder(ask, Some(member));
-            self.0.send_to_member(member, ToMember::Request(ask, request));
+        if let Some(request_id) = self.0.requests().register(requester) {
+            self.0.requests().set_responder(request_id, Some(member));
+            self.0.send_to_member(member, ToMember::Request(request_id, request));
         }
     }
 
-    /// Another member has answered, or the question could not be sent.
-    pub(super) fn on_member_response(&mut self, request_id: RequestId, answer: Option<Bytes>) {
-        if let (Some(RequestOrigin::Local(requester)), Some(answer)) =
-            (self.0.requests().take(request_id), answer)
+    /// Handles another member's response. It is `None` if the request could not be sent.
+    pub(super) fn on_member_response(&mut self, request_id: RequestId, response: Option<Bytes>) {
+        if let (Some(RequestOrigin::Local(requester)), Some(response)) =
+            (self.0.requests().take(request_id), response)
         {
-            self.0.deliver_member_response(requester, answer);
+            self.0.deliver_member_response(requester, response);
         }
     }
 }

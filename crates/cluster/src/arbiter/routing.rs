@@ -13,8 +13,8 @@ use stentor_engine::{
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Handles a message to this arbiter.
-    pub fn handle(&mut self, what: ToArbiter) {
-        match what {
+    pub fn handle(&mut self, message: ToArbiter) {
+        match message {
             ToArbiter::Event { table, source, key, event } => {
                 self.dispatch_versioned(table, source, key, event)
             }
@@ -28,8 +28,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             }
             ToArbiter::Gathered(slots) => self.on_gathered(&slots),
             ToArbiter::Quiesce(slots) => self.quiesce(&slots),
-            ToArbiter::Quiesced(slot, round) => self.on_quiesced(slot, &round),
-            ToArbiter::MemberRemoved(member, round) => self.on_member_removed(member, &round),
+            ToArbiter::Quiesced(slot, barrier) => self.on_quiesced(slot, &barrier),
+            ToArbiter::MemberRemoved(member, barrier) => self.on_member_removed(member, &barrier),
             ToArbiter::Unreachable(member) => self.on_member_unreachable(member),
             ToArbiter::LeaseRenewed => self.resume_releasing(),
         }
@@ -40,7 +40,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         let state = self.0.state();
         let arbiter = arbiter_of(key.slot(), state.arbiters);
         if arbiter == state.number {
-            return self.admit(source, key, event);
+            self.admit(source, key, event);
+            return;
         }
         let table = state.slots.table().version();
         self.0.send_to_arbiter(arbiter, ToArbiter::Event { table, source, key, event });
@@ -68,11 +69,13 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     pub(super) fn admit(&mut self, source: EventSource, key: EntityKey, event: EntityEvent) {
         let state = self.0.state();
         if state.stalled.is_full() && event.is_gated() {
-            return self.reject(RejectReason::Lease, &key, event);
+            self.reject(RejectReason::Lease, &key, event);
+            return;
         }
         if is_peer_response(&key, &event) && state.slots.is_quiescing(key.slot()) {
             let epoch = state.slots.table().owner(key.slot()).epoch;
-            return self.deliver_own(&key, epoch, event);
+            self.deliver_own(&key, epoch, event);
+            return;
         }
         match state.slots.admit(&key, event) {
             RouteDecision::Local(epoch, event) => self.deliver(&key, epoch, event),
@@ -84,8 +87,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Sends an event to an entity of another member. A question of a third member, which waited here while the slot
-    /// moved, is returned to that member. Its answer would pass through this member, which may leave before.
+    /// Sends an event to an entity of another member. A request of a third member, which was held here while the slot
+    /// moved, is returned to that member. Its reply would pass through this member, which may leave before then.
     fn send_to_owner(
         &mut self,
         source: EventSource,
@@ -93,20 +96,21 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         (member, epoch): (MemberId, Epoch),
         mut event: EntityEvent,
     ) {
-        if let EntityEvent::Command(ask, _) = &mut event {
-            if let Some((requester, number)) = self.0.requests().take_remote(*ask) {
-                *ask = number;
+        if let EntityEvent::Command(request_id, _) = &mut event {
+            if let Some((requester, number)) = self.0.requests().take_remote(*request_id) {
+                *request_id = number;
                 let version = self.0.state().slots.table().version();
-                return self.0.send_to_member(requester, ToMember::Returned { version, key, event });
+                self.0.send_to_member(requester, ToMember::Returned { version, key, event });
+                return;
             }
-            self.0.requests().set_responder(*ask, Some(member));
+            self.0.requests().set_responder(*request_id, Some(member));
         }
         self.0.send_to_member(member, ToMember::Event { source, key, epoch, event });
     }
 
     fn deliver(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) {
-        if let EntityEvent::Command(ask, _) = &event {
-            self.0.requests().set_delivered(*ask, key.slot());
+        if let EntityEvent::Command(request_id, _) = &event {
+            self.0.requests().set_delivered(*request_id, key.slot());
         }
         let mailbox_result = match self.0.try_deliver(key, epoch, event) {
             MailboxResult::NotLoaded(event) => {
@@ -115,8 +119,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             }
             mailbox_result => mailbox_result,
         };
-        if let MailboxResult::Rejected(why, event) = mailbox_result {
-            self.reject(why.into(), key, event);
+        if let MailboxResult::Rejected(reason, event) = mailbox_result {
+            self.reject(reason.into(), key, event);
         }
     }
 
@@ -127,15 +131,14 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Delivers the answer to an effect that an entity released in this epoch. It is delivered even while the slot
-    /// quiesces, because everything under way must finish.
+    /// Delivers the result of an effect that an entity released in this epoch. It is delivered even while the slot
+    /// quiesces, because all work in flight must finish.
     pub fn deliver_own(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) {
         // If the entity has ended, nobody waits for the event.
         let _ = self.0.try_deliver(key, epoch, event);
     }
 
-    /// Handles the store's answer to a query of an entity. Without a token, it is the data with which the entity is
-    /// loaded.
+    /// Handles the result of an entity's store query. Without a token, it is the data with which the entity is loaded.
     pub fn on_query_result(
         &mut self,
         key: &EntityKey,
@@ -160,9 +163,9 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         self.0.post(key, epoch, SupervisorMessage::Committed(ticket, result));
     }
 
-    /// Answers an event for which there is no room, so that its sender learns of the loss.
-    pub fn reject(&mut self, why: RejectReason, key: &EntityKey, event: EntityEvent) {
-        self.0.record_metric(MetricEvent::Rejected(why));
+    /// Rejects an event for which there is no capacity, so that its sender learns of the loss.
+    pub fn reject(&mut self, reason: RejectReason, key: &EntityKey, event: EntityEvent) {
+        self.0.record_metric(MetricEvent::Rejected(reason));
         self.decline(key, event);
     }
 
@@ -173,7 +176,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                 self.send_to_session(key, epoch, session, message)
             }
             Some(OutgoingEffect::Event(to, event)) => self.dispatch(EventSource::Member, to, event),
-            Some(OutgoingEffect::Reply(ask, reply)) => self.deliver_reply(ask, reply),
+            Some(OutgoingEffect::Reply(request_id, reply)) => self.deliver_reply(request_id, reply),
             _ => {}
         }
     }
@@ -188,7 +191,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     ) {
         let source = (owner.slot(), epoch);
         if session.member == self.0.state().slots.me() {
-            return self.send_to_local_session(source, session, message);
+            self.send_to_local_session(source, session, message);
+            return;
         }
         let owner = Some(owner.clone());
         self.0.send_to_member(session.member, ToMember::Session { owner, source, session, message });
@@ -204,10 +208,12 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     ) {
         let state = self.0.state();
         if session.arbiter != state.number {
-            return self.0.send_to_arbiter(session.arbiter, ToArbiter::Session(source, session, message));
+            self.0.send_to_arbiter(session.arbiter, ToArbiter::Session(source, session, message));
+            return;
         }
         if state.slots.is_stale(source.0, source.1) {
-            return self.0.record_metric(MetricEvent::Stale(None));
+            self.0.record_metric(MetricEvent::Stale(None));
+            return;
         }
         self.0.send_to_session(session.serial, message);
     }
@@ -229,7 +235,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         self.schedule_stream_expiry();
     }
 
-    /// A timer has gone off.
+    /// Handles a timer that has fired.
     pub fn on_timer(&mut self, timer: ArbiterTimer) {
         match timer {
             ArbiterTimer::Entity(key, epoch, token) => {
@@ -254,17 +260,18 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// Drops the streams of sessions that ended long ago. Repeated as long as there are streams of later ones.
+    /// Sets the timer that drops the streams of sessions that ended long ago, as long as ended sessions have streams.
     fn schedule_stream_expiry(&mut self) {
         let state = self.0.state();
-        if state.detached_streams.has_ended() && !std::mem::replace(&mut state.is_expiry_scheduled, true) {
+        if state.detached_streams.has_ended() && !state.is_expiry_scheduled {
+            state.is_expiry_scheduled = true;
             self.0.set_timer(GATHER_TIMEOUT_MS, ArbiterTimer::ExpireStreams);
         }
     }
 }
 
-/// True if another server answers the entity of its domain. That entity may wait for the answer before it moves, and the
-/// next one has no use for it.
+/// True if the event is another server's response to the entity of its domain. That entity may wait for the response
+/// before it moves, and its successor has no use for it.
 fn is_peer_response(key: &EntityKey, event: &EntityEvent) -> bool {
     let (EntityKey::Domain(domain), EntityEvent::Relay(stanza)) = (key, event) else { return false };
     stanza.from().is_some_and(|from| from.domain() == domain.as_str())

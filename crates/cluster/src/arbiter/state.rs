@@ -50,7 +50,7 @@ impl ArbiterState {
         self.number
     }
 
-    /// True while a broadcast is being handed out.
+    /// True while a broadcast is being sent.
     pub fn is_broadcasting(&self) -> bool {
         !self.broadcasts.is_empty()
     }

@@ -23,9 +23,9 @@ struct AttachmentRound {
 pub(crate) struct PendingAttachments(Vec<AttachmentRound>);
 
 impl PendingAttachments {
-    /// Starts to wait for one version of the table. These `sessions` of the arbiter must attach again, and these
-    /// members (`removed_members`) were removed. Both sets may be empty. An event that a removed member had not accepted is
-    /// returned to this arbiter, and it may come from a session that has ended since.
+    /// Starts a round for one version of the table. `sessions` must attach again, and `removed_members` were removed.
+    /// Both sets may be empty. An event that a removed member had not accepted is returned to this arbiter, and it may
+    /// come from a session that has ended since.
     pub(crate) fn begin(
         &mut self,
         version: u64,
@@ -37,35 +37,36 @@ impl PendingAttachments {
 
     /// A session has attached, or has ended.
     pub(crate) fn on_attached(&mut self, session: u64) {
-        for waited_for in &mut self.0 {
-            waited_for.sessions.remove(&session);
+        for round in &mut self.0 {
+            round.sessions.remove(&session);
         }
     }
 
     /// All events that this removed member had not accepted were returned.
     pub(crate) fn on_member_removed(&mut self, member: MemberId) {
-        for waited_for in &mut self.0 {
-            waited_for.removed_members.remove(&member);
+        for round in &mut self.0 {
+            round.removed_members.remove(&member);
         }
     }
 
     /// True if this session must still attach again.
     pub(crate) fn is_pending(&self, session: u64) -> bool {
-        self.0.iter().any(|waited_for| waited_for.sessions.contains(&session))
+        self.0.iter().any(|round| round.sessions.contains(&session))
     }
 
     /// The next version for which everything is handed over, also for all versions before it. Each version is
     /// returned once.
     pub(crate) fn take_attached(&mut self) -> Option<u64> {
-        let is_over = |waited_for: &AttachmentRound| {
-            waited_for.sessions.is_empty() && waited_for.removed_members.is_empty()
-        };
-        self.0.first().is_some_and(is_over).then(|| self.0.remove(0).version)
+        let round = self.0.first()?;
+        if !round.sessions.is_empty() || !round.removed_members.is_empty() {
+            return None;
+        }
+        Some(self.0.remove(0).version)
     }
 }
 
 /// The version up to which the sessions of each arbiter have attached, as one arbiter knows it. An arbiter sends this
-/// news to the others behind its other messages. An attachment may pass through another arbiter of the member. The
+/// report to the others behind its other messages. An attachment may pass through another arbiter of the member. The
 /// hand-over must not be reported as complete before that arbiter has sent the attachment on.
 #[derive(Debug)]
 pub struct HandoverProgress {
@@ -76,7 +77,7 @@ pub struct HandoverProgress {
 }
 
 impl HandoverProgress {
-    /// No arbiter has reported yet.
+    /// Creates the state in which no arbiter has reported yet.
     pub fn new(arbiters: usize) -> Self {
         Self { record: vec![(0, 0); arbiters], last_reported: 0 }
     }
@@ -93,12 +94,13 @@ impl HandoverProgress {
     /// message that was sent by a table which is not installed here waits for that table, so this result waits as
     /// well.
     pub fn take_completed(&mut self, installed: u64) -> Option<u64> {
-        let all = self.record.iter().map(|(_, version)| *version).min()?;
-        let is_here = self.record.iter().all(|(table, _)| *table <= installed);
-        (is_here && all > self.last_reported).then(|| {
-            self.last_reported = all;
-            all
-        })
+        let completed = self.record.iter().map(|(_, version)| *version).min()?;
+        let are_tables_installed = self.record.iter().all(|(table, _)| *table <= installed);
+        if !are_tables_installed || completed <= self.last_reported {
+            return None;
+        }
+        self.last_reported = completed;
+        Some(completed)
     }
 }
 
@@ -108,7 +110,7 @@ impl HandoverProgress {
 pub struct ArbiterBarrier(Arc<AtomicUsize>);
 
 impl ArbiterBarrier {
-    /// For this number of arbiters.
+    /// Creates a barrier for this number of arbiters.
     pub fn new(arbiters: usize) -> Self {
         Self(Arc::new(AtomicUsize::new(arbiters)))
     }
@@ -169,7 +171,7 @@ impl StalledEffects {
         self.0.push_back((owner, epoch, effect));
     }
 
-    /// The next effect, in order. It may leave if the lease is valid and the slot is still in that epoch.
+    /// The next effect, in order. It may be sent if the lease is valid and the slot is still in that epoch.
     pub(crate) fn pop(&mut self) -> Option<(EntityKey, Epoch, OutgoingEffect)> {
         self.0.pop_front()
     }
@@ -181,7 +183,7 @@ pub(crate) struct ReturnedEvents(Vec<(u64, EntityKey, EntityEvent)>);
 
 impl ReturnedEvents {
     /// Keeps an event until this version of the table is installed. If the limit is reached, the event is returned,
-    /// and the caller answers it by [`rejection_for`].
+    /// and the caller rejects it with [`rejection_for`].
     pub(crate) fn push(
         &mut self,
         version: u64,
@@ -208,16 +210,16 @@ impl ReturnedEvents {
 }
 
 /// True if a returned event must not be sent again, because a later event of the same sender may have overtaken it.
-/// This is so for presence. The presence event is [declined], and its sender then sends its current presence.
-/// Mail and the messages of rooms name the message before them. Other stanzas need no order.
+/// This is so for presence. The presence event is declined, and its sender then sends its current presence.
+/// Reliable messages and room messages name their predecessor. Other stanzas need no order.
 pub(crate) fn is_overtaken(event: &EntityEvent) -> bool {
     use PresenceType::{Available, Probe, Unavailable};
     let EntityEvent::Relay(stanza) = event else { return false };
     stanza.kind() == StanzaKind::Presence && matches!(stanza.presence_type(), Available | Unavailable | Probe)
 }
 
-/// The answer to an event for which there is no room, as its target would give it. So the sender always learns that
-/// the event was not accepted. `entity_of` returns the entity that is responsible for an address.
+/// The response to an event for which there is no capacity, as its target would send it. So the sender always learns
+/// that the event was not accepted. `entity_of` returns the entity that is responsible for an address.
 pub(crate) fn rejection_for(
     event: EntityEvent,
     entity_of: impl FnOnce(&Jid) -> Option<EntityKey>,
@@ -229,8 +231,8 @@ pub(crate) fn rejection_for(
             session,
             ToSession::BindRejected(StanzaCondition::ResourceConstraint.into()),
         )),
-        // A session that has ended needs no answer. If it were told, and its member were gone, its user would be told in
-        // turn that the session is gone, for ever.
+        // A session that has ended needs no response. If it were notified and its member were gone, its user would in
+        // turn be notified that the session is gone, in an endless loop.
         EntityEvent::Session(_, FromSession::Aborted | FromSession::Detached { .. }) => None,
         // The client's connection is closed. The client resumes, and sends again what was not handled.
         EntityEvent::Session(session, _) => {
@@ -239,11 +241,13 @@ pub(crate) fn rejection_for(
         }
         EntityEvent::Relay(stanza) => {
             let mut reply = stanza.error_reply(StanzaCondition::ResourceConstraint.into())?;
-            // The account repeats a request to enter a room, and knows its errors by this element.
-            stanza.child("x", ns::MUC).iter().for_each(|entry| reply.push(entry));
+            // The account retries a request to join a room, and recognizes its errors by this element.
+            if let Some(join) = stanza.child("x", ns::MUC) {
+                reply.push(&join);
+            }
             Some(OutgoingEffect::Event(entity_of(reply.to()?)?, EntityEvent::Relay(reply)))
         }
-        EntityEvent::Command(ask, _) => Some(OutgoingEffect::Reply(ask, CommandReply::Failed)),
+        EntityEvent::Command(request_id, _) => Some(OutgoingEffect::Reply(request_id, CommandReply::Failed)),
         EntityEvent::Confirm(_)
         | EntityEvent::Rows(..)
         | EntityEvent::KeysDerived(..)
@@ -271,7 +275,7 @@ mod tests {
         check("<presence/>", true);
         check("<presence type='unavailable'/>", true);
         check("<presence type='probe'/>", true);
-        // An error cannot be declined: no error answers an error. So it is sent again.
+        // An error cannot be declined, because an error never gets an error response. So it is sent again.
         check("<presence type='error'/>", false);
         check("<presence type='subscribe'/>", false);
         check("<message/>", false);
@@ -312,15 +316,15 @@ mod tests {
 
     #[test]
     fn all_is_handed_over_once_every_arbiter_has_said_so_and_what_it_sent_is_not_held() {
-        let mut received = HandoverProgress::new(2);
-        received.record(0, 5, 5);
-        assert_eq!(received.take_completed(5), None, "the other has not");
-        received.record(1, 6, 5);
-        assert_eq!(received.take_completed(5), None, "what it sent waits for the table by which it was sent");
-        assert_eq!(received.take_completed(6), Some(5));
-        assert_eq!(received.take_completed(6), None, "once");
-        received.record(0, 7, 7);
-        received.record(1, 7, 6);
-        assert_eq!(received.take_completed(7), Some(6));
+        let mut progress = HandoverProgress::new(2);
+        progress.record(0, 5, 5);
+        assert_eq!(progress.take_completed(5), None, "the other has not");
+        progress.record(1, 6, 5);
+        assert_eq!(progress.take_completed(5), None, "what it sent waits for the table by which it was sent");
+        assert_eq!(progress.take_completed(6), Some(5));
+        assert_eq!(progress.take_completed(6), None, "once");
+        progress.record(0, 7, 7);
+        progress.record(1, 7, 6);
+        assert_eq!(progress.take_completed(7), Some(6));
     }
 }

@@ -1,4 +1,4 @@
-//! The steward's requests to the runtime, and the reasons why a membership ends.
+//! The slot coordinator's requests to the runtime, and the reasons why a membership ends.
 
 use crate::PeerMessage;
 use std::sync::Arc;
@@ -7,22 +7,24 @@ use stentor_engine::{MemberId, MemberInfo, RegistryRequest, RoutingTable, Slot};
 /// A request to the runtime. Requests must be carried out in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CoordinatorAction {
-    /// Put this question to the register, and pass the answer to [`super::SlotCoordinator::on_reply`]. If the store gives no
-    /// answer, pass [`stentor_engine::RegistryResponse::Failed`]. At most one question of each kind is under way.
+    /// Send this request to the register, and pass the response to [`super::SlotCoordinator::on_reply`]. If the store
+    /// does not respond, pass [`stentor_engine::RegistryResponse::Failed`]. At most one request of each kind is in
+    /// flight.
     Request(RegistryRequest),
     /// This process has become a member with this id. The first table follows.
     Joined(MemberId),
-    /// The lease is valid until then, on the local clock. Effects may leave before that time, also those that have
-    /// waited since the last lease ran out.
+    /// The lease is valid until then, on the local clock. Effects may be sent before that time, including those that
+    /// have waited since the last lease expired.
     Lease {
         /// In milliseconds.
         until: u64,
     },
     /// Create a link to this member of the table. Messages that are sent before the link is up wait for it.
     Connect(MemberId, MemberInfo),
-    /// A newer table, which contains this member. The runtime uses it, ends its entities of slots that belong to
-    /// others by it, and lets its own sessions of moved slots attach to the next owners. Then it calls
-    /// [`super::SlotCoordinator::on_handed_over`]. Slots that this member has gained are gathering until [`CoordinatorAction::Gathered`].
+    /// A newer table, which contains this member. The runtime installs it, stops its entities of slots that now belong
+    /// to others, and lets its own sessions of moved slots attach to the next owners. Then it calls
+    /// [`super::SlotCoordinator::on_handed_over`]. Slots that this member has gained are gathering until
+    /// [`CoordinatorAction::Gathered`].
     Install(Arc<RoutingTable>),
     /// A member is no longer in the table, and its sessions have ended. Close its link.
     MemberRemoved(MemberId),
@@ -37,15 +39,15 @@ pub enum CoordinatorAction {
         /// Members that have not handed over in time. Their sessions of users in these slots count as lost.
         missed: Vec<MemberId>,
     },
-    /// Accept no more events for these slots, because they must move. Call [`super::SlotCoordinator::on_quiesced`] for each slot
-    /// once all its batches have a result and nothing of it is under way.
+    /// Accept no more events for these slots, because they must move. Call [`super::SlotCoordinator::on_quiesced`] for
+    /// each slot once all its batches have a result and it has no work in flight.
     Quiesce(Vec<Slot>),
     /// Send this over the link with that member, behind everything that was sent before.
     Send(MemberId, PeerMessage),
     /// The member has drained. It has no slot left, and has received everything that others sent to its entities. Or
     /// no other member can take its slots. The runtime ends its sessions, and calls [`super::SlotCoordinator::leave`].
     Drained,
-    /// The membership is over. No effect of this incarnation may leave any more. This steward returns no more
+    /// The membership is over. No effect of this incarnation may be sent any more. This coordinator returns no more
     /// actions.
     Ended(MembershipEnd),
 }
@@ -97,7 +99,7 @@ pub enum MembershipEnd {
     },
 }
 
-/// News from gossip. A hint only makes the steward ask the register sooner. No decision depends on it.
+/// A hint from gossip. It only makes the coordinator query the register sooner. No decision depends on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GossipHint {
     /// A member may be dead.
@@ -106,7 +108,7 @@ pub enum GossipHint {
     Version(u64),
 }
 
-/// The kinds of questions to the register.
+/// The kinds of requests to the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterRequestKind {
     /// [`RegistryRequest::Join`].

@@ -1,10 +1,10 @@
-//! A set of members whose answers are awaited, until a deadline.
+//! A set of members whose responses are awaited, until a deadline.
 
 use crate::limits::GATHER_TIMEOUT_MS;
 use std::collections::BTreeSet;
 use stentor_engine::MemberId;
 
-/// Members whose answers are awaited.
+/// Members whose responses are awaited.
 #[derive(Debug)]
 pub(super) struct AwaitedMembers {
     members: BTreeSet<MemberId>,
@@ -18,32 +18,32 @@ impl AwaitedMembers {
         Self { members, until: now + GATHER_TIMEOUT_MS }
     }
 
-    /// A member has answered, or was removed.
+    /// Stops waiting for a member that has responded or was removed.
     pub(super) fn remove(&mut self, member: MemberId) {
         self.members.remove(&member);
     }
 
-    /// True if this member's answer is awaited.
+    /// True if this member's response is awaited.
     pub(super) fn contains(&self, member: MemberId) -> bool {
         self.members.contains(&member)
     }
 
-    /// True if all members have answered, or the deadline has passed.
+    /// True if all members have responded, or the deadline has passed.
     pub(super) fn is_finished(&self, now: u64) -> bool {
         self.members.is_empty() || now >= self.until
     }
 
-    /// True if only members are left that cannot answer.
-    pub(super) fn are_all(&self, cannot: impl Fn(MemberId) -> bool) -> bool {
-        self.members.iter().all(|member| cannot(*member))
+    /// True if none of the remaining members can respond.
+    pub(super) fn are_all(&self, is_unreachable: impl Fn(MemberId) -> bool) -> bool {
+        self.members.iter().all(|member| is_unreachable(*member))
     }
 
-    /// The members that have not answered.
+    /// The members that have not responded.
     pub(super) fn into_members(self) -> Vec<MemberId> {
         self.members.into_iter().collect()
     }
 
-    /// Moves the deadline, because this process stood still for so long. The answers may have arrived meanwhile.
+    /// Postpones the deadline by the time that this process was paused. The responses may have arrived meanwhile.
     pub(super) fn postpone(&mut self, by: u64) {
         self.until += by;
     }

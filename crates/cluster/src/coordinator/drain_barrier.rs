@@ -16,8 +16,8 @@ struct DrainRequest {
 pub(super) struct DrainBarrier(Option<DrainRequest>);
 
 impl DrainBarrier {
-    /// This member owns nothing by this version of the table, and tells that to the members in `waiting`. Returns
-    /// false if that was so before.
+    /// Begins to wait for the members in `waiting`, which are notified that this member owns nothing by this version of
+    /// the table. Returns false if the wait had already begun.
     pub(super) fn begin(&mut self, now: u64, version: u64, waiting: BTreeSet<MemberId>) -> bool {
         let is_first = self.0.is_none();
         if is_first {
@@ -26,15 +26,15 @@ impl DrainBarrier {
         is_first
     }
 
-    /// This member owns a slot.
+    /// Cancels the wait, because this member owns a slot.
     pub(super) fn cancel(&mut self) {
         self.0 = None;
     }
 
     /// A member uses this version, and everything that it sent by older ones has arrived.
     pub(super) fn on_handed_over(&mut self, member: MemberId, version: u64) {
-        if let Some(asked) = self.0.as_mut().filter(|asked| version >= asked.version) {
-            asked.awaited.remove(member);
+        if let Some(request) = self.0.as_mut().filter(|request| version >= request.version) {
+            request.awaited.remove(member);
         }
     }
 
@@ -43,13 +43,13 @@ impl DrainBarrier {
         self.on_handed_over(member, u64::MAX);
     }
 
-    /// True if all members have answered, or the deadline has passed.
+    /// True if all members have responded, or the deadline has passed.
     pub(super) fn is_finished(&self, now: u64) -> bool {
-        self.0.as_ref().is_some_and(|asked| asked.awaited.is_finished(now))
+        self.0.as_ref().is_some_and(|request| request.awaited.is_finished(now))
     }
 
     /// The deadline.
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.0.as_ref().map(|asked| asked.awaited.deadline())
+        self.0.as_ref().map(|request| request.awaited.deadline())
     }
 }

@@ -1,12 +1,12 @@
 //! Slots that this member has gained, and the members that must still hand over their sessions of them.
 //!
-//! A member that gains slots by a table sends its version to all others (`Version`). Each answers (`HandedOver`) once
+//! A member that gains slots by a table sends its version to all others (`Version`). Each responds (`HandedOver`) once
 //! its own sessions have attached by that version or a later one. So no member needs to see every version, and one
 //! set of members is enough for all slots that were gained by the same version.
 //!
 //! A member with a link is awaited until the deadline, because it may only be busy. A member without one is awaited
-//! only until a new connection should have come. That time counts from the loss of the link, so a member that was cut
-//! off before delays no takeover.
+//! only until it should have reconnected. That time counts from the loss of the link, so a member that was cut off
+//! earlier delays no takeover.
 
 use super::awaited_members::AwaitedMembers;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ impl GatheringSlots {
         }
     }
 
-    /// There is no link with a member. It is not awaited after this time, or after an earlier one that was named.
+    /// Records that a member has no link. It is not awaited after `until`, or after an earlier deadline that it has.
     pub(super) fn unlinked(&mut self, member: MemberId, until: u64) {
         let known = self.unlinked.entry(member).or_insert(until);
         *known = until.min(*known);
@@ -72,7 +72,7 @@ impl GatheringSlots {
         self.on_handed_over(member, u64::MAX);
     }
 
-    /// This process stood still for so long. The deadlines move.
+    /// Postpones the deadlines by the time that this process was paused.
     pub(super) fn postpone(&mut self, by: u64) {
         for gained in self.gained.values_mut() {
             gained.awaited.postpone(by);
@@ -82,12 +82,12 @@ impl GatheringSlots {
         }
     }
 
-    /// The slots for which no answer is awaited any more, each group with the members that have not answered.
+    /// The slots for which no response is awaited any more, each group with the members that have not responded.
     pub(super) fn take_completed(&mut self, now: u64) -> Vec<(Vec<Slot>, Vec<MemberId>)> {
-        let is_apart = |member| self.unlinked.get(&member).is_some_and(|until| now >= *until);
-        let complete = self
-            .gained
-            .extract_if(.., |_, gained| gained.awaited.is_finished(now) || gained.awaited.are_all(is_apart));
+        let is_unreachable = |member| self.unlinked.get(&member).is_some_and(|until| now >= *until);
+        let complete = self.gained.extract_if(.., |_, gained| {
+            gained.awaited.is_finished(now) || gained.awaited.are_all(is_unreachable)
+        });
         let complete =
             complete.map(|(_, gained)| (gained.slots.into_iter().collect(), gained.awaited.into_members()));
         complete.filter(|(slots, _): &(Vec<Slot>, _)| !slots.is_empty()).collect()
@@ -97,7 +97,7 @@ impl GatheringSlots {
         self.gained.values().any(|gained| gained.slots.contains(&slot))
     }
 
-    /// The newest version for which this member's answer is awaited.
+    /// The newest version for which this member's response is awaited.
     pub(super) fn awaited_version(&self, member: MemberId) -> Option<u64> {
         let last = self.gained.iter().rev().find(|(_, gained)| gained.awaited.contains(member));
         last.map(|(version, _)| *version)

@@ -1,10 +1,10 @@
-//! The steward before it has joined. It checks whether a live member prevents that, and asks the register to join.
+//! Joins the cluster: checks whether a live member prevents it, and sends the join request to the register.
 
 use super::state::{CoordinatorState, MembershipIntent};
 use super::{MembershipEnd, RegisterRequestKind};
 use stentor_engine::RegistryRequest;
 
-/// The number of observed renewals that proves a member alive. One is not enough, because it may have been under way
+/// The number of observed renewals that proves a member alive. One is not enough, because it may have been in flight
 /// when the process was killed.
 const LIVENESS_RENEWALS_MIN: u32 = 2;
 
@@ -20,13 +20,13 @@ pub(super) fn step(now: u64, state: &mut CoordinatorState) -> Option<MembershipE
     if !state.may_decide() {
         return None;
     }
-    let opposed = state.incompatible_members(None);
-    if opposed.is_empty() {
+    let incompatible = state.incompatible_members(None);
+    if incompatible.is_empty() {
         state.send_request(now, RegistryRequest::Join(state.info.clone()));
         return None;
     }
     let is_alive = |member| state.lease_monitor.renewals(member) >= LIVENESS_RENEWALS_MIN;
-    if let Some((_, membership_end)) = opposed.into_iter().find(|(member, _)| is_alive(*member)) {
+    if let Some((_, membership_end)) = incompatible.into_iter().find(|(member, _)| is_alive(*member)) {
         return Some(membership_end);
     }
     state.send_request(now, RegistryRequest::Leases);

@@ -21,34 +21,34 @@ pub(super) struct LeaseMonitor {
     leases: BTreeMap<MemberId, ObservedLease>,
     /// When the last reading was requested. Later changes are unknown.
     requested_at: u64,
-    /// When the last reading was answered.
+    /// When the response to the last reading arrived.
     replied_at: u64,
 }
 
 impl LeaseMonitor {
-    /// Records the counters of all members, from a question that was sent at `requested_at` and answered at `now`. Returns
-    /// false if the observation had to start again, because the store was away or this process paused.
+    /// Records the counters of all members, from a request that was sent at `requested_at` and completed at `now`.
+    /// Returns false if the observation had to restart, because the store was unavailable or this process paused.
     pub(super) fn record(&mut self, requested_at: u64, now: u64, counters: &[(MemberId, u64)]) -> bool {
-        let goes_on = self.replied_at == 0 || now.saturating_sub(self.replied_at) <= OBSERVATION_GAP_MS;
-        if !goes_on {
+        let is_continuous = self.replied_at == 0 || now.saturating_sub(self.replied_at) <= OBSERVATION_GAP_MS;
+        if !is_continuous {
             self.restart();
         }
         self.requested_at = requested_at;
         self.replied_at = now;
         let mut before = core::mem::take(&mut self.leases);
         for (member, counter) in counters {
-            let leases = match before.remove(member) {
-                Some(leases) if leases.counter == *counter => leases,
-                Some(leases) => ObservedLease {
+            let lease = match before.remove(member) {
+                Some(lease) if lease.counter == *counter => lease,
+                Some(lease) => ObservedLease {
                     counter: *counter,
                     since: now,
-                    renewals: leases.renewals.saturating_add(1),
+                    renewals: lease.renewals.saturating_add(1),
                 },
                 None => ObservedLease { counter: *counter, since: now, renewals: 0 },
             };
-            self.leases.insert(*member, leases);
+            self.leases.insert(*member, lease);
         }
-        goes_on
+        is_continuous
     }
 
     /// A reading failed, and the observation starts again.
@@ -63,7 +63,7 @@ impl LeaseMonitor {
 
     /// How many renewals of this member were observed.
     pub(super) fn renewals(&self, member: MemberId) -> u32 {
-        self.leases.get(&member).map_or(0, |leases| leases.renewals)
+        self.leases.get(&member).map_or(0, |lease| lease.renewals)
     }
 
     /// The counter of a member that was silent long enough to be fenced.
@@ -71,23 +71,23 @@ impl LeaseMonitor {
         self.silent_for(member, FENCE_TIMEOUT_MS)
     }
 
-    /// The same for a fencing member that comes after `before` live ones. It waits longer, so that they can act
-    /// first.
+    /// The counter of a member that was silent long enough to be fenced by a member that is ranked after `before` live
+    /// ones. Such a member waits longer, so that the others can act first.
     pub(super) fn silent_behind(&self, member: MemberId, before: usize) -> Option<u64> {
         let before = (before as u64).min(FENCE_STAGGER_MAX);
         self.silent_for(member, FENCE_TIMEOUT_MS + FENCE_STAGGER_MS * before)
     }
 
     fn silent_for(&self, member: MemberId, period: u64) -> Option<u64> {
-        let leases = self.leases.get(&member)?;
-        (self.requested_at >= leases.since + period).then_some(leases.counter)
+        let lease = self.leases.get(&member)?;
+        (self.requested_at >= lease.since + period).then_some(lease.counter)
     }
 
     /// True if this member was recently seen to renew its lease.
     pub(super) fn is_fresh(&self, member: MemberId) -> bool {
         self.leases
             .get(&member)
-            .is_some_and(|leases| leases.renewals > 0 && self.requested_at < leases.since + FRESH_MS)
+            .is_some_and(|lease| lease.renewals > 0 && self.requested_at < lease.since + FRESH_MS)
     }
 }
 
@@ -97,13 +97,13 @@ mod tests {
 
     const OTHER: MemberId = MemberId(2);
 
-    /// True if a member may be fenced after these readings. Each reading has the times when it was sent and answered,
+    /// True if a member may be fenced after these readings. Each reading has the times of its request and its response,
     /// and the counter.
     fn is_silent(readings: impl IntoIterator<Item = (u64, u64, Option<u64>)>) -> bool {
         let mut lease_monitor = LeaseMonitor::default();
-        for (requested_at, answered, counter) in readings {
+        for (requested_at, replied_at, counter) in readings {
             match counter {
-                Some(counter) => drop(lease_monitor.record(requested_at, answered, &[(OTHER, counter)])),
+                Some(counter) => drop(lease_monitor.record(requested_at, replied_at, &[(OTHER, counter)])),
                 None => lease_monitor.restart(),
             }
         }

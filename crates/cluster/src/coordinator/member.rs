@@ -1,5 +1,5 @@
-//! The steward of a member: its lease, the slots that it owns, gains and gives away, and the removal of silent
-//! members.
+//! The slot coordinator after joining: its lease, the slots that it owns, gains and gives away, and the removal of
+//! silent members.
 
 use super::drain_barrier::DrainBarrier;
 use super::gathering::GatheringSlots;
@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{MemberId, RegistryRequest, RoutingTable, RoutingTableChange, Slot};
 
-/// The state of a steward that has joined.
+/// The state of a coordinator that has joined.
 #[derive(Debug)]
 pub(super) struct ActiveMembership {
     me: MemberId,
@@ -35,13 +35,14 @@ pub(super) struct ActiveMembership {
     move_barrier: MoveBarrier,
     drain_barrier: DrainBarrier,
     placement: SlotPlacement,
-    /// True if the right owners of this member's slots may have changed.
+    /// True if the target owners of this member's slots may have changed.
     is_changed: bool,
     /// The members that could be given slots when this was last checked.
     eligible_members: Vec<MemberId>,
     /// The other members. The value is when to report one as unreachable next. `None` while there is a link.
     links: BTreeMap<MemberId, Option<u64>>,
-    /// Members that never had a link with this one. The value is true if that has lasted for [`UNREACHABLE_TIMEOUT_MS`].
+    /// Members that never had a link with this one. The value is true once that has lasted for
+    /// [`UNREACHABLE_TIMEOUT_MS`].
     unlinked: BTreeMap<MemberId, bool>,
     /// The version up to which all sessions of this member have attached.
     handed_over: u64,
@@ -53,7 +54,7 @@ pub(super) struct ActiveMembership {
 }
 
 impl ActiveMembership {
-    /// A process has become a member by the version `since`, with a lease.
+    /// Creates the state of a process that became a member in table version `since`, and starts its lease.
     pub(super) fn new(me: MemberId, since: u64, requested_at: u64, state: &mut CoordinatorState) -> Self {
         let mut this = Self {
             me,
@@ -81,7 +82,7 @@ impl ActiveMembership {
         this
     }
 
-    /// The lease was renewed by a question that was sent at `requested_at`. The lease counts from that time.
+    /// Extends the lease after a renewal that was sent at `requested_at`. The lease counts from that time.
     pub(super) fn on_renewed(&mut self, requested_at: u64, state: &mut CoordinatorState) {
         self.lease = self.lease.max(requested_at + LEASE_MS);
         if !matches!(state.intent, MembershipIntent::Leave(_)) {
@@ -114,10 +115,11 @@ impl ActiveMembership {
         state.send_request(now, RegistryRequest::Leases);
         state.refresh_table(now);
         self.report_unreachable(now, state);
-        // After a standstill, first handle what others have handed over meanwhile.
-        let stood_still = now.saturating_sub(core::mem::replace(&mut self.last_step_at, now));
-        if stood_still > OBSERVATION_GAP_MS {
-            self.gathering.postpone(stood_still);
+        // After a pause of this process, first handle what others have handed over meanwhile.
+        let elapsed = now.saturating_sub(self.last_step_at);
+        self.last_step_at = now;
+        if elapsed > OBSERVATION_GAP_MS {
+            self.gathering.postpone(elapsed);
         }
         for (slots, missed) in self.gathering.take_completed(now) {
             self.is_changed = true;
@@ -215,30 +217,30 @@ impl ActiveMembership {
             if unreachable_at.is_some_and(|at| at <= now) {
                 *unreachable_at = Some(now + UNREACHABLE_TIMEOUT_MS);
                 state.actions.push_back(CoordinatorAction::Unreachable(*member));
-                if let Some(is_stranger) = self.unlinked.get_mut(member) {
-                    *is_stranger = true;
+                if let Some(has_timed_out) = self.unlinked.get_mut(member) {
+                    *has_timed_out = true;
                 }
             }
         }
     }
 
-    /// The members whose answers are needed: they may have something to hand over, or messages on the way to them. A
-    /// member without slots that never had a link has nothing, for example one with an untrusted certificate. To wait
+    /// The members whose responses are needed: they may have something to hand over, or messages in flight to them. A
+    /// member without slots that never had a link has neither, for example one with an untrusted certificate. Waiting
     /// for it would only delay the others.
     fn members_to_await(&self) -> BTreeSet<MemberId> {
-        let is_stranger = |id: &MemberId| {
+        let is_uninvolved = |id: &MemberId| {
             self.unlinked.get(id) == Some(&true) && self.installed.slots_of(*id).next().is_none()
         };
-        self.links.keys().copied().filter(|id| !is_stranger(id)).collect()
+        self.links.keys().copied().filter(|id| !is_uninvolved(id)).collect()
     }
 
-    /// No event or effect of this slot is under way at this member.
+    /// Records that this slot has no event or effect in flight at this member.
     pub(super) fn on_quiesced(&mut self, slot: Slot) {
         self.move_barrier.ended(slot);
     }
 
     /// Asks the other members whether they have received all messages from the slots that are about to move. Slots
-    /// for which all have answered may move.
+    /// may move once all members have acknowledged.
     fn advance_move_barrier(&mut self, now: u64, state: &mut CoordinatorState) {
         loop {
             for slot in self.move_barrier.take_quiesced(now) {
@@ -248,25 +250,24 @@ impl ActiveMembership {
                 break;
             }
             let others = self.members_to_await();
-            let tell = |number| {
-                others.iter().map(move |id| CoordinatorAction::Send(*id, PeerMessage::MoveBarrier(number)))
-            };
             let Some(number) = self.move_barrier.start_request(now, others.iter().copied()) else { break };
-            state.actions.extend(tell(number));
+            for id in others {
+                state.actions.push_back(CoordinatorAction::Send(id, PeerMessage::MoveBarrier(number)));
+            }
         }
     }
 
-    /// This member's own change has become this version of the table.
+    /// Notifies the new owners of slots that this member's own change has become this version of the table.
     pub(super) fn on_change_applied(
         &self,
         change: &RoutingTableChange,
         version: u64,
         state: &mut CoordinatorState,
     ) {
-        let eligible_members: BTreeSet<MemberId> = change.moves.iter().map(|(_, taker)| *taker).collect();
-        for taker in eligible_members.into_iter().filter(|taker| *taker != self.me) {
+        let new_owners: BTreeSet<MemberId> = change.moves.iter().map(|(_, taker)| *taker).collect();
+        for new_owner in new_owners.into_iter().filter(|new_owner| *new_owner != self.me) {
             let message = PeerMessage::Version(version);
-            state.actions.push_back(CoordinatorAction::Send(taker, message));
+            state.actions.push_back(CoordinatorAction::Send(new_owner, message));
         }
     }
 
@@ -291,8 +292,9 @@ impl ActiveMembership {
             self.links.insert(*id, Some(now + UNREACHABLE_TIMEOUT_MS));
             self.unlinked.insert(*id, false);
             self.gathering.unlinked(*id, now + UNLINKED_TIMEOUT_MS);
-            let info = after.member(*id).map(|member| member.info.clone());
-            state.actions.extend(info.map(|info| CoordinatorAction::Connect(*id, info)));
+            if let Some(member) = after.member(*id) {
+                state.actions.push_back(CoordinatorAction::Connect(*id, member.info.clone()));
+            }
         }
         state.actions.push_back(CoordinatorAction::Install(Arc::clone(after)));
         for gone in before.members().keys().filter(|id| after.member(**id).is_none()) {
@@ -308,19 +310,19 @@ impl ActiveMembership {
         self.owned = 0;
         self.has_orphans = false;
         for slot in Slot::all() {
-            let was = before.owner(slot);
-            let is = after.owner(slot);
-            self.owned += usize::from(is.member == Some(self.me));
-            self.has_orphans |= is.member.is_none_or(|owner| after.member(owner).is_none());
-            if was == is {
+            let old_owner = before.owner(slot);
+            let new_owner = after.owner(slot);
+            self.owned += usize::from(new_owner.member == Some(self.me));
+            self.has_orphans |= new_owner.member.is_none_or(|owner| after.member(owner).is_none());
+            if old_owner == new_owner {
                 continue;
             }
-            if was.member == Some(self.me) {
+            if old_owner.member == Some(self.me) {
                 self.gathering.on_slot_lost(slot);
                 self.moves.on_slot_lost(slot);
                 self.move_barrier.on_slot_lost(slot);
             }
-            if is.member == Some(self.me) {
+            if new_owner.member == Some(self.me) {
                 gained.insert(slot);
             }
         }
@@ -331,19 +333,21 @@ impl ActiveMembership {
         }
         let linked = self.links.iter().filter(|(_, unreachable_at)| unreachable_at.is_none());
         let linked = linked.map(|(member, _)| *member).collect();
-        let parts = has_none && self.drain_barrier.begin(now, after.version(), linked);
-        if is_first || parts || !gained.is_empty() {
-            let tell = |id: &MemberId| CoordinatorAction::Send(*id, PeerMessage::Version(after.version()));
-            state.actions.extend(others.iter().map(tell));
+        let is_barrier_started = has_none && self.drain_barrier.begin(now, after.version(), linked);
+        if is_first || is_barrier_started || !gained.is_empty() {
+            let announce =
+                |id: &MemberId| CoordinatorAction::Send(*id, PeerMessage::Version(after.version()));
+            state.actions.extend(others.iter().map(announce));
         }
         // Its own sessions must attach as well.
         let members_to_await = self.members_to_await().into_iter().chain([self.me]).collect();
         self.gathering.gained(now, after.version(), gained, members_to_await);
         self.is_changed = true;
         if is_first {
-            // A member that joined at the same time, but came first.
-            let opposed = state.incompatible_members(Some(self.me)).into_iter().find(|(id, _)| *id < self.me);
-            if let Some((_, ending)) = opposed {
+            // Look for an incompatible member that joined at the same time, but has a lower id.
+            let incompatible =
+                state.incompatible_members(Some(self.me)).into_iter().find(|(id, _)| *id < self.me);
+            if let Some((_, ending)) = incompatible {
                 state.intent = MembershipIntent::Leave(ending);
             }
         }
@@ -370,10 +374,11 @@ impl ActiveMembership {
             }
             let removed = vec![self.me];
             let moves = state.assign_slots(&removed, |member| self.is_eligible(member, state));
-            return state.change(now, RoutingTableChange { removed, moves, ..RoutingTableChange::default() });
+            state.change(now, RoutingTableChange { removed, moves, ..RoutingTableChange::default() });
+            return;
         }
         if now >= self.lease {
-            // A member without a valid lease cannot judge others.
+            // A member without a valid lease must not fence others.
             return;
         }
         let silent = state.silent_members(Some(self.me));
@@ -384,15 +389,15 @@ impl ActiveMembership {
             }
             let change = state.fence(&silent, |member| self.is_eligible(member, state));
             if !change.removed.is_empty() || !change.moves.is_empty() {
-                return state.change(now, change);
+                state.change(now, change);
+                return;
             }
         }
         let is_draining = self.installed.member(self.me).is_some_and(|member| member.is_draining);
         if state.intent == MembershipIntent::Drain && !is_draining {
-            return state.change(
-                now,
-                RoutingTableChange { draining: Some(self.me), ..RoutingTableChange::default() },
-            );
+            state
+                .change(now, RoutingTableChange { draining: Some(self.me), ..RoutingTableChange::default() });
+            return;
         }
         if core::mem::take(&mut self.is_changed) {
             self.start_moves(state);
@@ -414,8 +419,8 @@ impl ActiveMembership {
         self.eligible_members = eligible_members.iter().map(|(id, _)| *id).collect();
         self.placement.update(&state.eligible_members(|_| true));
         let elsewhere = |slot: &Slot| {
-            let taker = self.placement.best_owner(&eligible_members, *slot)?;
-            (taker != self.me && !self.gathering.contains(*slot)).then_some((*slot, taker))
+            let new_owner = self.placement.best_owner(&eligible_members, *slot)?;
+            (new_owner != self.me && !self.gathering.contains(*slot)).then_some((*slot, new_owner))
         };
         let wanted = self.installed.slots_of(self.me).filter_map(|slot| elsewhere(&slot)).collect();
         let begin = self.moves.set_targets(self.me, &wanted);

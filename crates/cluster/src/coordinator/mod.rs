@@ -1,24 +1,24 @@
-//! The steward manages one member's place in the cluster: its lease, the leases of others, the routing table, and
-//! slots that move.
+//! The slot coordinator manages one member's membership in the cluster: its lease, the leases of others, the routing
+//! table, and slots that move.
 //!
-//! The caller tells a [`SlotCoordinator`] what happened, and the time in milliseconds of a boot-time clock. [`SlotCoordinator::poll`]
-//! returns what to do. Decisions depend only on the register, which is in the shared store. Gossip and messages of
-//! other members only make the steward ask the register sooner.
+//! The caller reports events to a [`SlotCoordinator`], with the time in milliseconds of a boot-time clock.
+//! [`SlotCoordinator::poll`] returns what to do. Decisions depend only on the register, which is in the shared store.
+//! Gossip and messages of other members only make the coordinator query the register sooner.
 //!
-//! - **A lease** counts from the moment before its renewal was sent. Effects may leave until the time in
-//!   [`CoordinatorAction::Lease`]. Another member is fenced if its counter stayed unchanged for longer than a lease. The
-//!   readings that show this must follow each other closely. If the store was away, or this process paused, the
-//!   observation starts again. The change that removes the member gives all its slots to others. It is refused if the
-//!   member has renewed its lease meanwhile.
-//! - **The right owner of a slot** follows from the names and weights of the table's members. Each owner moves only
+//! - **A lease** counts from the moment before its renewal was sent. Effects may be sent until the time in
+//!   [`CoordinatorAction::Lease`]. Another member is fenced if its counter stayed unchanged for longer than a lease.
+//!   The readings that show this must follow each other closely. If the store was unavailable, or this process paused,
+//!   the observation starts again. The change that removes the member gives all its slots to others. It is refused if
+//!   the member has renewed its lease meanwhile.
+//! - **The target owner of a slot** follows from the names and weights of the table's members. Each owner moves only
 //!   its own slots, and only to a member that suits the slot better, has a link with it, and was seen alive. So a move
 //!   may be late if the members' knowledge differs, but slots never move back and forth without end. A slot quiesces
-//!   before it moves. Moves of different owners do not refuse each other.
+//!   before it moves. Moves of different owners do not conflict.
 //! - **A gained slot** is gathering until each other member has handed over its sessions, was removed, or had no link
 //!   for [`crate::limits::UNLINKED_TIMEOUT_MS`]. That takes at most [`crate::limits::GATHER_TIMEOUT_MS`].
 //! - **A member has drained** when all other members use a table in which it owns nothing.
-//! - **If a change has no answer**, because the store was away, the steward reads the table again to learn the
-//!   result.
+//! - **If a change gets no response**, because the store was unavailable, the coordinator reads the table again to
+//!   learn the result.
 //! - **A store can lose changes** of the table, if a stand-by is promoted that did not have them yet. Its table is
 //!   then older than that of the members. A member with a lost table ends, and joins again, because the store does
 //!   not know what it did.
@@ -51,7 +51,7 @@ enum MembershipPhase {
     Ended,
 }
 
-/// Manages one member's place in the cluster. See the module's documentation.
+/// The state machine for one member's cluster membership: leases, the routing table, and slots that move.
 #[derive(Debug)]
 pub struct SlotCoordinator {
     state: CoordinatorState,
@@ -61,7 +61,7 @@ pub struct SlotCoordinator {
 }
 
 impl SlotCoordinator {
-    /// The steward of a process that wants to join. It starts with the first [`SlotCoordinator::tick`].
+    /// Creates the coordinator of a process that wants to join. It starts with the first [`SlotCoordinator::tick`].
     pub fn new(info: MemberInfo) -> Self {
         Self {
             state: CoordinatorState::new(info),
@@ -71,7 +71,7 @@ impl SlotCoordinator {
         }
     }
 
-    /// Switches bugs on, for tests.
+    /// Enables injected bugs, for tests.
     #[must_use]
     pub fn injected_bugs(mut self, injected_bugs: InjectedBugs) -> Self {
         self.injected_bugs = injected_bugs;
@@ -108,8 +108,8 @@ impl SlotCoordinator {
         deadlines.filter(|deadline| *deadline > self.now).min()
     }
 
-    /// Handles the answer to a question of this kind. Every question must get an answer in finite time, which may be
-    /// [`RegistryResponse::Failed`]. Until then no other question of its kind is put.
+    /// Handles the response to a request of this kind. Every request must get a response in finite time, which may be
+    /// [`RegistryResponse::Failed`]. Until then no other request of its kind is sent.
     pub fn on_reply(&mut self, now: u64, kind: RegisterRequestKind, reply: RegistryResponse) {
         let Some(sent) = self.state.requests.on_reply(kind) else { return };
         if matches!(self.phase, MembershipPhase::Ended) {
@@ -149,7 +149,7 @@ impl SlotCoordinator {
         self.tick(now);
     }
 
-    /// A hint from gossip, from the status of a link, or from an answer of the store to another part of the program.
+    /// Handles a hint from gossip, from the status of a link, or from a store response to another part of the program.
     pub fn on_hint(&mut self, now: u64, hint: GossipHint) {
         match hint {
             GossipHint::Suspected(_) => self.state.requests.clear_delay(RegisterRequestKind::Leases),
@@ -166,7 +166,7 @@ impl SlotCoordinator {
         self.tick(now);
     }
 
-    /// The link with a member is down because nothing came on it for seconds. That time counts as time without a
+    /// The link with a member is down because nothing was received for seconds. That time counts as time without a
     /// link. Call this after [`SlotCoordinator::on_link_changed`].
     pub fn on_link_timeout(&mut self, now: u64, member: MemberId) {
         if let MembershipPhase::Member(membership) = &mut self.phase {
@@ -174,7 +174,7 @@ impl SlotCoordinator {
         }
     }
 
-    /// Nothing of a slot that quiesces is under way here any more. All messages of its entities are on the links.
+    /// Reports that a quiescing slot has no more work in flight here. All messages of its entities are on the links.
     pub fn on_quiesced(&mut self, now: u64, slot: Slot) {
         if let MembershipPhase::Member(member) = &mut self.phase {
             member.on_quiesced(slot);
@@ -191,8 +191,8 @@ impl SlotCoordinator {
         self.tick(now);
     }
 
-    /// Starts to give all slots away. [`CoordinatorAction::Drained`] follows when none is left. A process that has not joined
-    /// will not do so.
+    /// Starts to give all slots away. [`CoordinatorAction::Drained`] follows when none is left. A process that has not
+    /// joined yet gives up joining.
     pub fn drain(&mut self, now: u64) {
         if self.state.intent == MembershipIntent::Stay {
             self.state.intent = MembershipIntent::Drain;
@@ -200,8 +200,9 @@ impl SlotCoordinator {
         self.tick(now);
     }
 
-    /// Removes this member from the cluster, and gives its remaining slots to others at once. No effect may leave any
-    /// more. [`CoordinatorAction::Ended`] follows at the end. If the process stops before, the others fence this member later.
+    /// Removes this member from the cluster, and gives its remaining slots to others at once. No effect may be sent any
+    /// more. [`CoordinatorAction::Ended`] follows at the end. If the process stops before, the others fence this member
+    /// later.
     pub fn leave(&mut self, now: u64) {
         if !matches!(self.state.intent, MembershipIntent::Leave(_)) {
             self.state.intent = MembershipIntent::Leave(MembershipEnd::Left);
@@ -209,7 +210,7 @@ impl SlotCoordinator {
         self.tick(now);
     }
 
-    /// True if effects may leave: the lease is valid on the local clock.
+    /// True if effects may be sent: the lease is valid on the local clock.
     pub fn may_release(&self, now: u64) -> bool {
         match &self.phase {
             MembershipPhase::Member(_)
@@ -242,7 +243,7 @@ impl SlotCoordinator {
     }
 }
 
-/// The part of an answer that depends on whether the steward has joined.
+/// The part of a response whose handling depends on whether the coordinator has joined.
 enum MembershipUpdate {
     Joined(MemberId, u64),
     Renewed,

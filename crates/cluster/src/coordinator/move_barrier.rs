@@ -1,9 +1,9 @@
 //! Makes sure that other members have received all messages from a slot before it moves.
 //!
-//! Once the entities of a slot have ended, this member asks the others behind its last messages (`Passing`), and each
-//! answers (`Passed`). Then the slot is quiet. So no message of its entities arrives after the table that moves the
-//! slot, by which it would be dropped as one of a former owner. The next owner can rely on it that the others have
-//! received these messages.
+//! Once the entities of a slot have stopped, this member sends `MoveBarrier` to the others, behind its last messages,
+//! and each responds with `MoveBarrierAck`. Then the slot is quiesced. So no message of its entities arrives after the
+//! table that moves the slot, by which it would be dropped as one of a former owner. The next owner can rely on the
+//! others having received these messages.
 
 use super::awaited_members::AwaitedMembers;
 use stentor_engine::{MemberId, Slot};
@@ -14,14 +14,14 @@ struct BarrierRequest {
     awaited: AwaitedMembers,
 }
 
-/// The question to other members whether they have received all messages from slots that are about to move.
+/// Asks other members to confirm that they have received all messages from slots that are about to move.
 #[derive(Debug, Default)]
 pub(super) struct MoveBarrier {
-    /// Slots whose entities have ended, and that are not in a question yet.
+    /// Slots whose entities have stopped, and that are not part of a request yet.
     ended: Vec<Slot>,
-    /// The question under way. There is one at a time, for all slots that have ended by then.
+    /// The request in flight. There is one at a time, for all slots whose entities have stopped by then.
     in_flight: Option<BarrierRequest>,
-    /// The number of the last question.
+    /// The number of the last request.
     number: u64,
 }
 
@@ -31,12 +31,12 @@ impl MoveBarrier {
         self.ended.push(slot);
     }
 
-    /// True if there is a slot for the next question, and no other question is under way.
+    /// True if there is a slot for the next request, and no other request is in flight.
     pub(super) fn is_due(&self) -> bool {
         !self.ended.is_empty() && self.in_flight.is_none()
     }
 
-    /// Begins the next question to these members, if it is due. Returns its number.
+    /// Starts the next request to these members, if it is due. Returns its number.
     pub(super) fn start_request(&mut self, now: u64, members: impl Iterator<Item = MemberId>) -> Option<u64> {
         if !self.is_due() {
             return None;
@@ -47,7 +47,7 @@ impl MoveBarrier {
         Some(self.number)
     }
 
-    /// A member has answered.
+    /// Records a member's acknowledgement of the request with this number.
     pub(super) fn on_ack(&mut self, member: MemberId, number: u64) {
         if number == self.number {
             self.on_member_removed(member);
@@ -63,13 +63,13 @@ impl MoveBarrier {
 
     /// This member has lost a slot.
     pub(super) fn on_slot_lost(&mut self, slot: Slot) {
-        let in_flight = self.in_flight.iter_mut().map(|in_flight| &mut in_flight.slots);
-        for slots in in_flight.chain([&mut self.ended]) {
-            slots.retain(|other| *other != slot);
+        if let Some(in_flight) = &mut self.in_flight {
+            in_flight.slots.retain(|other| *other != slot);
         }
+        self.ended.retain(|other| *other != slot);
     }
 
-    /// The slots that have become quiet. Each is returned once.
+    /// The slots that have become quiesced. Each is returned once.
     pub(super) fn take_quiesced(&mut self, now: u64) -> Vec<Slot> {
         self.in_flight
             .take_if(|in_flight| in_flight.awaited.is_finished(now))
@@ -77,7 +77,7 @@ impl MoveBarrier {
             .unwrap_or_default()
     }
 
-    /// The deadline.
+    /// The deadline of the request in flight.
     pub(super) fn deadline(&self) -> Option<u64> {
         self.in_flight.as_ref().map(|in_flight| in_flight.awaited.deadline())
     }

@@ -1,4 +1,4 @@
-//! Slots of this member that are on their way to other members.
+//! Slots of this member that are moving to other members.
 
 use crate::limits::{MOVE_DELAY_MS, MOVES_MAX};
 use std::collections::BTreeMap;
@@ -10,11 +10,11 @@ struct SlotMove {
     is_quiesced: bool,
 }
 
-/// The slots that are on their way.
+/// The slots that are moving.
 #[derive(Debug, Default)]
 pub(super) struct SlotMoves {
     moving: BTreeMap<Slot, SlotMove>,
-    /// When the first slot that is now quiet became so.
+    /// When the first of the currently quiesced slots became quiesced.
     quiesced_since: Option<u64>,
 }
 
@@ -39,7 +39,7 @@ impl SlotMoves {
         begin
     }
 
-    /// Nothing of the slot is under way.
+    /// Records that the slot has no work in flight.
     pub(super) fn on_quiesced(&mut self, now: u64, slot: Slot) {
         if let Some(moving) = self.moving.get_mut(&slot) {
             moving.is_quiesced = true;
@@ -59,15 +59,15 @@ impl SlotMoves {
         if !is_time && self.moving.values().any(|moving| !moving.is_quiesced) {
             return Vec::new();
         }
-        let quiet = self.moving.iter().filter(|(_, moving)| moving.is_quiesced);
-        quiet.map(|(slot, moving)| (*slot, moving.to)).collect()
+        let quiesced = self.moving.iter().filter(|(_, moving)| moving.is_quiesced);
+        quiesced.map(|(slot, moving)| (*slot, moving.to)).collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.moving.is_empty()
     }
 
-    /// When the quiet slots move without waiting for others.
+    /// When the quiesced slots move without waiting for others.
     pub(super) fn deadline(&self) -> Option<u64> {
         self.quiesced_since.map(|since| since + MOVE_DELAY_MS)
     }

@@ -1,18 +1,19 @@
-//! The right owner of each slot. That is the nearest member, unless it has its limit of nearer slots already. Then it
-//! is the next nearest with room. Without the limit, the fullest of 100 members would have 40 % more than the mean.
+//! The target owner of each slot. That is the nearest member, unless it has its limit of nearer slots already. Then it
+//! is the next nearest below its limit. Without the limit, the fullest of 100 members would have 40 % more than the
+//! mean.
 //!
 //! The result is a stable matching (Gale and Shapley 1962), so it does not depend on the order of slots or members,
-//! and a member that comes or goes moves few slots between others.
+//! and a member that joins or leaves moves few slots between others.
 //!
 //! The placement is computed for all members of the table, not only for those that this member can reach. Otherwise
-//! two members could each take the other for the right owner of a slot.
+//! two members could each take the other for the target owner of a slot.
 
 use super::rendezvous::{nearest, nearest_beyond};
 use crate::limits::SHARE_PERCENT_MAX;
 use std::collections::{BTreeMap, BinaryHeap};
 use stentor_engine::{MemberId, MemberInfo, Slot};
 
-/// The right owners for one list of members.
+/// The target owners for one list of members.
 #[derive(Debug, Default)]
 pub(super) struct SlotPlacement {
     members: Vec<(MemberId, MemberInfo)>,
@@ -51,14 +52,14 @@ impl SlotPlacement {
         }
     }
 
-    /// The member of `candidates` that suits the slot best: its right owner, or else the nearest one. All members with
+    /// The member of `candidates` that suits the slot best: its target owner, or else the nearest one. All members with
     /// the same table put any two members in the same order. `candidates` is sorted by id.
     pub(super) fn best_owner(&self, candidates: &[(MemberId, &MemberInfo)], slot: Slot) -> Option<MemberId> {
-        let right = self
+        let target = self
             .owners
             .get(&slot)
-            .filter(|right| candidates.binary_search_by_key(*right, |(id, _)| *id).is_ok());
-        right.copied().or_else(|| nearest(candidates, slot))
+            .filter(|target| candidates.binary_search_by_key(*target, |(id, _)| *id).is_ok());
+        target.copied().or_else(|| nearest(candidates, slot))
     }
 }
 

@@ -1,18 +1,18 @@
-//! Questions to the register: which are under way, and when the next of each kind is due. At most one of each kind is
-//! under way.
+//! Requests to the register: which are in flight, and when the next of each kind is due. At most one of each kind is
+//! in flight.
 
 use super::RegisterRequestKind;
 use crate::limits::{RENEW_INTERVAL_MS, RETRY_DELAY_MS};
 
 #[derive(Clone, Copy, Debug, Default)]
 struct RequestState {
-    /// When the question under way was sent.
+    /// When the request in flight was sent.
     sent_at: Option<u64>,
-    /// The earliest time for the next question.
+    /// The earliest time for the next request.
     due: u64,
 }
 
-/// The state of each kind of question, in the order of [`RegisterRequestKind`].
+/// The state of each kind of request, in the order of [`RegisterRequestKind`].
 #[derive(Debug, Default)]
 pub(super) struct RegisterRequests([RequestState; 5]);
 
@@ -32,42 +32,42 @@ impl RegisterRequests {
         self.0.get(kind as usize).copied().unwrap_or_default()
     }
 
-    /// True if this question may be asked.
+    /// True if a request of this kind may be sent.
     pub(super) fn may_send(&self, now: u64, kind: RegisterRequestKind) -> bool {
         !self.is_in_flight(kind) && now >= self.state(kind).due
     }
 
-    /// The same. The question then counts as under way.
-    pub(super) fn try_start(&mut self, now: u64, question: RegisterRequestKind) -> bool {
-        let may = self.may_send(now, question);
-        if may {
-            let kind = self.state_mut(question);
-            kind.sent_at = Some(now);
-            kind.due = match question {
-                RegisterRequestKind::Renew | RegisterRequestKind::Leases => now + RENEW_INTERVAL_MS,
-                RegisterRequestKind::Join | RegisterRequestKind::Table | RegisterRequestKind::Change => now,
-            };
+    /// Marks a request of this kind as in flight. Returns false, and changes nothing, if it may not be sent.
+    pub(super) fn try_start(&mut self, now: u64, kind: RegisterRequestKind) -> bool {
+        if !self.may_send(now, kind) {
+            return false;
         }
-        may
+        let state = self.state_mut(kind);
+        state.sent_at = Some(now);
+        state.due = match kind {
+            RegisterRequestKind::Renew | RegisterRequestKind::Leases => now + RENEW_INTERVAL_MS,
+            RegisterRequestKind::Join | RegisterRequestKind::Table | RegisterRequestKind::Change => now,
+        };
+        true
     }
 
-    /// A question was answered. Returns when it was sent, or `None` if none was under way.
+    /// Completes a request. Returns when it was sent, or `None` if none was in flight.
     pub(super) fn on_reply(&mut self, kind: RegisterRequestKind) -> Option<u64> {
         self.state_mut(kind).sent_at.take()
     }
 
-    /// A question failed. The next one must wait.
+    /// Delays the next request of this kind after a failure.
     pub(super) fn on_failure(&mut self, now: u64, kind: RegisterRequestKind) {
         self.delay_until(kind, now + RETRY_DELAY_MS);
     }
 
-    /// The next question must wait until then.
-    pub(super) fn delay_until(&mut self, question: RegisterRequestKind, until: u64) {
-        let kind = self.state_mut(question);
-        kind.due = kind.due.max(until);
+    /// Delays the next request of this kind until then.
+    pub(super) fn delay_until(&mut self, kind: RegisterRequestKind, until: u64) {
+        let state = self.state_mut(kind);
+        state.due = state.due.max(until);
     }
 
-    /// The next question may be put at once.
+    /// Allows the next request of this kind to be sent at once.
     pub(super) fn clear_delay(&mut self, kind: RegisterRequestKind) {
         self.state_mut(kind).due = 0;
     }
@@ -76,8 +76,8 @@ impl RegisterRequests {
         self.state(kind).sent_at.is_some()
     }
 
-    /// When the next question of each kind is due, except for those under way.
+    /// When the next request of each kind is due, except for the kinds that have one in flight.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = u64> {
-        self.0.iter().filter(|kind| kind.sent_at.is_none()).map(|kind| kind.due)
+        self.0.iter().filter(|state| state.sent_at.is_none()).map(|state| state.due)
     }
 }

@@ -1,5 +1,5 @@
-//! The steward's state that exists both before and after it has joined: its copy of the table, questions under way,
-//! observed leases, and waiting actions.
+//! The coordinator's state that exists both before and after it has joined: its copy of the table, requests in flight,
+//! observed leases, and pending actions.
 
 use super::lease_monitor::LeaseMonitor;
 use super::placement::SlotPlacement;
@@ -21,7 +21,7 @@ pub(super) enum MembershipIntent {
     Leave(MembershipEnd),
 }
 
-/// The state that a steward always has.
+/// The state that a coordinator has in every phase.
 #[derive(Debug)]
 pub(super) struct CoordinatorState {
     pub(super) info: MemberInfo,
@@ -40,7 +40,7 @@ pub(super) struct CoordinatorState {
     unconfirmed_since: Option<u64>,
     /// True if the register's table does not follow from this member's by a difference.
     needs_whole_table: bool,
-    /// The change that is under way.
+    /// The change that is in flight.
     change: Option<RoutingTableChange>,
     /// How many changes in a row were refused because another member's came first.
     stale_changes: u32,
@@ -65,13 +65,13 @@ impl CoordinatorState {
         }
     }
 
-    /// Puts a question to the register, if one of this kind is allowed at this time.
+    /// Sends a request to the register, if one of this kind is allowed at this time. Returns whether it was sent.
     pub(super) fn send_request(&mut self, now: u64, request: RegistryRequest) -> bool {
-        let is_asked = self.requests.try_start(now, RegisterRequestKind::from(&request));
-        if is_asked {
+        let is_sent = self.requests.try_start(now, RegisterRequestKind::from(&request));
+        if is_sent {
             self.actions.push_back(CoordinatorAction::Request(request));
         }
-        is_asked
+        is_sent
     }
 
     /// Reads the table from the register, if a newer one may exist.
@@ -82,8 +82,8 @@ impl CoordinatorState {
         }
     }
 
-    /// True if the table can be used for decisions. It must be the newest known version, and no change may be under
-    /// way.
+    /// True if the table can be used for decisions. It must be the newest known version, and no change may be in
+    /// flight.
     pub(super) fn may_decide(&self) -> bool {
         let is_known = self.unconfirmed_since.is_none() && self.newest_version.0 <= self.table.version();
         is_known && !self.requests.is_in_flight(RegisterRequestKind::Change)
@@ -102,15 +102,15 @@ impl CoordinatorState {
         }
     }
 
-    /// Somebody mentioned this version of the table.
+    /// Records that this version of the table exists.
     pub(super) fn on_version_seen(&mut self, now: u64, version: u64) {
         if version > self.newest_version.0 {
             self.newest_version = (version, now);
         }
     }
 
-    /// The register had this version when it was asked at `sent`. Versions in the register only grow, unless the
-    /// store was replaced by an older copy.
+    /// Records the version that the register reported for a request sent at `sent`. Versions in the register only grow,
+    /// unless the store was replaced by an older copy.
     fn read_version(&mut self, sent: u64, now: u64, version: u64) {
         self.on_version_seen(now, version);
         self.has_rolled_back |= sent > self.table_received_at && version < self.table.version();
@@ -131,7 +131,7 @@ impl CoordinatorState {
         self.unconfirmed_since = Some(now);
     }
 
-    /// Handles an answer to a question that was sent at `sent`, in the same way before and after joining. Returns the
+    /// Handles the response to a request that was sent at `sent`, in the same way before and after joining. Returns the
     /// change with its version, if one was made.
     pub(super) fn on_reply(
         &mut self,
@@ -163,9 +163,12 @@ impl CoordinatorState {
             (RegisterRequestKind::Change, RegistryResponse::Stale { version }) => {
                 self.read_version(sent, now, version);
                 // If only another change came first, the silent members need not be observed for another lease.
-                let by_lease = change.iter().filter(|change| change.base_version == version);
-                for (member, _) in by_lease.flat_map(|change| &change.unchanged) {
-                    self.lease_monitor.forget(*member);
+                if let Some(change) = &change
+                    && change.base_version == version
+                {
+                    for (member, _) in &change.unchanged {
+                        self.lease_monitor.forget(*member);
+                    }
                 }
                 self.back_off(now);
             }
@@ -178,7 +181,7 @@ impl CoordinatorState {
                 self.mark_unconfirmed(now);
                 self.requests.on_failure(now, kind);
             }
-            // `Failed`, or an answer to another question, which is treated alike.
+            // `Failed`, or a response to another kind of request, which is treated as a failure.
             (kind, _) => self.on_request_failed(now, kind),
         }
         None
@@ -198,7 +201,7 @@ impl CoordinatorState {
     }
 
     fn read_difference(&mut self, sent: u64, now: u64, difference: RoutingTableDiff) {
-        // This member's own change may have overtaken the answer.
+        // This member's own change may have overtaken the response.
         let is_overtaken = difference.version < self.table.version() && sent <= self.table_received_at;
         match self.table.with_diff(difference) {
             Some(table) => self.read_table(sent, now, table),
@@ -212,7 +215,7 @@ impl CoordinatorState {
         if self.unconfirmed_since.is_some_and(|since| sent >= since) {
             self.unconfirmed_since = None;
         }
-        // The register was asked after that version was mentioned. So its table is at least as new as any member's.
+        // The register was queried after that version was mentioned. So its table is at least as new as any member's.
         if sent > self.newest_version.1 {
             self.newest_version.0 = table.version();
         }
@@ -224,8 +227,8 @@ impl CoordinatorState {
         }
     }
 
-    /// This member's own change has the same result here as in the register, unless another came between. Then the
-    /// table need not be read again.
+    /// Applies this member's own change to its table, which saves reading the table again. The result is the same as in
+    /// the register, unless another change came between.
     fn apply(&mut self, now: u64, version: u64, change: Option<&RoutingTableChange>) {
         let mut table = RoutingTable::clone(&self.table);
         let is_next = change.is_some_and(|change| table.apply(change).is_ok());
@@ -238,13 +241,14 @@ impl CoordinatorState {
     /// If many members want to remove one or to leave at once, only one succeeds. So each waits for a random time.
     fn back_off(&mut self, now: u64) {
         self.stale_changes = self.stale_changes.saturating_add(1);
-        let most = 1_u64.checked_shl(self.stale_changes).unwrap_or(u64::MAX).min(CHANGE_BACKOFF_UNITS_MAX);
-        let chance = rendezvous::number(&self.info.name, now);
-        self.requests.delay_until(RegisterRequestKind::Change, now + chance % most * CHANGE_BACKOFF_MS);
+        let units_max =
+            1_u64.checked_shl(self.stale_changes).unwrap_or(u64::MAX).min(CHANGE_BACKOFF_UNITS_MAX);
+        let random = rendezvous::number(&self.info.name, now);
+        self.requests.delay_until(RegisterRequestKind::Change, now + random % units_max * CHANGE_BACKOFF_MS);
     }
 
-    /// The change that removes these silent members. It gives their slots, and slots without an owner, to `fit`
-    /// members. If there is no fit member, it gives them to members that are not known to be silent.
+    /// The change that removes these silent members. It gives their slots, and slots without an owner, to eligible
+    /// members. If no member is eligible, it gives them to members that are not known to be silent.
     pub(super) fn fence(
         &self,
         silent: &[(MemberId, u64)],
@@ -262,9 +266,9 @@ impl CoordinatorState {
         is_eligible: impl Fn(MemberId) -> bool,
     ) -> Vec<(Slot, MemberId)> {
         let stay = |member: MemberId| !removed.contains(&member);
-        let mut takers = self.eligible_members(|member| stay(member) && is_eligible(member));
-        if takers.is_empty() {
-            takers =
+        let mut candidates = self.eligible_members(|member| stay(member) && is_eligible(member));
+        if candidates.is_empty() {
+            candidates =
                 self.eligible_members(|member| stay(member) && self.lease_monitor.silent(member).is_none());
         }
         let placement = SlotPlacement::new(&self.eligible_members(stay));
@@ -272,7 +276,7 @@ impl CoordinatorState {
             self.table.members().keys().copied().filter(|id| stay(*id)).collect();
         Slot::all()
             .filter(|slot| self.table.owner(*slot).member.is_none_or(|owner| !remain.contains(&owner)))
-            .filter_map(|slot| placement.best_owner(&takers, slot).map(|taker| (slot, taker)))
+            .filter_map(|slot| placement.best_owner(&candidates, slot).map(|new_owner| (slot, new_owner)))
             .collect()
     }
 
@@ -281,8 +285,9 @@ impl CoordinatorState {
         &self,
         is_eligible: impl Fn(MemberId) -> bool,
     ) -> Vec<(MemberId, &MemberInfo)> {
-        let fit = self.table.members().iter().filter(|(id, member)| !member.is_draining && is_eligible(**id));
-        fit.map(|(id, member)| (*id, &member.info)).collect()
+        let eligible =
+            self.table.members().iter().filter(|(id, member)| !member.is_draining && is_eligible(**id));
+        eligible.map(|(id, member)| (*id, &member.info)).collect()
     }
 
     /// Members other than `me` that `me` may fence at this time. It depends on how many live members come before
@@ -296,8 +301,8 @@ impl CoordinatorState {
         others().filter_map(|id| self.lease_monitor.silent(id).map(|counter| (id, counter))).collect()
     }
 
-    /// How many live members come before `me`. They do first what one member must do for all. For a process that has
-    /// not joined, that is all live members.
+    /// The number of live members with a lower id than `me`. They act first when one member must act for all. For a
+    /// process that has not joined, that is all live members.
     pub(super) fn rank(&self, me: Option<MemberId>) -> usize {
         let comes_before =
             |id: MemberId| me.is_none_or(|me| id < me) && self.lease_monitor.silent(id).is_none();
@@ -308,7 +313,7 @@ impl CoordinatorState {
     /// alive.
     pub(super) fn incompatible_members(&self, me: Option<MemberId>) -> Vec<(MemberId, MembershipEnd)> {
         let ours = &self.info;
-        let opposes = |theirs: &MemberInfo| {
+        let conflict_with = |theirs: &MemberInfo| {
             if theirs.name == ours.name {
                 Some(MembershipEnd::NameInUse { name: ours.name.clone() })
             } else if theirs.settings_digest != ours.settings_digest {
@@ -332,7 +337,9 @@ impl CoordinatorState {
         };
         let others = self.table.members().iter().filter(|(id, _)| Some(**id) != me);
         others
-            .filter_map(|(id, member)| opposes(&member.info).map(|membership_end| (*id, membership_end)))
+            .filter_map(|(id, member)| {
+                conflict_with(&member.info).map(|membership_end| (*id, membership_end))
+            })
             .collect()
     }
 }

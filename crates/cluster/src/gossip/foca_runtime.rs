@@ -19,9 +19,9 @@ const MESSAGE_BYTES_MAX: NonZeroUsize =
 /// How long a dead member is remembered. Another member may still report it as alive during that time.
 const DOWN_MEMBER_TTL: Duration = Duration::from_secs(3_600);
 
-/// foca's settings for a cluster of this size. Only the number of times that news is passed on depends on the size.
+/// foca's settings for a cluster of this size. Only the number of times an update is passed on depends on the size.
 pub(super) fn config(members: usize) -> foca::Config {
-    // Each round doubles the number of members that know the news. foca's own formula, 4 * log10(n + 1), is never
+    // Each round doubles the number of members that know an update. foca's own formula, 4 * log10(n + 1), is never
     // below this number.
     let rounds = usize::BITS - members.leading_zeros() + 4;
     foca::Config {
@@ -56,7 +56,9 @@ impl FocaTimers {
 
     /// The next timer that is due.
     pub(super) fn pop_due(&mut self, now: Duration) -> Option<Timer<GossipIdentity>> {
-        self.next_deadline().filter(|due| *due <= now)?;
+        if self.next_deadline()? > now {
+            return None;
+        }
         self.heap.pop().map(|Reverse((_, timer))| timer)
     }
 }

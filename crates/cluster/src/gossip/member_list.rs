@@ -1,5 +1,5 @@
-//! The message by which two members exchange their whole lists of members: `version (1) | whether an answer is wanted
-//! (1) | members`.
+//! The message by which two members exchange their whole lists of members:
+//! `version (1) | whether a response is wanted (1) | members`.
 
 use foca::Member;
 

@@ -68,16 +68,16 @@ pub enum GossipOutput {
     /// Send a message to a member, over the link. Without a link it is dropped, because another message follows in
     /// seconds.
     SendOnLink(MemberId, PeerMessage),
-    /// Gossip has news.
+    /// Gossip has observed a change.
     Event(GossipEvent),
 }
 
-/// News from gossip. All of it may be wrong or late.
+/// An observation of gossip. Any of them may be wrong or late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GossipEvent {
     /// The member is alive. Before, it was unknown, dead or suspected.
     Up(MemberId),
-    /// The member did not answer. It counts as dead if nobody receives a sign of it for three seconds.
+    /// The member did not respond. It counts as dead if nobody receives a sign of it for three seconds.
     Suspected(MemberId),
     /// The member is dead, or has left.
     Down(MemberId),
@@ -91,8 +91,8 @@ pub enum GossipEvent {
 }
 
 impl GossipEvent {
-    /// The hint for the steward, if any. There is none for members that are alive or dead for good, because their
-    /// leases show that as well.
+    /// The hint for the slot coordinator, if any. There is none for members that are alive or dead for good, because
+    /// their leases show that as well.
     pub fn hint(self) -> Option<GossipHint> {
         match self {
             Self::Suspected(member) => Some(GossipHint::Suspected(member)),
@@ -121,7 +121,7 @@ pub enum GossipError {
     Unexpected,
 }
 
-/// The gossip of one member. See the module's documentation.
+/// The gossip state machine of one member. It wraps foca, and has no socket and no clock.
 pub struct Gossip {
     foca: Foca<GossipIdentity, GossipCodec, ChaCha20Rng, NoCustomBroadcast>,
     timers: FocaTimers,
@@ -268,7 +268,7 @@ impl Gossip {
         self.report_changes(out);
     }
 
-    /// Tells some other members that this one leaves. The `Gossip` is useless afterwards.
+    /// Notifies some other members that this one leaves. The `Gossip` is useless afterwards.
     pub fn leave(&mut self, now: Duration, out: &mut Vec<GossipOutput>) {
         self.with_foca(now, out, |foca, runtime| foca.leave_cluster(runtime)).ok();
     }
@@ -305,7 +305,7 @@ impl Gossip {
     fn announce(&mut self, now: Duration, out: &mut Vec<GossipOutput>) {
         let missing = self.known.iter().filter(|(id, _)| !self.view.contains_key(id));
         let mut missing: Vec<_> = missing.map(|(id, address)| GossipIdentity::new(*id, *address)).collect();
-        // Some random members are enough: each that answers names the others.
+        // Some random members are enough: each that responds names the others.
         for _ in 0..GOSSIP_ANNOUNCE_MISSING_MAX.min(missing.len()) {
             let chosen = self.rng.next_u32() as usize % missing.len();
             let identity = missing.swap_remove(chosen);
@@ -341,16 +341,17 @@ impl Gossip {
             &mut foca_runtime::FocaRuntime<'_>,
         ) -> Result<(), foca::Error>,
     ) -> Result<(), GossipError> {
-        let mut collect = foca_runtime::FocaRuntime { now, timers: &mut self.timers, sends: Vec::new() };
-        let result = run(&mut self.foca, &mut collect);
-        for (to, message) in collect.sends {
+        let mut runtime = foca_runtime::FocaRuntime { now, timers: &mut self.timers, sends: Vec::new() };
+        let result = run(&mut self.foca, &mut runtime);
+        for (to, message) in runtime.sends {
             self.number = self.number.saturating_add(1);
             let mut plaintext = Vec::with_capacity(PREFIX_BYTES + message.len());
             plaintext.extend_from_slice(&self.number.to_be_bytes());
             plaintext.extend_from_slice(&self.version.to_be_bytes());
             plaintext.extend_from_slice(&message);
-            let datagram = self.seal.seal(&plaintext, &mut self.rng);
-            out.extend(datagram.map(|datagram| GossipOutput::Send { to, datagram }));
+            if let Some(datagram) = self.seal.seal(&plaintext, &mut self.rng) {
+                out.push(GossipOutput::Send { to, datagram });
+            }
         }
         result.map_err(|error| match error {
             foca::Error::Decode(_) | foca::Error::MalformedPacket | foca::Error::DataTooBig => {

@@ -66,7 +66,7 @@ pub struct GossipCipher {
 }
 
 impl GossipCipher {
-    /// For the cluster with this id.
+    /// Creates the cipher for the cluster with this id.
     pub fn new(cluster: &str, keys: GossipKeys) -> Self {
         let associated = [b"stentor gossip ", &[VERSION][..], cluster.as_bytes()].concat().into_boxed_slice();
         Self { associated, keys }
@@ -143,14 +143,14 @@ mod tests {
         assert_eq!(GossipCipher::new("c2", keys(&[1])).open(&datagram), Err(GossipError::Forged));
         assert_ne!(seal.seal(b"hello", &mut rng).unwrap(), datagram, "a nonce is never the same");
         for at in 0..datagram.len() {
-            let mut spoilt = datagram.clone();
-            spoilt[at] ^= 1;
+            let mut corrupted = datagram.clone();
+            corrupted[at] ^= 1;
             let expected = match at {
                 0 => GossipError::Version,
                 1..5 => GossipError::Key,
                 _ => GossipError::Forged,
             };
-            assert_eq!(seal.open(&spoilt), Err(expected), "byte {at}");
+            assert_eq!(seal.open(&corrupted), Err(expected), "byte {at}");
             assert!(seal.open(&datagram[..at]).is_err(), "cut at {at}");
         }
         let mut long = datagram;

@@ -5,7 +5,7 @@ use crate::limits::{LINK_OWN_BYTES, LINKS_BYTES_MAX};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The bytes that the links of a member hold beyond their own. Clones count together.
+/// The bytes that the links of a member hold beyond their own allowance. Clones share the count.
 #[derive(Clone, Debug, Default)]
 pub struct LinkBudget(Arc<AtomicUsize>);
 
@@ -26,7 +26,8 @@ impl BudgetReservation {
         self.bytes == 0 || self.budget.0.load(Ordering::Relaxed) < LINKS_BYTES_MAX
     }
 
-    /// The link now holds so many bytes. A link that works stays within its own, and never touches the shared count.
+    /// Sets the number of bytes that the link holds. A healthy link stays within its own allowance, and never touches
+    /// the shared count.
     pub(super) fn resize(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes.saturating_sub(LINK_OWN_BYTES));
         if self.bytes != before {

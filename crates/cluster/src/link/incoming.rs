@@ -90,7 +90,7 @@ impl LinkReceiver {
         }
     }
 
-    /// The answer to this member's greeting, if it has arrived.
+    /// The response to this member's greeting, if it has arrived.
     pub(super) fn read_hello(&mut self) -> Result<Option<Result<LinkHello, HandshakeError>>, WireError> {
         let Some(frame) = Frame::read_hello(&mut self.input)? else { return Ok(None) };
         match ControlFrame::decode(&frame)? {

@@ -3,9 +3,9 @@
 //! bytes and the time, writes the bytes that it returns, and connects when it asks for that.
 //!
 //! Frames are numbered by their order, and kept until the peer has acknowledged them. After a reconnect, the peer's
-//! greeting says which frame is the next. There are two sequences. Answers are always accepted and may always be
+//! greeting says which frame is the next. There are two sequences. Responses are always accepted and may always be
 //! sent. Events need room in the buffer and the peer's credit, and some frames must stay behind them. The peer
-//! returns credit as it hands events on. So a slow peer slows the sender down, and answers still pass.
+//! returns credit as it hands events on. So a slow peer slows the sender down, and responses still pass.
 //!
 //! Frames are lost only if one of the two members ends. A [`Link`] is for one incarnation of the peer. For another
 //! incarnation it is replaced, and [`Link::into_unacknowledged`] returns the frames that may not have arrived.
@@ -33,7 +33,7 @@ pub use budget::LinkBudget;
 pub use incoming::{CreditCost, ReceivedFrame};
 pub use settings::{LinkLimits, LinkSettings};
 
-/// There is no room for an event, and it was not accepted. The caller answers it: a forward stays in its outbox, a
+/// There is no room for an event, and it was not accepted. The caller rejects it: a forward stays in its outbox, a
 /// relay gets an error, a session is closed and can resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the queue for this member is full")]
@@ -76,13 +76,13 @@ enum LinkState {
     Disconnected { connect_at: Option<u64> },
     /// A connection is being opened, until then.
     Connecting { until: u64 },
-    /// This end has greeted the peer, which must answer until then.
+    /// This end has greeted the peer, which must respond by then.
     Handshaking { until: u64 },
     /// Frames flow. The times are those of the last received and the last written bytes.
     Up { last_received: u64, written: u64 },
 }
 
-/// One end of a link. See the module's documentation. Times are milliseconds on a clock that only goes forward.
+/// One end of a reliable ordered channel to another member. Times are milliseconds on a monotonic clock.
 #[derive(Debug)]
 pub struct Link {
     settings: LinkSettings,
@@ -186,8 +186,8 @@ impl Link {
     /// connection ends.
     ///
     /// # Errors
-    /// Why the connection is refused. Write the refusal ([`HandshakeError::encode`]), then close the connection. The link is
-    /// unchanged.
+    /// Why the connection is refused. Write the refusal ([`HandshakeError::encode`]), then close the connection. The
+    /// link is unchanged.
     pub fn on_accepted(&mut self, now: u64, hello: &LinkHello, rest: BytesMut) -> Result<(), HandshakeError> {
         self.check_hello(hello)?;
         if self.is_initiator() {
@@ -248,7 +248,7 @@ impl Link {
         None
     }
 
-    /// A frame of this weight was delivered or answered. The peer may send as much again.
+    /// Releases the credit of a frame that was delivered or rejected. The peer may send as much again.
     pub fn release_credit(&mut self, credit_cost: CreditCost) {
         self.incoming.released(credit_cost);
     }
@@ -278,8 +278,8 @@ impl Link {
             LinkState::Disconnected { connect_at } => connect_at,
             LinkState::Connecting { until } | LinkState::Handshaking { until } => Some(until),
             LinkState::Up { last_received, written } => {
-                let told = self.incoming.status_due_since().map_or(u64::MAX, |since| since + ACK_DELAY_MS);
-                Some((last_received + PEER_TIMEOUT_MS).min(written + HEARTBEAT_INTERVAL_MS).min(told))
+                let ack_at = self.incoming.status_due_since().map_or(u64::MAX, |since| since + ACK_DELAY_MS);
+                Some((last_received + PEER_TIMEOUT_MS).min(written + HEARTBEAT_INTERVAL_MS).min(ack_at))
             }
         }
     }
@@ -311,7 +311,7 @@ impl Link {
         self.pending_events.pop_front()
     }
 
-    /// The frames that the peer has not acknowledged, in order, answers first. Some of them may have arrived. The
+    /// The frames that the peer has not acknowledged, in order, responses first. Some of them may have arrived. The
     /// link does not send them again, so the caller must decide about each.
     pub fn into_unacknowledged(self) -> impl Iterator<Item = Frame> {
         self.responses.into_frames().chain(self.events.into_frames())
@@ -365,16 +365,17 @@ impl Link {
         self.control.extend(hello.encode().ok().map(|frame| frame.bytes().clone()));
     }
 
-    /// Handles the peer's answer to this member's greeting.
+    /// Handles the peer's response to this member's greeting.
     fn read_hello(&mut self, now: u64) {
-        let lost = match self.incoming.read_hello() {
+        let reason = match self.incoming.read_hello() {
             Ok(None) => return,
             Ok(Some(Ok(hello))) => match self.check_hello(&hello) {
                 Ok(())
                     if self.events.can_acknowledge(hello.received.events)
                         && self.responses.can_acknowledge(hello.received.responses) =>
                 {
-                    return self.establish(now, hello.received);
+                    self.establish(now, hello.received);
+                    return;
                 }
                 Ok(()) => DisconnectReason::Refused(HandshakeError::OtherHistory),
                 Err(refusal) => DisconnectReason::Refused(refusal),
@@ -382,7 +383,7 @@ impl Link {
             Ok(Some(Err(refusal))) => DisconnectReason::Refused(refusal),
             Err(error) => DisconnectReason::Wire(error),
         };
-        self.disconnect(now, lost);
+        self.disconnect(now, reason);
     }
 
     /// Continues behind the last frame that the peer has received.
@@ -398,13 +399,13 @@ impl Link {
         self.pending_events.push_back(LinkEvent::Up);
     }
 
-    fn disconnect(&mut self, now: u64, lost: DisconnectReason) {
+    fn disconnect(&mut self, now: u64, reason: DisconnectReason) {
         self.control.clear();
         self.incoming.on_disconnected();
         let connect_at = self.is_initiator().then(|| now + self.backoff());
         self.attempts = self.attempts.saturating_add(1);
         self.state = LinkState::Disconnected { connect_at };
-        self.pending_events.push_back(LinkEvent::Down(lost));
+        self.pending_events.push_back(LinkEvent::Down(reason));
     }
 
     /// The pause before the next attempt. It grows with each failure, and differs between pairs of members.

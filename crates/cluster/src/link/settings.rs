@@ -21,11 +21,11 @@ pub struct LinkSettings {
 pub struct LinkLimits {
     /// Events that the peer has not acknowledged.
     pub events_max: usize,
-    /// The bytes of these events.
+    /// The bytes of the events that the peer has not acknowledged.
     pub bytes_max: usize,
     /// The peer's events that may be on their way to their entities.
     pub credit_events: u64,
-    /// The bytes of these events.
+    /// The bytes of the peer's events that may be on their way to their entities.
     pub credit_bytes: u64,
     /// Bugs that a test switches on.
     pub injected_bugs: InjectedBugs,

@@ -21,7 +21,8 @@ impl FanoutCoalescer {
         if let Some(held) = self.held.as_mut() {
             let Some(next) = try_merge(held, next) else { return };
             out.extend(self.held.take());
-            return self.hold(next, out);
+            self.hold(next, out);
+            return;
         }
         self.hold(next, out);
     }

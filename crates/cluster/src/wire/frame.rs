@@ -19,7 +19,9 @@ impl WireVersion {
     /// common.
     pub fn common((lowest, highest): (u16, u16)) -> Option<Self> {
         let version = highest.min(Self::RANGE.1);
-        (version >= lowest.max(Self::RANGE.0)).then_some(())?;
+        if version < lowest.max(Self::RANGE.0) {
+            return None;
+        }
         u8::try_from(version).ok().and_then(Self::from_byte)
     }
 
@@ -39,8 +41,8 @@ impl WireVersion {
 pub enum FrameClass {
     /// A frame of the link itself. It is not numbered, and not sent again.
     Control,
-    /// An answer, which finishes something that is under way. It is always accepted, since its number is limited by
-    /// that of the questions. It overtakes events that wait for credit. Answers keep their own order.
+    /// A response, which completes something in flight. It is always accepted, since the number of responses is limited
+    /// by that of the requests. It overtakes events that wait for credit. Responses keep their own order.
     Response,
     /// An event. It needs room in the buffer and the receiver's credit. Events keep their order.
     Event,
@@ -115,7 +117,7 @@ impl EncodedFrame {
         Ok(Self { bytes: bytes.into() })
     }
 
-    /// Its class.
+    /// The frame's class.
     pub fn class(&self) -> FrameClass {
         FrameClass::from_kind(self.kind())
     }
@@ -147,7 +149,7 @@ impl Frame {
         Self::read_up_to(FRAME_BYTES_MAX, input)
     }
 
-    /// The same for the first frame of a connection, with a lower limit.
+    /// Reads the first frame of a connection, which has a lower size limit. `None` if it is incomplete.
     pub(crate) fn read_hello(input: &mut BytesMut) -> Result<Option<Self>, WireError> {
         Self::read_up_to(HELLO_BYTES_MAX, input)
     }
@@ -175,7 +177,7 @@ impl Frame {
         Ok(Some(Self { version, kind, body }))
     }
 
-    /// Its class.
+    /// The frame's class.
     pub fn class(&self) -> FrameClass {
         FrameClass::from_kind(self.kind)
     }

@@ -10,7 +10,7 @@ use stentor_engine::MemberId;
 pub struct ReceivedCounts {
     /// Events, and frames that must stay behind them.
     pub events: u64,
-    /// Answers.
+    /// Responses.
     pub responses: u64,
 }
 

@@ -2,9 +2,9 @@
 //! follow it. It is big-endian.
 //!
 //! A body is a sequence of structs, which never change within a version ([`v2`]). Only the module [`codec`] writes
-//! and reads them. Stanzas travel as their own bytes. The two highest bits of a kind are its [`FrameClass`], so a receiver
-//! can also count frames of unknown kinds. A member trusts other members once they are authenticated, but not the
-//! correctness of their data. A malformed frame is an error and never a panic. It cannot make the receiver allocate
+//! and reads them. Stanzas travel as their own bytes. The two highest bits of a kind are its [`FrameClass`], so a
+//! receiver can also count frames of unknown kinds. A member trusts other members once they are authenticated, but not
+//! the correctness of their data. A malformed frame is an error and never a panic. It cannot make the receiver allocate
 //! more than a small multiple of its size.
 //!
 //! The receiver parses each stanza again. Otherwise its header and the positions of its children would have to be in

@@ -44,39 +44,39 @@ pub enum FramePayload {
     },
     /// One stanza for many sessions.
     OutboundFanout(OutboundFanout),
-    /// The answer to an [`EntityEvent::Command`] of the receiving member.
+    /// The reply to an [`EntityEvent::Command`] of the receiving member.
     Reply {
-        /// The command's number.
+        /// The command's request id.
         ask: RequestId,
-        /// The answer.
+        /// The entity's reply.
         reply: CommandReply,
     },
     /// An event that is returned, because the sender does not own the target's slot in that epoch. It must be routed
     /// again, by a table of this version or a later one.
     Returned {
-        /// As in the returned event.
+        /// The sender of the returned event.
         source: EventSource,
-        /// As in the returned event.
+        /// The target of the returned event.
         target: EntityKey,
-        /// As in the returned event.
+        /// The epoch for which the returned event was sent.
         epoch: Epoch,
-        /// As in the returned event.
+        /// The returned event.
         event: EntityEvent,
         /// The version of the table that shows another owner.
         version: u64,
     },
     /// A message about the cluster.
     Peer(PeerMessage),
-    /// A question of an administrator to the member itself, in the JSON of the control protocol.
+    /// An administrator's request to the member itself, in the JSON of the control protocol.
     Request {
-        /// Identifies the answer.
+        /// Identifies the response.
         id: u64,
         /// The JSON, which is not read here.
         body: Bytes,
     },
-    /// The answer to a question.
+    /// The response to a request to the member itself.
     Response {
-        /// The id of the question.
+        /// The id of the request.
         id: u64,
         /// The JSON, which is not read here.
         body: Bytes,

@@ -1,4 +1,4 @@
-//! Gossip, links, slots and stewards. The tests of the wire count allocations, so they are a program of their own.
+//! Gossip, links, slots and slot coordinators. The wire tests count allocations, so they are a program of their own.
 
 mod coordinator;
 mod gossip;

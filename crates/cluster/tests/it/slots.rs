@@ -73,7 +73,7 @@ fn events_for_unowned_slot_wait_for_its_owner() {
         assert_eq!((numbers(&moved.released), slot_router.waiting()), (vec![1], 0));
         match slot_router.admit(&key(), event(1)) {
             RouteDecision::HeldSlot => assert!(owner == ME && slot_router.is_gathering(key().slot())),
-            RouteDecision::Remote(there, Epoch(1), _) => assert_eq!((there, owner), (OTHER, OTHER)),
+            RouteDecision::Remote(member, Epoch(1), _) => assert_eq!((member, owner), (OTHER, OTHER)),
             other => panic!("{other:?}"),
         }
         assert_eq!(slot_router.is_current(&key(), Epoch(1)), owner == ME);
@@ -169,7 +169,7 @@ fn waiting_presence_does_not_follow_a_moved_slot() {
     }
 }
 
-/// The slot counts as given away while the previous owner lives, and also if it left in order.
+/// The slot counts as handed over gracefully while the previous owner lives, and also if it drained and left.
 #[test]
 fn slot_counts_as_taken_when_its_giver_dies() {
     for (leaves, is_graceful) in [(false, false), (true, true)] {

@@ -48,8 +48,8 @@ fn escaped_text_gives_the_right_length() {
         let mut stanza =
             Stanza::parse(&format!("<message><body>{}</body></message>", "x".repeat(padding))).unwrap();
         stanza.set_id(Some("<'&'>"));
-        let carried = forward(stanza);
-        let frame = encode(WireVersion::V2, &carried).unwrap().into_frame();
+        let frame_payload = forward(stanza);
+        let frame = encode(WireVersion::V2, &frame_payload).unwrap().into_frame();
         assert_eq!(encode(WireVersion::V2, &frame.decode().unwrap()).unwrap().into_frame(), frame);
     }
 }

@@ -1,4 +1,4 @@
-//! Fan-out: stanzas that differ only by their target leave in one frame. The receiver gets them back as they were.
+//! Fan-out: stanzas that differ only by their target are sent in one frame. The receiver gets them back as they were.
 
 use bytes::Bytes;
 use stentor_cluster::wire::{EventSource, FanoutCoalescer, FramePayload};
@@ -26,7 +26,7 @@ fn outbound(stanza: &Bytes, serial: u64) -> FramePayload {
     }
 }
 
-/// Number of targets of each frame that leaves. Checks that the frames unfold to what was added.
+/// Number of targets of each frame that is sent. Checks that the frames unpack to the messages that were added.
 fn coalesce(added: Vec<FramePayload>) -> Vec<usize> {
     let expected: Vec<String> = added.iter().map(describe).collect();
     let mut coalescer = FanoutCoalescer::default();

@@ -20,28 +20,28 @@ const HEADER: usize = 6;
 /// - a decoded frame can be encoded again, with the same kind and content,
 /// - decoding holds little more memory than the bytes need.
 pub(crate) fn wire(bytes: &[u8]) -> Vec<u8> {
-    let mut carried = Vec::new();
+    let mut kinds = Vec::new();
     greeting(bytes);
     let mut input = BytesMut::from(bytes);
     while let Ok(Some(frame)) = Frame::read(&mut input) {
         assert_eq!(frame.bytes(), HEADER + frame.body.len());
-        carried.extend(check(&frame));
+        kinds.extend(check(&frame));
     }
     if let (Some(kind), Some(body)) = (bytes.get(HEADER - 1), bytes.get(HEADER..)) {
         let frame = Frame { version: WireVersion::V2, kind: *kind, body: Bytes::copy_from_slice(body) };
-        carried.extend(check(&frame));
+        kinds.extend(check(&frame));
         let length = u32::try_from(body.len() + 2).unwrap().to_be_bytes();
         greeting(&[&length[..], &[2, *kind], body].concat());
     }
-    carried
+    kinds
 }
 
 /// Decodes a frame. Returns its kind, or `None` if it is invalid.
 fn check(frame: &Frame) -> Option<u8> {
     let (decoded, _, held) = counted(|| frame.decode());
     assert!(held <= HELD + HELD_PER_BYTE * frame.body.len(), "{held} bytes for {}", frame.body.len());
-    let carried = match decoded {
-        Ok(carried) => carried,
+    let payload = match decoded {
+        Ok(payload) => payload,
         Err(WireError::UnknownKind(kind)) => {
             assert_eq!(kind, frame.kind);
             return None;
@@ -49,15 +49,15 @@ fn check(frame: &Frame) -> Option<u8> {
         Err(WireError::Malformed(_)) => return None,
         Err(other) => panic!("{other:?}"),
     };
-    assert_ne!(frame.class(), FrameClass::Control, "{carried:?}");
-    let again = encode(WireVersion::V2, &carried).unwrap();
+    assert_ne!(frame.class(), FrameClass::Control, "{payload:?}");
+    let again = encode(WireVersion::V2, &payload).unwrap();
     let frame_again = again.clone().into_frame();
-    assert_eq!(frame_again.kind, frame.kind, "{carried:?}");
-    let carried_again = frame_again.decode().unwrap();
+    assert_eq!(frame_again.kind, frame.kind, "{payload:?}");
+    let payload_again = frame_again.decode().unwrap();
     assert_eq!(
-        encode(WireVersion::V2, &carried_again).unwrap(),
+        encode(WireVersion::V2, &payload_again).unwrap(),
         again,
-        "{carried:?}, then {carried_again:?}"
+        "{payload:?}, then {payload_again:?}"
     );
     Some(frame.kind)
 }

@@ -297,14 +297,14 @@ pub(crate) fn frames() -> Vec<Vec<u8>> {
 fn bytes_of_version_2_never_change() {
     let all: Vec<_> = [events(), sessions(), others()].into_iter().flatten().collect();
     let mut lines: Vec<String> = greetings().iter().map(|(name, bytes)| line(name, bytes)).collect();
-    for (name, carried) in &all {
-        lines.push(line(name, encode(WireVersion::V2, carried).unwrap().bytes()));
+    for (name, payload) in &all {
+        lines.push(line(name, encode(WireVersion::V2, payload).unwrap().bytes()));
     }
     assert_eq!(lines.join("\n"), V2.trim_end(), "\nas it is now:\n{}\n", lines.join("\n"));
-    for (name, carried) in &all {
+    for (name, payload) in &all {
         let hex = V2.lines().find_map(|line| line.strip_prefix(&format!("{name}: "))).unwrap();
         let frame = Frame::read(&mut BytesMut::from(&bytes(hex)[..])).unwrap().unwrap();
         let again = encode(WireVersion::V2, &frame.decode().unwrap()).unwrap();
-        assert_eq!(again, encode(WireVersion::V2, carried).unwrap(), "{name}");
+        assert_eq!(again, encode(WireVersion::V2, payload).unwrap(), "{name}");
     }
 }

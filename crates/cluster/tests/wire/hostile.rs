@@ -60,8 +60,8 @@ fn unknown_version_or_kind_is_refused() {
     for kind in 0..=255 {
         let frame = Frame { version: WireVersion::V2, kind, body: Bytes::new() };
         match frame.decode() {
-            Err(WireError::UnknownKind(told)) => {
-                assert_eq!(told, kind);
+            Err(WireError::UnknownKind(reported)) => {
+                assert_eq!(reported, kind);
                 unknown += 1;
             }
             Err(WireError::Malformed(_)) => {}

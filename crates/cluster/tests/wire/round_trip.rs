@@ -30,7 +30,8 @@ proptest! {
     fn frames_can_arrive_in_pieces(carried in proptest::collection::vec(carried(), 1..4), piece in 1_usize..200) {
         let frames: Vec<_> = carried.iter().map(|carried| encode(WireVersion::V2, carried).unwrap()).collect();
         let whole: Vec<u8> = frames.iter().flat_map(|frame| frame.bytes().to_vec()).collect();
-        let (mut input, mut read) = (BytesMut::new(), Vec::new());
+        let mut input = BytesMut::new();
+        let mut read = Vec::new();
         for bytes in whole.chunks(piece) {
             input.put_slice(bytes);
             while let Some(frame) = Frame::read(&mut input).unwrap() {
@@ -46,13 +47,13 @@ fn internal_events_cannot_be_encoded() {
     for event in
         [EntityEvent::Timer(1), EntityEvent::Rows(1, Vec::new()), EntityEvent::KeysDerived(1, Err("".into()))]
     {
-        let carried = stentor_cluster::wire::FramePayload::Event {
+        let payload = stentor_cluster::wire::FramePayload::Event {
             source: stentor_cluster::wire::EventSource::Member,
             target: EntityKey::User(BareJid::parse("juliet@capulet.example").unwrap()),
             epoch: stentor_engine::Epoch(1),
             event,
         };
-        assert_eq!(encode(WireVersion::V2, &carried), Err(WireError::NotCarried));
+        assert_eq!(encode(WireVersion::V2, &payload), Err(WireError::NotCarried));
     }
 }
 

@@ -222,7 +222,8 @@ fn to_session() -> BoxedStrategy<ToSession> {
         (n(), n()).prop_map(|(attachment, inbound)| ToSession::Confirmed { attachment, inbound }),
         (n(), n()).prop_map(|(attachment, inbound)| ToSession::AckResponse { attachment, inbound }),
         (n(), bytes(), option::of(n()), n()).prop_map(|(attachment, stanza, entry, waiting)| {
-            let (entry, waiting) = (entry.map(LogId), LogId(waiting));
+            let entry = entry.map(LogId);
+            let waiting = LogId(waiting);
             ToSession::Outbound { attachment, stanza, entry, waiting }
         }),
         (n(), n()).prop_map(|(attachment, inbound)| ToSession::Attached { attachment, inbound }),

@@ -49,7 +49,7 @@ fn golden_frames() {
 fn seeded_inputs() {
     let frames = frames();
     let mut kinds = BTreeSet::new();
-    let mut carried = 0;
+    let mut decoded_count = 0;
     for seed in 0..INPUTS {
         let mut test_rng = TestRng::new(seed);
         let mut bytes = frames[test_rng.between(0, frames.len() as u64 - 1) as usize].clone();
@@ -58,7 +58,7 @@ fn seeded_inputs() {
         }
         match catch_unwind(|| wire(&bytes)) {
             Ok(decoded) => {
-                carried += usize::from(!decoded.is_empty());
+                decoded_count += usize::from(!decoded.is_empty());
                 kinds.extend(decoded);
             }
             Err(_) => panic!("seed {seed}: {bytes:02x?}"),
@@ -66,5 +66,5 @@ fn seeded_inputs() {
     }
     // The inputs are useful only if many of them are decoded, of every kind.
     assert_eq!(kinds.len(), 19, "{kinds:02x?}");
-    assert!(carried > 30_000, "{carried}");
+    assert!(decoded_count > 30_000, "{decoded_count}");
 }

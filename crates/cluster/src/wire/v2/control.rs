@@ -134,7 +134,9 @@ mod tests {
         let status = wire::LinkStatus { table: 258, received, events_max: 256, bytes_max: 1 << 22 };
         let encoded = encode(&ControlFrame::LinkStatus(status)).expect("it is short");
         let mut hex = String::new();
-        encoded.bytes().iter().for_each(|byte| _ = write!(hex, "{byte:02x}"));
+        for byte in encoded.bytes().iter() {
+            _ = write!(hex, "{byte:02x}");
+        }
         assert_eq!(hex, "000000130203fb0201fc7011010003fb0001fc00004000");
     }
 }

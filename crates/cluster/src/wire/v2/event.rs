@@ -54,7 +54,7 @@ pub(super) fn put(event: &EntityEvent, writer: &mut FrameWriter) -> Result<(), W
         }
         EntityEvent::Relay(stanza) => put_stanza(stanza, writer),
         EntityEvent::Confirm(confirm) => put_confirm(confirm, writer),
-        EntityEvent::Command(ask, command) => operator::put_command(*ask, command, writer),
+        EntityEvent::Command(request_id, command) => operator::put_command(*request_id, command, writer),
         EntityEvent::Rows(..)
         | EntityEvent::KeysDerived(..)
         | EntityEvent::Peer(_)
@@ -83,8 +83,8 @@ pub(super) fn get(kind: u8, reader: &mut FrameReader<'_>) -> Result<EntityEvent,
         kind::RELAY => EntityEvent::Relay(get_stanza(reader)?),
         kind::CONFIRM => EntityEvent::Confirm(get_confirm(reader)?),
         kind::COMMAND => {
-            let (ask, command) = operator::get_command(reader)?;
-            EntityEvent::Command(ask, command)
+            let (request_id, command) = operator::get_command(reader)?;
+            EntityEvent::Command(request_id, command)
         }
         _ => return Err(WireError::Malformed("no kind of event")),
     })

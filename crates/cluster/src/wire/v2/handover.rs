@@ -103,7 +103,7 @@ pub(super) fn put_snapshot(snapshot: &ResourceSnapshot, writer: &mut FrameWriter
     let directed: Vec<&Jid> = snapshot.directed.iter().flat_map(|directed| directed.iter()).collect();
     writer.list(&directed, |writer, jid| writer.put(&jid.as_str()));
     let properties: Vec<(&str, &str)> = snapshot.properties.iter().collect();
-    writer.list(&properties, |writer, switch| writer.put(switch));
+    writer.list(&properties, |writer, property| writer.put(property));
 }
 
 pub(super) fn get_snapshot(reader: &mut FrameReader<'_>) -> Result<ResourceSnapshot, WireError> {
@@ -159,9 +159,9 @@ pub(super) fn put_attach(handover: &SessionHandover, writer: &mut FrameWriter) {
             put_stanza(stanza, writer);
         }
         UnconfirmedStanza::HandledLocally(None) => writer.put(&PASSED),
-        UnconfirmedStanza::HandledLocally(Some(answer)) => {
+        UnconfirmedStanza::HandledLocally(Some(response)) => {
             writer.put(&PASSED_AND_ANSWERED);
-            put_stanza(answer, writer);
+            put_stanza(response, writer);
         }
     });
     put_copies(&handover.unacknowledged, writer);

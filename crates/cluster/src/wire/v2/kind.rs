@@ -7,7 +7,7 @@ pub(super) const HELLO: u8 = 0x01;
 pub(super) const REFUSED: u8 = 0x02;
 pub(super) const STATUS: u8 = 0x03;
 
-// Answers, which are always accepted.
+// Responses, which are always accepted.
 pub(super) const CONFIRM: u8 = 0x41;
 pub(super) const REPLY: u8 = 0x42;
 pub(super) const RETURNED: u8 = 0x43;

@@ -1,4 +1,4 @@
-//! The encoding of commands from administrators to a user, and of their answers.
+//! The encoding of commands from administrators to a user, and of their replies.
 
 use super::super::WireError;
 use super::super::codec::{FrameReader, FrameWriter, RawBytes};

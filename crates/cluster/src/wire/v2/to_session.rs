@@ -47,7 +47,7 @@ struct WireEnableResult {
     max: u32,
 }
 
-/// The common content of `Confirmed`, `Answer` and `Attached`.
+/// The common content of `Confirmed`, `AckResponse` and `Attached`.
 #[derive(Serialize, Deserialize)]
 struct WireInboundAck {
     attachment: u64,

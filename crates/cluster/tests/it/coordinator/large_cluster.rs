@@ -1,4 +1,4 @@
-//! A large cluster: what it costs the register when a member comes or goes, and how even the shares are.
+//! A large cluster: the load on the register when a member joins or leaves, and how evenly the slots are shared.
 
 use super::world::CoordinatorHarness;
 use stentor_cluster::limits::SHARE_PERCENT_MAX;
@@ -32,7 +32,7 @@ fn check(harness: &mut CoordinatorHarness, event: &str) {
     assert!(costs.changes <= 2 * members, "{event}: {costs:?}");
     assert!(costs.moved <= slots / members + 100, "{event}: {costs:?}");
     // Only a new member reads the whole table. The others read a moved slot again only if their own change overtook
-    // the answer.
+    // the response.
     assert!(costs.slots_read <= slots + 2 * members * costs.moved, "{event}: {costs:?}");
 }
 

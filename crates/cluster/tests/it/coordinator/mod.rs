@@ -1,4 +1,4 @@
-//! Stewards with a register, delayed links, different clocks and a store that fails. A failure names its seed.
+//! Slot coordinators with a register, delayed links, different clocks and a store that fails. A failure names its seed.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
@@ -254,7 +254,7 @@ fn lost_link_does_not_delay_takeover() {
     }
 }
 
-/// The store is replaced so quickly that no question fails, and is at a higher version before a member looks.
+/// The store is replaced so quickly that no request fails, and is at a higher version before a member reads it.
 #[test]
 fn difference_to_another_history_is_not_applied() {
     let mut harness = settled(18, &NAMES[..2]);

@@ -1,4 +1,4 @@
-//! One process with a steward, and the state that its runtime would keep.
+//! One process with a slot coordinator, and the state that its runtime would keep.
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::collections::{BTreeMap, BTreeSet};

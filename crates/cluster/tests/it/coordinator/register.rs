@@ -13,7 +13,7 @@ pub(crate) struct MemoryRegister {
     next: u64,
 }
 
-/// What the members have asked of the register.
+/// Counts the work that the members have caused at the register.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RegisterCosts {
     /// Changes that were made, and the slots that they moved.

@@ -23,9 +23,9 @@ enum CoordinatorEvent {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StoreHealth {
     Up,
-    /// Every request fails. Some are carried out all the same.
+    /// Every request fails. Some are applied nevertheless.
     Failing,
-    /// No request is answered until the store works again.
+    /// No request gets a response until the store works again.
     Hanging,
 }
 
@@ -143,12 +143,12 @@ impl CoordinatorHarness {
 
     /// The store receives a request.
     fn on_request(&mut self, at: usize, request: RegistryRequest) {
-        let question = RegisterRequestKind::from(&request);
+        let kind = RegisterRequestKind::from(&request);
         let delay = self.random.between(0, 20);
         match self.store {
             StoreHealth::Up => {
                 let reply = self.apply_request(at, &request);
-                self.schedule(delay, at, CoordinatorEvent::Reply(question, reply));
+                self.schedule(delay, at, CoordinatorEvent::Reply(kind, reply));
             }
             StoreHealth::Failing => {
                 if self.random.chance(30) {
@@ -157,7 +157,7 @@ impl CoordinatorHarness {
                 self.schedule(
                     delay,
                     at,
-                    CoordinatorEvent::Reply(question, RegistryResponse::Failed("away".into())),
+                    CoordinatorEvent::Reply(kind, RegistryResponse::Failed("away".into())),
                 );
             }
             StoreHealth::Hanging => self.schedule(STEP, at, CoordinatorEvent::Request(request)),
@@ -165,8 +165,11 @@ impl CoordinatorHarness {
     }
 
     fn apply_request(&mut self, at: usize, request: &RegistryRequest) -> RegistryResponse {
-        let slots = Slot::all().take_while(|_| matches!(request, RegistryRequest::Change(_)));
-        let owners: Vec<_> = slots.map(|slot| (slot, self.register.table.owner(slot))).collect();
+        let owners: Vec<_> = if matches!(request, RegistryRequest::Change(_)) {
+            Slot::all().map(|slot| (slot, self.register.table.owner(slot))).collect()
+        } else {
+            Vec::new()
+        };
         let reply = self.register.handle(request);
         if let (RegistryRequest::Change(change), RegistryResponse::Changed { .. }) = (request, &reply) {
             for (slot, before) in &owners {
@@ -191,12 +194,12 @@ impl CoordinatorHarness {
     }
 
     /// Checks that a slot may move: its owner was removed, it had no owner, or the owner itself moves it while it is
-    /// quiet.
+    /// quiesced.
     fn check_move(&self, at: usize, slot: Slot, before: Option<MemberId>, change: &RoutingTableChange) {
         let process = &self.processes[at];
         let is_idle = before == process.id && process.quiesced.contains(&slot);
-        let is_nobodys = before.is_none_or(|owner| self.register.table.member(owner).is_none());
-        self.check(is_idle || is_nobodys, || format!("{slot:?} of {before:?} moves: {:?}", change.removed));
+        let is_unowned = before.is_none_or(|owner| self.register.table.member(owner).is_none());
+        self.check(is_idle || is_unowned, || format!("{slot:?} of {before:?} moves: {:?}", change.removed));
     }
 
     fn handle_event(&mut self, at: usize, event: CoordinatorEvent) {
@@ -278,8 +281,8 @@ impl CoordinatorHarness {
     }
 
     fn is_partitioned(&self, at: usize, member: MemberId) -> bool {
-        let places = [Some(at), self.index_of(member)];
-        places.into_iter().flatten().any(|at| self.processes[at].is_isolated)
+        let indices = [Some(at), self.index_of(member)];
+        indices.into_iter().flatten().any(|at| self.processes[at].is_isolated)
     }
 
     /// The index of the last process that had this id. A register that lost changes can give an id a second time.
@@ -321,12 +324,14 @@ impl CoordinatorHarness {
                     .is_some_and(|since| process.clock(self.now) >= since + UNLINKED_TIMEOUT_MS)
             };
             for member in process.table.members().keys().filter(|member| !is_cut_off(member)) {
-                let owes = |process: &&CoordinatorProcess| {
+                let is_pending = |process: &&CoordinatorProcess| {
                     !process.is_isolated && process.joined_by < moved && process.handed_over < moved
                 };
                 let of_id = self.index_of(*member).map(|at| &self.processes[at]);
-                let owing = of_id.filter(owes).map(|process| process.id);
-                self.check(owing.is_none(), || format!("{slot:?} of {moved} waits for {owing:?} no more"));
+                let pending = of_id.filter(is_pending).map(|process| process.id);
+                self.check(pending.is_none(), || {
+                    format!("{slot:?} of {moved} waits for {pending:?} no more")
+                });
             }
         }
     }
@@ -355,9 +360,9 @@ impl CoordinatorHarness {
     /// Restarts the processes that were removed for their silence, and those whose table the store has lost.
     pub(crate) fn revive(&mut self) {
         for at in 0..self.processes.len() {
-            let begins_anew =
+            let must_restart =
                 matches!(self.processes[at].ending, Some(MembershipEnd::Fenced | MembershipEnd::WentBack));
-            if begins_anew && !self.processes[at].is_dead {
+            if must_restart && !self.processes[at].is_dead {
                 let name = self.processes[at].info.name.clone();
                 self.processes[at].is_dead = true;
                 self.start(&name);

@@ -1,5 +1,5 @@
-//! Body of a fuzz target for gossip. The bytes are read as a datagram, then as messages sealed by a member, then as a
-//! swapped membership list.
+//! Body of a fuzz target for gossip. The bytes are read as a datagram, then as messages sealed by a member, then as an
+//! exchanged membership list.
 
 use chacha20::ChaCha20Rng;
 use chacha20::rand_core::SeedableRng;
@@ -19,8 +19,8 @@ fn member() -> Gossip {
     Gossip::new(config, [7; 32], Duration::ZERO)
 }
 
-/// A datagram without a valid seal is refused and has no effect. The number of answers to sealed messages and swapped
-/// lists is limited. The member continues in all cases. Returns the number of members that it has learned of.
+/// A datagram without a valid seal is refused and has no effect. The number of responses to sealed messages and
+/// exchanged lists is limited. The member continues in all cases. Returns the number of members that it has learned of.
 pub(crate) fn gossip(bytes: &[u8]) -> usize {
     let mut gossip = member();
     let mut out = Vec::new();
@@ -29,11 +29,11 @@ pub(crate) fn gossip(bytes: &[u8]) -> usize {
 
     // Each piece is a plaintext, after one byte with its length.
     let seal = GossipCipher::new("c", keys());
-    let mut chance = ChaCha20Rng::from_seed([2; 32]);
+    let mut rng = ChaCha20Rng::from_seed([2; 32]);
     let mut rest = bytes;
     while let Some((length, behind)) = rest.split_first() {
         let (plaintext, behind) = behind.split_at(behind.len().min(usize::from(*length)));
-        let datagram = seal.seal(plaintext, &mut chance).expect("short");
+        let datagram = seal.seal(plaintext, &mut rng).expect("short");
         gossip.handle_datagram(Duration::from_millis(1), &datagram, &mut out);
         rest = behind;
     }

@@ -15,8 +15,8 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-fn refused(network: &GossipNetwork, why: GossipError) -> u64 {
-    network.nodes.values().filter_map(|node| node.gossip.rejections().get(&why)).sum()
+fn refused(network: &GossipNetwork, reason: GossipError) -> u64 {
+    network.nodes.values().filter_map(|node| node.gossip.rejections().get(&reason)).sum()
 }
 
 #[test]
@@ -43,8 +43,9 @@ fn every_member_reports_a_crash() {
         network.kill(2);
         // One round of probes reaches every member once, but chance decides which member probes first.
         network.run_until(seconds(10), GossipNetwork::has_converged);
-        let told = |event: GossipEvent| network.events().filter(|(_, told)| *told == event).count() as u64;
-        assert_eq!(told(GossipEvent::Down(MemberId(2))), size - 1, "{size} members");
+        let reports =
+            |event: GossipEvent| network.events().filter(|(_, reported)| *reported == event).count() as u64;
+        assert_eq!(reports(GossipEvent::Down(MemberId(2))), size - 1, "{size} members");
         let others = network.events().filter(
             |(_, event)| matches!(event, GossipEvent::Down(id) | GossipEvent::Suspected(id) if id.0 != 2),
         );
@@ -70,8 +71,8 @@ fn members_agree_despite_network_faults() {
             network.run(seconds(20));
             network.faults = NetworkFaults::default();
             network.run_until(seconds(10), GossipNetwork::has_converged);
-            for why in [GossipError::Replayed, GossipError::Forged] {
-                assert!(refused(&network, why) > 0, "{size} members, seed {seed}: {why:?}");
+            for reason in [GossipError::Replayed, GossipError::Forged] {
+                assert!(refused(&network, reason) > 0, "{size} members, seed {seed}: {reason:?}");
             }
             assert_eq!(refused(&network, GossipError::Malformed), 0, "what was spoilt is not opened");
         }
@@ -135,8 +136,9 @@ fn newer_table_version_is_reported() {
     network.publish_table_to(1);
     network.run(seconds(5));
     let newer = GossipEvent::NewerTable { member: MemberId(1), version: network.version() };
-    let told: Vec<_> = network.events().filter(|(_, event)| *event == newer).map(|(by, _)| by.0).collect();
-    assert!(told.contains(&2) && told.contains(&3) && !told.contains(&1), "{told:?}");
+    let reporters: Vec<_> =
+        network.events().filter(|(_, event)| *event == newer).map(|(by, _)| by.0).collect();
+    assert!(reporters.contains(&2) && reporters.contains(&3) && !reporters.contains(&1), "{reporters:?}");
 }
 
 #[test]
@@ -156,10 +158,10 @@ fn foreign_and_replayed_datagrams_change_nothing() {
     other.start(9, "c2");
     other.captured = Some(Vec::new());
     other.run(seconds(10));
-    let foreign = other.captured.take().unwrap();
-    assert!(!foreign.is_empty());
-    let count = foreign.len() as u64;
-    for (to, datagram) in foreign {
+    let other_datagrams = other.captured.take().unwrap();
+    assert!(!other_datagrams.is_empty());
+    let count = other_datagrams.len() as u64;
+    for (to, datagram) in other_datagrams {
         network.inject(to, datagram);
     }
     network.run(seconds(1));

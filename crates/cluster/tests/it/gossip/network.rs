@@ -181,9 +181,9 @@ impl GossipNetwork {
 
     /// True if every member regards exactly those members as alive that run and are not cut off.
     pub(crate) fn has_converged(&self) -> bool {
-        let there: Vec<_> = self.nodes.keys().filter(|id| !self.cut_off.contains(id)).copied().collect();
-        there.iter().all(|id| {
-            let others = there.iter().filter(|other| *other != id).copied();
+        let reachable: Vec<_> = self.nodes.keys().filter(|id| !self.cut_off.contains(id)).copied().collect();
+        reachable.iter().all(|id| {
+            let others = reachable.iter().filter(|other| *other != id).copied();
             self.nodes[id].gossip.alive().eq(others)
         })
     }

@@ -9,10 +9,10 @@ use stentor_cluster::wire::{
 use stentor_engine::MemberId;
 
 const CLUSTER: u64 = 7;
-/// Number of events, and also of answers, that wait to be sent when the peer connects.
+/// Number of events, and also of responses, that wait to be sent when the peer connects.
 const WAITING: u64 = 3;
 
-/// The state of a link at the end, and what it received.
+/// The final state of a link, and the frames that it received.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LinkObservation {
     /// The kinds of the frames that arrived.

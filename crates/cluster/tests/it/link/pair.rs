@@ -7,8 +7,8 @@ use stentor_cluster::link::{CreditCost, Link, LinkEvent, LinkFullError, LinkSett
 use stentor_cluster::wire::{FrameClass, FramePayload, LinkHello, WireVersion, encode};
 use stentor_engine::MemberId;
 
-/// One end of a link, with the numbers of the messages that it sent and received. Answers are counted separately from
-/// events and from the messages that wait behind events.
+/// One end of a link, with the numbers of the messages that it sent and received. Responses are counted separately
+/// from events and from the messages that wait behind events.
 pub(crate) struct LinkEnd {
     pub link: Link,
     /// Bytes that this end has written and the other has not read yet.
@@ -67,7 +67,7 @@ impl LinkPair {
         Ok(())
     }
 
-    /// Carries out what each end asks for, and moves its output into its pipe.
+    /// Carries out each end's requests, and moves its output into its pipe.
     pub(crate) fn drive(&mut self) {
         for index in 0..2 {
             self.ends[index].link.handle_timeout(self.now);
@@ -89,7 +89,8 @@ impl LinkPair {
 
     fn connect(&mut self, index: usize) {
         if !self.is_open {
-            return self.ends[index].link.on_disconnected(self.now);
+            self.ends[index].link.on_disconnected(self.now);
+            return;
         }
         self.is_connected = true;
         for end in &mut self.ends {
@@ -118,7 +119,10 @@ impl LinkPair {
         }
         let now = self.now;
         let end = &mut self.ends[index];
-        let Some(mut input) = end.greeting.take() else { return end.link.on_received(now, piece) };
+        let Some(mut input) = end.greeting.take() else {
+            end.link.on_received(now, piece);
+            return;
+        };
         input.extend_from_slice(&piece);
         match LinkHello::read(&mut input).unwrap() {
             Some(hello) => end.link.on_accepted(now, &hello, input).unwrap(),

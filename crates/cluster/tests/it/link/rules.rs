@@ -31,7 +31,7 @@ fn silent_peer_is_lost_and_reconnects() {
         pair.now += 100;
         pair.drive();
     }
-    // The time counts from the last byte that was heard, which is before `start`.
+    // The time counts from the last byte that was received, which is before `start`.
     assert!((PEER_TIMEOUT_MS - HEARTBEAT_INTERVAL_MS..=PEER_TIMEOUT_MS + 100).contains(&(pair.now - start)));
     assert!(pair.ends[0].events.contains(&LinkEvent::Down(DisconnectReason::Silent)));
     pair.run(2 * BACKOFF_MAX_MS);
@@ -70,7 +70,7 @@ fn slow_receiver_delays_events_but_not_answers() {
     pair.read(1, usize::MAX);
     pair.take(1);
     assert_eq!(pair.ends[1].received[1], [0]);
-    // A message of the class `Behind` does not overtake events.
+    // A message of the class `Ordered` does not overtake events.
     assert_eq!(pair.ends[1].received[0].len(), CREDIT_EVENTS as usize);
     pair.release_credit(1);
     pair.run(1_000);
@@ -134,11 +134,13 @@ fn links_of_a_member_share_one_budget() {
     let budget = LinkBudget::default();
     let mut links: Vec<_> =
         (3..101).map(|peer| Link::new(0, settings(1, peer), 1).with_budget(&budget)).collect();
-    links.iter_mut().for_each(fill);
+    for link in &mut links {
+        fill(link);
+    }
     let held: usize = links.iter().map(|link| link.waiting().1).sum();
     assert!(held <= LINKS_BYTES_MAX + 99 * (LINK_OWN_BYTES + EVENT_BYTES), "{held}");
     assert!(links[0].waiting().1 >= LINK_BYTES_MAX, "one member that stands still has a whole buffer");
-    // A link that works goes on beside them.
+    // A healthy link keeps working beside the full ones.
     let mut pair = LinkPair::new();
     pair.ends[0].link = Link::new(0, settings(1, 2), 1).with_budget(&budget);
     for _ in 0..2 {

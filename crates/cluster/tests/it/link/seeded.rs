@@ -22,8 +22,8 @@ fn frame(test_rng: &mut TestRng, bytes: &mut Vec<u8>) {
     if kind == 3 && test_rng.chance(60) {
         // A frame that grants credit. It may also acknowledge what was sent.
         let events = test_rng.between(0, 1) as u8;
-        let answers = test_rng.between(0, 1) as u8;
-        body = [&[1, events, answers][..], &[251, 0, 16], &[251, 0, 16]].concat();
+        let responses = test_rng.between(0, 1) as u8;
+        body = [&[1, events, responses][..], &[251, 0, 16], &[251, 0, 16]].concat();
     }
     let length = body.len() as u32 + 2;
     let length = if test_rng.chance(2) { test_rng.between(0, 40) as u32 } else { length };
