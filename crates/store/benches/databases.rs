@@ -1,6 +1,6 @@
-//! Compares the CPU time that PostgreSQL and MongoDB spend on an entry, each on three nodes. `scripts/test.d/store-costs`
-//! runs it, and it prints the table of docs/stores.md. It fails if MongoDB is too dear, or if one shard does most of the
-//! work.
+//! Compares the CPU time that PostgreSQL and MongoDB spend on an entry, each on three nodes.
+//! `scripts/test.d/store-costs` runs it, and it prints the table of docs/stores.md. It fails if MongoDB is too
+//! expensive, or if one shard does most of the work.
 //!
 //! Each entry of a batch has another owner, 305 bytes and a contact. Every second one comes with a record. Batches
 //! follow each other without a pause. What the databases spend while they are idle is subtracted.
@@ -28,7 +28,7 @@ const OWNERS: usize = 4_096;
 const ROWS: [(usize, usize); 3] = [(256, 32), (16, 100), (1, 150)];
 /// The databases take turns, so that both meet the same disturbances.
 const ROUNDS: usize = 3;
-/// MongoDB's cost in full batches may be so many times PostgreSQL's.
+/// The maximum ratio of MongoDB's cost to PostgreSQL's, in full batches.
 const RATIO_MAX: f64 = 11.0;
 /// The unit of the times in `/proc/PID/stat`.
 const TICK: Duration = Duration::from_millis(10);
@@ -91,7 +91,7 @@ fn main() -> BenchResult<()> {
 /// Prints a row with the median of each database, and returns their ratio.
 fn compare(
     writers: &mut [BenchWriter; 2],
-    what: &str,
+    label: &str,
     measure: impl Fn(&mut BenchWriter) -> BenchResult<f64>,
 ) -> BenchResult<f64> {
     let mut rounds = [Vec::new(), Vec::new()];
@@ -104,7 +104,7 @@ fn compare(
         rounds.sort_by(f64::total_cmp);
         rounds.get(ROUNDS / 2).copied().unwrap_or_default() * 1e6
     });
-    println!("| {what} | {postgres:.0} | {mongodb:.0} | {:.1} |", mongodb / postgres);
+    println!("| {label} | {postgres:.0} | {mongodb:.0} | {:.1} |", mongodb / postgres);
     Ok(mongodb / postgres)
 }
 
@@ -114,8 +114,8 @@ fn shares(url: &str) -> BenchResult<Vec<f64>> {
         let database = mongodb::Client::with_uri_str(url).await?.database("stentor");
         let count =
             doc! { "aggregate": "rows", "pipeline": [{ "$collStats": { "count": {} } }], "cursor": {} };
-        let answer = database.run_command(count).await?;
-        let shards = answer.get_document("cursor")?.get_array("firstBatch")?.iter();
+        let response = database.run_command(count).await?;
+        let shards = response.get_document("cursor")?.get_array("firstBatch")?.iter();
         let counts: Vec<f64> =
             shards.filter_map(|shard| shard.as_document()?.get("count")?.to_string().parse().ok()).collect();
         Ok(counts.iter().map(|count| 100.0 * count / counts.iter().sum::<f64>()).collect())

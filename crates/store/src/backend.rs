@@ -1,4 +1,4 @@
-//! The interface of a storage engine: commit a batch, answer questions, export all rows, and restore them.
+//! The interface of a storage engine: commit a batch, run queries, export all rows, and restore them.
 
 use crate::format::StoreFormat;
 use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, VALUE_BYTES_MAX};
@@ -61,8 +61,8 @@ pub trait StoreBackend: Send {
     /// it refuses only those that may be missing.
     fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner>;
 
-    /// True if [`StoreBackend::commit`] also refuses the [orphans](WriteBatch::orphans), and a crash leaves all other owners of a
-    /// batch or none. Other engines get no set that follows an offer.
+    /// True if [`StoreBackend::commit`] also refuses the [orphans](WriteBatch::orphans), and a crash leaves all other
+    /// owners of a batch or none. Other engines get no set that follows an offer.
     fn rejects_orphans(&self) -> bool {
         false
     }
@@ -79,14 +79,13 @@ pub trait StoreBackend: Send {
     /// The engine failed. Some of the rows may have been written.
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError>;
 
-    /// The further lanes of the same server. They commit at the same time, but never the
-    /// same slot. If the store has lost a batch of one lane, every lane fails. They may also restore at the same time,
-    /// for different owners.
+    /// The extra lanes of the same server. They commit at the same time, but never the same slot. If the store has lost
+    /// a batch of one lane, every lane fails. They may also restore at the same time, for different owners.
     fn extra_lanes(&self) -> Vec<Box<dyn StoreBackend>> {
         Vec::new()
     }
 
-    /// Makes one attempt to open the connection of a further lane. The lane gets batches only after that, so a
+    /// Makes one attempt to open the connection of an extra lane. The lane gets batches only after that, so a
     /// database that has no connection left delays nothing.
     ///
     /// # Errors
@@ -95,7 +94,7 @@ pub trait StoreBackend: Send {
         Ok(())
     }
 
-    /// Closes the connection of a further lane that is not needed. [`StoreBackend::connect`] comes before its next batch.
+    /// Closes the connection of an unused extra lane. [`StoreBackend::connect`] is called before its next batch.
     fn disconnect(&mut self) {}
 
     /// The time from one small batch to the next, while traffic is steady. It is for engines whose commit costs much
@@ -104,7 +103,7 @@ pub trait StoreBackend: Send {
         Some(Duration::ZERO)
     }
 
-    /// How large its batches should be.
+    /// The preferred sizes of the engine's batches.
     fn batch_limits(&self) -> BatchLimits {
         BatchLimits::default()
     }
@@ -134,25 +133,25 @@ impl Default for BatchLimits {
 
 /// Deletes the entries of erased logs.
 ///
-/// [`StoreWrite::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *floor*: the id
-/// below which all entries are erased. No reader and no export sees those. An entry that is appended below the floor
-/// lowers it, and its commit deletes the erased entries in between. An engine may hide the entries in another way.
+/// [`StoreWrite::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *floor*:
+/// the id below which all entries are erased. No reader and no export sees those. An entry that is appended below the
+/// floor lowers it, and its commit deletes the erased entries in between. An engine may hide the entries another way.
 pub trait LogSweeper: Send {
-    /// Deletes one portion of one log, whichever member has erased it. Returns the number of entries, or `None` if
+    /// Deletes one chunk of one log, whichever member has erased it. Returns the number of entries, or `None` if
     /// there is no floor.
     ///
     /// # Errors
-    /// The engine failed. The call may be repeated.
+    /// The engine failed. The call may be retried.
     fn sweep(&mut self) -> Result<Option<usize>, StoreError>;
 }
 
 /// The reading side of an engine. It sees all committed batches, and nothing of a failed one.
 pub trait StoreReader: Send {
-    /// The answers, in order. All of them are from one state of the store.
+    /// Runs an owner's queries, and returns the results in order. All of them are from one state of the store.
     fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult>;
 
-    /// Answers the queries of several owners, as [`StoreReader::query`] does for each. `on_result` gets the number of each
-    /// owner in `requests` once, with its answers. The failure of one owner's queries must not affect the others.
+    /// Runs the queries of several owners, as [`StoreReader::query`] does for each. `on_result` gets the index of each
+    /// owner in `requests` once, with its results. The failure of one owner's queries must not affect the others.
     fn query_all(
         &self,
         requests: &[(EntityKey, Vec<StoreQuery>)],
@@ -163,7 +162,7 @@ pub trait StoreReader: Send {
         }
     }
 
-    /// Closes this reader's own connection to a database, if it has one. The next question opens another.
+    /// Closes this reader's own connection to a database, if it has one. The next query opens another.
     fn disconnect(&self) {}
 
     /// How this engine is read best.
@@ -199,7 +198,7 @@ pub trait StoreReader: Send {
     /// owner is read.
     ///
     /// # Errors
-    /// The engine failed, or a mark is damaged.
+    /// The engine failed, or an index entry is damaged.
     fn index_entries(
         &self,
         list: &OwnerList,
@@ -208,8 +207,8 @@ pub trait StoreReader: Send {
     ) -> Result<Vec<IndexEntry>, StoreError>;
 }
 
-/// Checks a write for what no engine accepts. The fault is in the entity that wrote it, so only that entity is
-/// refused.
+/// Checks that a write is within the limits that all engines share. A violation is the fault of the entity that wrote
+/// it, so only that entity is refused.
 pub(crate) fn check(owner: &EntityKey, write: &StoreWrite) -> Result<(), CommitError> {
     let owner_bytes = owner.parts().1.len();
     let name_bytes = match write {

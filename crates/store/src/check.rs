@@ -4,7 +4,7 @@ use crate::backend::StoreError;
 use crate::store::{Store, catch_panic};
 
 impl Store {
-    /// See [`StoreReader::repair`](crate::StoreReader::repair). This blocks.
+    /// Repairs damaged files with [`StoreReader::repair`](crate::StoreReader::repair). This blocks.
     ///
     /// # Errors
     /// A file cannot be read or replaced.
@@ -17,14 +17,14 @@ impl Store {
         let mut rows = 0;
         let mut last = None;
         let mut count = |row: crate::OwnedRow| {
-            rows = rows + 1;
+            rows += 1;
             last = Some(row.owner);
             true
         };
         // sled panics on some kinds of damage.
         let read = self.with_reader(|reader| catch_panic(|| reader.rows(&mut count)));
         let error = read.unwrap_or_else(|| Err(StoreError::Engine("the engine panicked".to_owned()))).err();
-        let place = last.map(|owner| format!(" after those of {}", owner.address)).unwrap_or_default();
-        (rows, error.map(|error| format!("the rows{place} cannot be read: {error}")))
+        let location = last.map(|owner| format!(" after those of {}", owner.address)).unwrap_or_default();
+        (rows, error.map(|error| format!("the rows{location} cannot be read: {error}")))
     }
 }

@@ -20,8 +20,8 @@ const FILES: &str = "rows";
 const FORMATS: LevelNumbering = LevelNumbering(4);
 const FORMAT_MAX: u32 = FORMATS.number(FormatLevel::NEWEST);
 /// The oldest format that is migrated. Format 3 adds records and fields, which older programs would overlook or drop.
-/// Format 4 adds marks, which they would not keep up to date. So the number changes first, and `ordered/migrate.rs`
-/// builds the marks afterwards.
+/// Format 4 adds index entries, which they would not keep up to date. So the number changes first, and
+/// `ordered/migrate.rs` builds the index entries afterwards.
 const FORMAT_MIN: u32 = 2;
 
 /// Why a directory cannot be used. Nothing in it was changed except its mode.
@@ -103,7 +103,7 @@ impl StoreDirectory {
         self.marker.directory.join(FILES)
     }
 
-    /// Empties the folder for the engine's files. A first start that was cut off can leave some that the engine refuses.
+    /// Empties the folder for the engine's files. An interrupted first start can leave some that the engine refuses.
     pub(crate) fn clear(&self) -> io::Result<()> {
         let files = self.files();
         if files.exists() {

@@ -30,7 +30,7 @@ pub enum StoreExportError {
 }
 
 impl Store {
-    /// Writes one consistent state of the store while it is in use. This blocks, and rests while there are commits.
+    /// Writes one consistent state of the store while it is in use. This blocks, and is throttled during commits.
     /// sled has no snapshots, so commits wait until the export is complete.
     ///
     /// # Errors
@@ -42,7 +42,7 @@ impl Store {
     }
 }
 
-/// The same as [`Store::export`] with another reader.
+/// Writes one consistent state of the store from the given reader, as [`Store::export`] does.
 ///
 /// # Errors
 /// See [`StoreExportError`].
@@ -61,7 +61,7 @@ pub fn export(
     let mut rows = 0;
     let mut failed = None;
     let mut write = |row| {
-        // The first row shows that the state is fixed. If the level is still the same, the state has nothing of a later one.
+        // The first row shows that the state is fixed. If the level is unchanged, the state has nothing of a later one.
         if rows == 0 && format.level()? != level {
             return Err(StoreExportError::LevelRose);
         }

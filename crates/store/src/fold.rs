@@ -27,14 +27,14 @@ pub struct FoldedWrites<'a> {
     pub trimmed: Vec<(LogId, LogId)>,
 }
 
-/// A record.
+/// The combined writes to one record.
 #[derive(Debug, PartialEq, Eq)]
 pub struct FoldedRecord<'a> {
     /// The version that must be stored, or zero for no record. `None` if any is allowed.
     pub expected: Option<u64>,
     /// Its version afterwards.
     pub version: FoldedVersion,
-    /// What becomes of it.
+    /// The change that the batch makes to the record.
     pub change: RecordChange<'a>,
 }
 
@@ -165,7 +165,7 @@ impl FoldedRecord<'_> {
             Precondition::Version(0) => return Err(CommitError::Conflict),
             Precondition::Version(version) => version,
         };
-        let is_so = match self.version {
+        let is_met = match self.version {
             FoldedVersion::Known(version) => version == wanted,
             FoldedVersion::Added(added) => match wanted.checked_sub(added) {
                 // A record that this batch has written exists.
@@ -173,7 +173,7 @@ impl FoldedRecord<'_> {
                 None => false,
             },
         };
-        if is_so { Ok(()) } else { Err(CommitError::Conflict) }
+        if is_met { Ok(()) } else { Err(CommitError::Conflict) }
     }
 }
 

@@ -13,8 +13,8 @@ pub trait StoreFormat: Send + Sync {
     /// The engine failed.
     fn level(&self) -> Result<FormatLevel, StoreError>;
 
-    /// Stores one of [`FormatLevel::READABLE`], if all members in the routing table read it. No member joins between that
-    /// check and the change. If there are members, the table gets its next version, so that they notice.
+    /// Stores one of [`FormatLevel::READABLE`], if all members in the routing table read it. No member joins between
+    /// that check and the change. If there are members, the table gets its next version, so that they notice.
     ///
     /// Only a store without rows may get a lower level.
     ///

@@ -4,39 +4,39 @@
 //!
 //! ```no_run
 //! # use std::sync::Arc;
-//! # use stentor_engine::{Key, Query, WriteSet};
-//! # use stentor_store::{Committed, Completion, Config, Engine, Question, Store};
+//! # use stentor_engine::{EntityKey, StoreQuery, WriteSet};
+//! # use stentor_store::{CommitListener, CommitResult, QueryRequest, StorageEngine, Store, StoreConfig};
 //! # struct Mailbox;
-//! # impl Completion for Mailbox {
-//! #     fn committed(&self, results: Vec<Committed>) {}
-//! #     fn room(&self) {}
+//! # impl CommitListener for Mailbox {
+//! #     fn on_committed(&self, results: Vec<CommitResult>) {}
+//! #     fn on_capacity(&self) {}
 //! # }
-//! # fn example(key: Key, set: WriteSet) -> Result<(), Box<dyn std::error::Error>> {
-//! let store = Store::open(&Config::new(Engine::Fjall, "/var/lib/stentor/store"))?;
+//! # fn example(key: EntityKey, set: WriteSet) -> Result<(), Box<dyn std::error::Error>> {
+//! let store = Store::open(&StoreConfig::new(StorageEngine::Fjall, "/var/lib/stentor/store"))?;
 //! let arbiter = 0;
 //! store.register(arbiter, Arc::new(Mailbox));
-//! if let Err((refused, set)) = store.write(arbiter, set) { /* keep it until `room` */ }
+//! if let Err((refused, set)) = store.write(arbiter, set) { /* keep it until `on_capacity` */ }
 //! let reply = Box::new(|rows| { /* post to the entity */ });
-//! let question = Question { arbiter, owner: key, queries: vec![Query::Tail], reply };
-//! if let Err((refused, question)) = store.query(question) { /* keep it until `room` */ }
+//! let request = QueryRequest { arbiter, owner: key, queries: vec![StoreQuery::Tail], reply };
+//! if let Err((refused, request)) = store.query(request) { /* keep it until `on_capacity` */ }
 //! store.close();
 //! # Ok(())
 //! # }
 //! ```
 //!
 //! - The writer forms the batches. A batch has all sets that arrived during the last commit, or during
-//!   [`StoreBackend::gather_time`]. [Further lanes](StoreBackend::extra_lanes) are used when the first one is not enough.
+//!   [`StoreBackend::gather_time`]. [Extra lanes](StoreBackend::extra_lanes) are used when the first one is not enough.
 //!   [`CommitListener::on_committed`] is called once for each batch and arbiter. Every set that [`Store::write`] has
 //!   accepted gets exactly one [`CommitResult`], in the order of its owner's tickets.
 //! - A refused owner stays refused until it writes its ticket 1 again. Its entity may have sent further sets before
 //!   it learned of the refusal. They get the same error, because they must not be committed without the refused one.
-//! - After a failure, nothing is committed or answered until the store is closed and opened again
+//! - After a failure, nothing is committed or read until the store is closed and opened again
 //!   ([`Store::failure`]). After a [`stentor_engine::CommitError::Store`], check for a failure, and end the process
 //!   if there is one.
 //! - Only [`Store::open`], [`Store::close`], [`Store::export`], the checks and [`import`] block the calling thread.
 //!   Do not call them on an arbiter.
-//! - A [`QueryRequest`] sees everything that was reported as committed before. Answers are only shortened by the query's
-//!   own `limit`. If there are fewer rows, there are no more.
+//! - A [`QueryRequest`] sees everything that was reported as committed before. Results are only shortened by the
+//!   query's own `limit`. If there are fewer rows, there are no more.
 //!
 //! `ordered/layout.rs` describes the layout of rows. An [`export`](Store::export) does not depend on it.
 

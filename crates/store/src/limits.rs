@@ -10,14 +10,14 @@ pub const VALUE_BYTES_MAX: usize = 17 * 1024 * 1024;
 pub const LOG_ID_MAX: u64 = (1 << 63) - 2;
 /// Write sets that wait for the writer. The limit is some seconds of full load, so refusals are rare.
 pub const SETS_WAITING_MAX: usize = 16_384;
-/// The bytes of their values.
+/// The bytes of the values in the write sets that wait for the writer.
 pub const SETS_WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Questions that wait for the readers. As many searches may wait.
+/// Queries that wait for the readers. As many searches may wait.
 pub const QUERIES_WAITING_MAX: usize = 16_384;
 /// The fewest and the most readers that follow from the number of cores. Even a small machine needs several, because
 /// they mostly wait for a disk or a database.
 pub const READERS_BY_CORES: (usize, usize) = (4, 16);
-/// The time without work after which a further reader or lane closes its connection. Each costs PostgreSQL about 3 MB.
+/// The idle time after which an extra reader or lane closes its connection. Each costs PostgreSQL about 3 MB.
 pub const IDLE_CONNECTION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 /// Lookups in one statement. Each waits for all the others.
 pub const LOOKUP_BATCH_MAX: usize = 128;
@@ -29,25 +29,25 @@ pub const PACED_INTERVAL_PER_CORE: std::time::Duration = std::time::Duration::fr
 /// an archive.
 pub const LOOKUP_ENTRIES_MAX: u32 = 20;
 /// The time from one statement for lookups to the next, while the readers are busy. A statement costs the database
-/// several times as much as one more question in it.
+/// several times as much as one more query in it.
 pub const LOOKUP_BATCH_INTERVAL: std::time::Duration = std::time::Duration::from_millis(3);
-/// The readers count as busy after a statement with this many questions, and while a statement is under way.
+/// The readers count as busy after a statement with this many queries, and while a statement is in flight.
 pub const LOOKUP_BATCH_THRESHOLD: usize = 3;
 /// The most lanes of a server. The store has a row for each.
 pub const LANES_MAX: u16 = 8;
-/// Owners that get their marks in one commit of a migration. A slow database does this well within the time limit of a
-/// statement.
+/// Owners that get their index entries in one commit of a migration. A slow database does this well within the timeout
+/// of a statement.
 pub const MIGRATED_OWNERS_MAX: u32 = 1_000;
 /// The time between two log messages about the progress of a migration.
 pub const PROGRESS_LOG_INTERVAL: std::time::Duration = std::time::Duration::from_secs(5);
 /// The newest entries of a log that the commit of an erasure deletes itself. Most guests and rooms need no sweeper.
 pub const INLINE_ERASE_MAX: usize = 64;
-/// Entries of an erased log that the sweeper deletes in one go. This takes about as long as a small batch.
+/// Entries of an erased log that the sweeper deletes in one chunk. This takes about as long as a small batch.
 pub const SWEPT_ENTRIES_MAX: usize = 256;
 /// Rows in one commit of a restore.
 pub const RESTORE_ROWS_MAX: usize = 4_096;
-/// The bytes of their values. Above this, a commit gets no further row. A database can store this many within the
-/// time limit of a statement, even if it is far away.
+/// The bytes of values in one commit of a restore. Above this, a commit gets no further row. A database can store this
+/// many within the timeout of a statement, even if it is far away.
 pub const RESTORE_BYTES_MAX: usize = 1024 * 1024;
 /// Bytes of one line of an export: a value in base64, names, and room for escapes.
 pub const EXPORT_LINE_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;

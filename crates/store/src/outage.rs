@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 /// The time between two warnings about one outage.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
-/// The shortest time between any two warnings. The database may answer one connection while it fails another.
+/// The shortest time between any two warnings. The database may serve one connection while it fails another.
 const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// The outage that the connections of one store share.
@@ -14,7 +14,7 @@ const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(10);
 pub struct OutageLogger(Mutex<OutageState>);
 
 impl OutageLogger {
-    /// A connection has failed several times in a row. The first of these calls began at `since`.
+    /// Records that a connection has failed several times in a row. The first of these calls began at `since`.
     pub fn record_failure(&self, error: &dyn Display, since: Instant) {
         let lasted = self.0.lock().fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
@@ -22,7 +22,7 @@ impl OutageLogger {
         }
     }
 
-    /// Such a connection has got an answer.
+    /// Records that a failing connection has received a response again.
     pub fn record_success(&self) {
         let lasted = self.0.lock().end(Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {

@@ -3,16 +3,16 @@
 use crate::limits::PROGRESS_LOG_INTERVAL;
 use std::time::Instant;
 
-/// Logs the start of a migration that builds marks, its progress now and then, and its end.
+/// Logs the start of a migration that builds the owner index, its progress at intervals, and its end.
 #[derive(Default)]
 pub(crate) struct MigrationProgress {
-    /// `None` before the first portion.
+    /// When the progress was last logged. `None` before the first batch.
     logged: Option<Instant>,
     done: u64,
 }
 
 impl MigrationProgress {
-    /// So many owners have their marks, of about `total` if that is known.
+    /// Records that `done` owners are indexed, of about `total` if that is known.
     pub(crate) fn update(&mut self, done: u64, total: Option<u64>) {
         self.done = done;
         if self.logged.is_none_or(|logged| logged.elapsed() >= PROGRESS_LOG_INTERVAL) {
@@ -26,7 +26,7 @@ impl MigrationProgress {
         }
     }
 
-    /// All owners have their marks.
+    /// Logs that all owners are indexed.
     pub(crate) fn finish(self) {
         if self.logged.is_some() {
             tracing::info!(done = self.done, "indexed all accounts and rooms");

@@ -24,7 +24,7 @@ struct BoundedQueueState<T> {
     /// The number of items for which a consumer waits. Only the item that completes it wakes one.
     wanted: usize,
     last_push: Option<Instant>,
-    /// True if a quiet item has completed that number, and no consumer was woken since.
+    /// True if a corked item has completed that number, and no consumer was woken since.
     is_wake_pending: bool,
 }
 
@@ -60,13 +60,13 @@ impl<T> BoundedQueue<T> {
         Self { state, filled: Condvar::new(), items_max, weight_max }
     }
 
-    /// Adds an item, or returns it. If the queue is full, the next result of [`BoundedQueue::take`] names the producer. An
-    /// empty queue accepts an item of any weight.
+    /// Adds an item, or returns it. If the queue is full, the next result of [`BoundedQueue::take`] names the producer.
+    /// An empty queue accepts an item of any weight.
     pub(crate) fn push(&self, producer: u16, weight: usize, item: T) -> Result<(), (EnqueueError, T)> {
         self.push_as(false, producer, weight, item)
     }
 
-    /// The same. A quiet item wakes no consumer before the next item, or before [`BoundedQueue::flush`].
+    /// Adds an item, or returns it. A corked item wakes no consumer until the next item or [`BoundedQueue::flush`].
     pub(crate) fn push_as(
         &self,
         is_corked: bool,
@@ -96,7 +96,7 @@ impl<T> BoundedQueue<T> {
         Ok(())
     }
 
-    /// Wakes the consumer that a quiet item has left asleep.
+    /// Performs the wake-up that a corked item has deferred.
     pub(crate) fn flush(&self) {
         let state = self.state.lock();
         if state.is_wake_pending {
@@ -113,7 +113,7 @@ impl<T> BoundedQueue<T> {
         }
     }
 
-    /// Waits for the items that are [wanted](BoundedQueue::set_wake_threshold), at most `until` then.
+    /// Waits until the queue reaches the [wake threshold](BoundedQueue::set_wake_threshold), but not past `until`.
     pub(crate) fn wait(&self, until: Option<Instant>) -> WakeReason {
         let mut state = self.state.lock();
         loop {
@@ -149,7 +149,7 @@ impl<T> BoundedQueue<T> {
             into.push(item);
         }
         let rejected_producers = std::mem::take(&mut state.rejected_producers);
-        // The items that are left have woken nobody.
+        // No consumer has been woken for the remaining items.
         if waits && !state.items.is_empty() {
             self.wake_one(state);
         }

@@ -1,8 +1,8 @@
-//! The threads that answer questions. Searches and listings have their own, so that they never delay a login.
+//! The threads that run queries. Searches and listings have their own, so that they never delay a login.
 //!
-//! If the engine is a database, a reader takes all questions that wait, and asks them together. Meanwhile the next
-//! reader takes those that arrive. So neither the number of statements nor the distance of the database limits how
-//! many questions are answered. After a storm, all readers but one of each kind close their connections.
+//! If the engine is a database, a reader takes all waiting requests, and sends them together. Meanwhile the next
+//! reader takes those that arrive. So neither the number of statements nor the latency of the database limits the
+//! throughput. After a burst, all readers but one of each kind close their connections.
 
 use crate::backend::StoreReader;
 use crate::limits::{
@@ -21,12 +21,12 @@ use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 pub struct ReadStrategy {
     /// The readers for logins, loads and other lookups. Searches and listings have half as many of their own.
     pub readers: usize,
-    /// True if questions cost less together than one after the other.
+    /// True if requests cost less in a batch than one after the other.
     pub is_batched: bool,
 }
 
 impl Default for ReadStrategy {
-    /// One reader for each core, within [`READERS_BY_CORES`]. Each takes one question at a time.
+    /// One reader for each core, within [`READERS_BY_CORES`]. Each takes one request at a time.
     fn default() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self { readers: cores.clamp(READERS_BY_CORES.0, READERS_BY_CORES.1), is_batched: false }
@@ -40,11 +40,11 @@ impl ReadStrategy {
     }
 }
 
-/// All readers, with the questions that wait for them.
+/// All readers, with their request queues.
 pub(crate) struct ReaderPools {
     lookups: Arc<ReaderPool>,
     searches: Arc<ReaderPool>,
-    /// Questions with [`StoreQuery::Throttled`], before they join the searches.
+    /// Requests with [`StoreQuery::Throttled`], before they join the searches.
     paced: Arc<BoundedQueue<QueryRequest>>,
 }
 
@@ -75,7 +75,7 @@ impl ReaderPools {
         pools.flat_map(|pool| std::iter::repeat_n(pool, pool.count)).cloned()
     }
 
-    /// The work of the thread that passes paced questions on, one at a time.
+    /// Returns the body of the thread that forwards throttled requests, one at a time.
     #[expect(clippy::disallowed_methods, reason = "the thread is there to pause; no arbiter's is")]
     pub(crate) fn pacer(&self, notifier: Arc<CommitNotifier>) -> impl FnOnce() + use<> {
         let paced = Arc::clone(&self.paced);
@@ -98,7 +98,7 @@ impl ReaderPools {
         }
     }
 
-    /// The queue in which this question waits.
+    /// The queue for this request.
     pub(crate) fn queue_for(&self, request: &QueryRequest) -> &BoundedQueue<QueryRequest> {
         if request.queries.iter().any(|query| matches!(query, StoreQuery::Throttled(_))) {
             return &self.paced;
@@ -107,12 +107,12 @@ impl ReaderPools {
         &pool.requests
     }
 
-    /// The number of waiting questions.
+    /// The number of waiting requests.
     pub(crate) fn len(&self) -> usize {
         self.lookups.requests.len() + self.searches.requests.len() + self.paced.len()
     }
 
-    /// Accepts no more questions. The threads end when all are answered.
+    /// Accepts no more requests. The threads end when all are completed.
     pub(crate) fn close(&self) {
         self.lookups.requests.close();
         self.searches.requests.close();
@@ -129,10 +129,10 @@ fn is_search(owner: &EntityKey, queries: &[StoreQuery]) -> bool {
     matches!(owner, EntityKey::Service(_)) || queries.iter().any(searches)
 }
 
-/// A reader without work, and the time of its last answer. That is `None` if it has no connection.
+/// An idle reader, and the time of its last use. That is `None` if it has no connection.
 type IdleReader = (Box<dyn StoreReader>, Option<Instant>);
 
-/// The readers for one kind of question. It has a thread for each.
+/// The readers for one kind of request. It has a thread for each.
 pub(crate) struct ReaderPool {
     requests: BoundedQueue<QueryRequest>,
     /// The one that was used last is used next. So a server only opens the connections that it needs at the same time.
@@ -140,12 +140,12 @@ pub(crate) struct ReaderPool {
     count: usize,
     batch_max: usize,
     gather_time: Duration,
-    /// When the last batch was taken, and its number of questions. Locked by the thread that takes the next.
+    /// When the last batch was taken, and its number of requests. Locked by the thread that takes the next.
     last: Mutex<(Instant, usize)>,
 }
 
 impl ReaderPool {
-    /// Answers questions until the queue is closed and empty.
+    /// Serves requests until the queue is closed and empty.
     pub(crate) fn run(&self, notifier: &CommitNotifier) {
         while let Some(requests) = self.next_batch(notifier) {
             // No thread uses more than one reader, so there is one.
@@ -157,7 +157,7 @@ impl ReaderPool {
         drop(self.idle.lock().pop());
     }
 
-    /// Waits for questions. A single question is asked at once. When many arrive, those of a moment are gathered.
+    /// Waits for requests. A single request is run at once. When many arrive, they are briefly gathered into a batch.
     #[expect(
         clippy::disallowed_methods,
         reason = "the thread is there to wait for questions; no arbiter's is"
@@ -187,14 +187,15 @@ impl ReaderPool {
     /// Closes the connections that were not needed for a while, except for the one that is used next.
     fn disconnect_idle(&self) {
         for (reader, used) in self.idle.lock().iter_mut().rev().skip(1) {
-            if used.take_if(|used| used.elapsed() >= IDLE_CONNECTION_TIMEOUT).is_some() {
+            if used.is_some_and(|used| used.elapsed() >= IDLE_CONNECTION_TIMEOUT) {
+                *used = None;
                 catch_panic(|| reader.disconnect());
             }
         }
     }
 }
 
-/// Gives each question exactly one reply, even if the engine panics.
+/// Gives each request exactly one reply, even if the engine panics.
 fn run_queries(reader: &dyn StoreReader, questions: Vec<QueryRequest>) {
     let parts = |QueryRequest { owner, queries, reply, .. }| ((owner, queries), Some(reply));
     let (requests, mut replies): (Vec<_>, Vec<_>) = questions.into_iter().map(parts).unzip();
@@ -218,7 +219,7 @@ fn targets_other_owner(query: &StoreQuery) -> bool {
     matches!(query, StoreQuery::ForOwner(..))
 }
 
-/// Splits the questions so that each part is about one owner, as engines expect, and joins the answers.
+/// Splits the requests so that each part is about one owner, as engines expect, and joins the results.
 fn query_by_owner(
     reader: &dyn StoreReader,
     requests: &[(EntityKey, Vec<StoreQuery>)],
@@ -237,7 +238,9 @@ fn query_by_owner(
     }
     let mut answers = vec![Vec::new(); parts.len()];
     reader.query_all(&parts, &mut |at, query_result| {
-        answers.get_mut(at).into_iter().zip([query_result]).for_each(|(to, query_result)| *to = query_result)
+        if let Some(result) = answers.get_mut(at) {
+            *result = query_result;
+        }
     });
     let mut answers = answers.into_iter();
     for (at, count) in counts.into_iter().enumerate() {

@@ -14,14 +14,14 @@ pub struct LaneId {
     pub lane: u16,
 }
 
-/// Answers questions about leases and the routing table. It blocks, so it needs a thread of its own.
+/// Serves requests about leases and the routing table. It blocks, so it needs a thread of its own.
 pub trait ClusterRegister: Send {
-    /// Answers a request. Changes are on disk when this returns. [`RegistryResponse::Failed`] if there is no answer
+    /// Handles a request. Changes are on disk when this returns. [`RegistryResponse::Failed`] if there is no response
     /// within some seconds.
     fn request(&mut self, request: &RegistryRequest) -> RegistryResponse;
 
-    /// A second register for another thread. Its questions do not wait for those that are asked here. `None` if they
-    /// would have to wait anyway.
+    /// A second register for another thread. Its requests do not wait for those of this one. `None` if they would have
+    /// to wait anyway.
     fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {
         None
     }
@@ -31,8 +31,8 @@ pub trait ClusterRegister: Send {
 pub trait SharedStore: ClusterRegister {
     /// The writing side of one lane. In addition to the rules of [`StoreBackend::commit`], a batch is accepted
     ///
-    /// - only once. Its number must be one more than that of the lane's last batch. If the last batch is repeated, it
-    ///   gets the same answer, and nothing changes.
+    /// - only once. Its number must be one more than that of the lane's last batch. If the last batch is sent again, it
+    ///   gets the same result, and nothing changes.
     /// - only from a member that was not fenced. Otherwise the whole batch is refused with
     ///   [`stentor_engine::CommitError::Fenced`], and the backend has failed.
     /// - except for owners whose slot does not belong to the member in the epoch of their sets. These are refused

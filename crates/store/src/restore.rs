@@ -82,7 +82,7 @@ pub enum RestoreError {
 /// store appears only when it is complete.
 ///
 /// # Errors
-/// See [`RestoreError`]. No store exists then.
+/// Any step of the import failed ([`RestoreError`]). No store exists then.
 pub fn import(config: &StoreConfig, from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
     if config.engine == StorageEngine::Memory {
         return Err(RestoreError::Memory);
@@ -103,7 +103,7 @@ pub fn import(config: &StoreConfig, from: impl BufRead) -> Result<RestoreSummary
     }
     let summary = import_draft(&draft, config, from);
     if summary.is_err() {
-        // The first error matters more than one of this call.
+        // The original error matters more than a failure to clean up.
         let _ = fs::remove_dir_all(&draft);
     }
     summary
@@ -146,7 +146,8 @@ fn import_draft(
 /// Writes an export into an open, empty store. The store gets the format level of the export.
 ///
 /// # Errors
-/// See [`RestoreError`]. Except after [`RestoreError::HasRows`], the store has some of the rows.
+/// The store is not empty, the export is invalid, or the engine failed. Except after [`RestoreError::HasRows`], the
+/// store has some of the rows.
 pub fn restore(backend: &mut dyn StoreBackend, from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
     let mut is_empty = true;
     backend.reader().rows(&mut |_| {
@@ -161,7 +162,7 @@ pub fn restore(backend: &mut dyn StoreBackend, from: impl BufRead) -> Result<Res
     restore_lanes::write(backend, |batches| read_rows(&mut reader, batches))
 }
 
-/// Reads the lines behind the first one.
+/// Reads the lines after the first one.
 fn read_rows(
     reader: &mut ExportLineReader<impl BufRead>,
     batches: &mut RestoreBatcher,

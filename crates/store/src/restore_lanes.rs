@@ -1,4 +1,4 @@
-//! Writes the rows of a restore in portions, in all lanes at the same time, while the next rows are being read. All rows
+//! Writes the rows of a restore in batches, in all lanes at the same time, while the next rows are being read. All rows
 //! of an owner go to the same lane, so they keep their order.
 
 use crate::backend::{StoreBackend, StoreError};
@@ -7,10 +7,10 @@ use crate::row::OwnedRow;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
-/// Takes the rows.
+/// Collects the rows of a restore into batches, one for each lane.
 pub(crate) struct RestoreBatcher(Vec<RestoreBatch>);
 
-/// The next portion of one lane.
+/// The next batch of one lane.
 struct RestoreBatch {
     rows: Vec<OwnedRow>,
     bytes: usize,
@@ -18,7 +18,7 @@ struct RestoreBatch {
 }
 
 impl RestoreBatcher {
-    /// Adds a row. This waits if its lane is two portions behind.
+    /// Adds a row. This waits if its lane is two batches behind.
     ///
     /// # Errors
     /// The lane has failed. [`write`] returns the reason.
@@ -45,7 +45,7 @@ impl RestoreBatch {
     }
 }
 
-/// Writes the rows that `read` adds. They are on disk when this returns. If `read` fails, the last portions are not
+/// Writes the rows that `read` adds. They are on disk when this returns. If `read` fails, the last batches are not
 /// written.
 pub(crate) fn write<T, E: From<StoreError>>(
     backend: &mut dyn StoreBackend,
@@ -64,7 +64,7 @@ pub(crate) fn write<T, E: From<StoreError>>(
             threads.push(thread.map_err(StoreError::from)?);
             batches.0.push(RestoreBatch { rows: Vec::new(), bytes: 0, lane });
         }
-        // The portions end with this statement, and then the threads do.
+        // This statement drops the senders, which ends the threads.
         let read = read(&mut batches).and_then(move |read| Ok(batches.finish().map(|()| read)?));
         for thread in threads {
             thread.join().unwrap_or_else(|_| Err(StoreError::Engine("it panicked".to_owned())))?;

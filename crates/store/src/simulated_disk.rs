@@ -34,7 +34,7 @@ impl SimulatedDisk {
         self.push(None, batch)
     }
 
-    /// The same as [`SimulatedDisk::write`], for a member in its lane.
+    /// Applies a batch of a member in its lane. As with [`SimulatedDisk::write`], it is not on disk yet.
     pub fn write_in_lane(&mut self, lane: LaneId, batch: WriteBatch) -> Vec<RejectedOwner> {
         self.push(Some(lane), batch)
     }
@@ -62,7 +62,7 @@ impl SimulatedDisk {
         self.applied = self.durable.clone();
     }
 
-    /// The answer to one question, from the current data.
+    /// Runs one query on the current data.
     pub fn query(&self, owner: &EntityKey, query: &StoreQuery) -> QueryResult {
         self.applied.query(owner, query)
     }
@@ -77,7 +77,7 @@ impl SimulatedDisk {
         &self.durable
     }
 
-    /// Repeats batches on the stored data. The same batches on the same data get the same refusals.
+    /// Replays batches on the durable data. Equal batches on equal data get equal rejections.
     fn persist(&mut self, batches: usize) {
         for (lane, batch) in self.pending.drain(..batches.min(self.pending.len())) {
             commit(&mut self.durable, lane, &batch);
@@ -92,7 +92,7 @@ fn commit(memory: &mut MemoryStore, lane: Option<LaneId>, batch: &WriteBatch) ->
     }
 }
 
-/// An answer is on disk, together with everything that was applied before, because a database has one log.
+/// A request's changes are on disk when it returns, with everything applied before, because a database has one log.
 impl ClusterRegister for SimulatedDisk {
     fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
         self.sync();

@@ -89,7 +89,7 @@ pub enum StoreOpenError {
 /// Opens an engine without threads. This is for tools, and for processes that want to block.
 ///
 /// # Errors
-/// See [`StoreOpenError`].
+/// The engine was not built, the directory cannot be used, or the engine failed ([`StoreOpenError`]).
 pub fn open_backend(config: &StoreConfig) -> Result<Box<dyn StoreBackend>, StoreOpenError> {
     let engine = config.engine.name();
     if config.engine == StorageEngine::Memory {
@@ -152,20 +152,20 @@ pub trait CommitListener: Send + Sync {
     /// batch that has any.
     fn on_committed(&self, results: Vec<CommitResult>);
 
-    /// The store has room again, after it refused a write or a question of this arbiter with [`GateError::Full`].
+    /// The store has room again, after it refused a write or a query of this arbiter with [`GateError::Full`].
     fn on_capacity(&self);
 }
 
-/// A question to the store, and where its answers go.
+/// Queries to the store, and the callback for their results.
 pub struct QueryRequest {
-    /// The arbiter that asks. If the question is refused, [`CommitListener::on_capacity`] notifies it later.
+    /// The requesting arbiter. If the request is refused, [`CommitListener::on_capacity`] notifies it later.
     pub arbiter: u16,
     /// The owner of the rows.
     pub owner: EntityKey,
     /// The queries.
     pub queries: Vec<StoreQuery>,
-    /// Called once, on a reader's thread, with an answer for each query in order. If the question is refused, it is
-    /// not called.
+    /// Called once, on a reader's thread, with a result for each query in order. If the request is refused, it is not
+    /// called.
     pub reply: Box<dyn FnOnce(Vec<QueryResult>) + Send>,
 }
 
@@ -176,7 +176,7 @@ pub struct Store {
     secret: Option<StoreSecret>,
 }
 
-/// Lets an idle writer sleep beside a write set, until the next set arrives or this is dropped.
+/// Defers waking an idle writer for a write set, until the next set arrives or this is dropped.
 #[derive(Debug)]
 pub struct WriteCork(Arc<BoundedQueue<(u16, WriteSet)>>);
 
@@ -248,7 +248,7 @@ impl Store {
     /// Opens the store, and starts its threads.
     ///
     /// # Errors
-    /// See [`StoreOpenError`]. No thread runs then.
+    /// The engine could not be opened, or a thread could not be started ([`StoreOpenError`]). No thread runs then.
     pub fn open(config: &StoreConfig) -> Result<Self, StoreOpenError> {
         Self::from_backend(open_backend(config)?)
     }
@@ -292,7 +292,7 @@ impl Store {
         Ok(Self { inner: Arc::new(inner), secret: None })
     }
 
-    /// The same store, whose exports include this secret.
+    /// Returns a handle whose exports include this secret.
     #[must_use]
     pub fn with_secret(self, secret: Option<StoreSecret>) -> Self {
         Self { inner: Arc::clone(&self.inner), secret }
@@ -319,7 +319,7 @@ impl Store {
     ///
     /// # Errors
     /// The set is returned. After [`GateError::Full`], keep it and all later ones of its owner until
-    /// [`CommitListener::on_capacity`]. After [`GateError::Closed`], the store is closing, and nothing is committed any more.
+    /// [`CommitListener::on_capacity`]. After [`GateError::Closed`], the store is closing, and commits nothing more.
     pub fn write(&self, arbiter: u16, set: WriteSet) -> Result<(), (GateError, WriteSet)> {
         self.push(false, arbiter, set)
     }
@@ -328,7 +328,7 @@ impl Store {
     /// Without a cork, the engine takes no offers, and none may be sent.
     ///
     /// # Errors
-    /// As for [`Store::write`].
+    /// The queue is full or closed. The set is returned, as in [`Store::write`].
     pub fn write_with_offer(
         &self,
         arbiter: u16,
@@ -344,17 +344,17 @@ impl Store {
         self.inner.sets.push_as(is_corked, arbiter, weight, (arbiter, set)).map_err(given_back)
     }
 
-    /// Accepts a question, and does not wait. The answer includes everything that was reported as committed before.
+    /// Accepts a request, and does not wait. The results include everything that was reported as committed before.
     ///
     /// # Errors
-    /// The question is returned, as in [`Store::write`].
+    /// The queue is full or closed. The request is returned, as in [`Store::write`].
     pub fn query(&self, request: QueryRequest) -> Result<(), (GateError, QueryRequest)> {
         let arbiter = request.arbiter;
         let queue = self.inner.readers.queue_for(&request);
         queue.push(arbiter, 0, request).map_err(|(why, request)| (why.into(), request))
     }
 
-    /// The number of waiting write sets and questions.
+    /// The numbers of waiting write sets and query requests.
     pub fn waiting(&self) -> (usize, usize) {
         (self.inner.sets.len(), self.inner.readers.len())
     }
@@ -380,7 +380,7 @@ impl Store {
         self.inner.arbiters.failure.get().cloned()
     }
 
-    /// Accepts nothing more, finishes all accepted writes and questions, reports their results, and closes the
+    /// Accepts nothing more, finishes all accepted writes and queries, reports their results, and closes the
     /// engine. This blocks.
     pub fn close(&self) {
         self.inner.close();
@@ -395,7 +395,7 @@ impl Store {
     /// A page of a list, see [`StoreReader::index_entries`]. This blocks the calling thread.
     ///
     /// # Errors
-    /// The engine failed, or a mark is damaged.
+    /// The engine failed, or an index entry is damaged.
     pub fn index_entries(
         &self,
         list: &OwnerList,

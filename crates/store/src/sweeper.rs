@@ -1,15 +1,15 @@
-//! The sweeper's thread: deletes the entries of erased logs in portions, and rests between them. See [`LogSweeper`].
+//! The sweeper's thread: deletes the entries of erased logs in batches, and sleeps between them. See [`LogSweeper`].
 
 use crate::backend::{LogSweeper, StoreError};
 use crate::queue::BoundedQueue;
 use crate::store::catch_panic;
 use std::time::{Duration, Instant};
 
-/// The rest after a portion, as a multiple of the portion's time. So a busy store is swept more slowly.
+/// The sleep after a batch, as a multiple of the batch's duration. So a busy store is swept more slowly.
 const SLEEP_FACTOR: u32 = 7;
-/// The longest rest. It also follows a failure, and the end of the work.
+/// The longest sleep. It also follows a failure, and the end of the work.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
-/// How often the sweeper looks for floors unasked. A member that died may have left some.
+/// How often the sweeper looks for floors without being woken. A member that died may have left some.
 const POLL_INTERVAL: Duration = Duration::from_secs(300);
 /// Failures in a row after which one is logged. Fewer are normal while a database restarts.
 const FAILURES_LOGGED: u32 = 24;

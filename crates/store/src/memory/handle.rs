@@ -13,8 +13,8 @@ use stentor_engine::{
     WriteBatch,
 };
 
-/// [`MemoryStore`] as a storage engine. Nothing is saved to disk. Clones share the data, so that it can be opened again,
-/// and by several members.
+/// [`MemoryStore`] as a storage engine. Nothing is saved to disk. Clones share the data, so that it can be opened
+/// again, and by several members.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryBackend {
     memory: Arc<RwLock<MemoryStore>>,
@@ -107,7 +107,11 @@ impl StoreReader for MemoryBackend {
 
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), StoreError> {
         let snapshot = self.memory.read().clone();
-        snapshot.rows().all(each);
+        for row in snapshot.rows() {
+            if !each(row) {
+                break;
+            }
+        }
         Ok(())
     }
 

@@ -49,7 +49,7 @@ impl MemoryClusterState {
         self.injected_bugs.is_enabled(InjectedBugs::IGNORE_THE_EPOCH)
     }
 
-    /// Counts the batch. Returns an error if it must not be committed, with the answer.
+    /// Advances the lane to this batch. If the batch must not be committed, returns its result as the error.
     pub(super) fn advance(&mut self, lane: LaneId, batch: &WriteBatch) -> Result<(), Vec<RejectedOwner>> {
         let refuse = |error: CommitError| {
             let owners: HashSet<&EntityKey> = batch.sets.iter().map(|set| &set.owner).collect();
@@ -68,7 +68,7 @@ impl MemoryClusterState {
         }
     }
 
-    /// Stores the answer to the last batch.
+    /// Stores the result of the lane's last batch.
     pub(super) fn record_result(&mut self, lane: LaneId, refused: &[RejectedOwner]) {
         if let Some(last) = self.lanes.get_mut(&lane) {
             last.refused = refused.to_vec();
@@ -117,7 +117,7 @@ impl MemoryStore {
         &self.members.table
     }
 
-    /// Switches bugs on, for tests.
+    /// Injects bugs, for tests.
     pub fn inject_bugs(&mut self, injected_bugs: InjectedBugs) {
         self.members.injected_bugs = injected_bugs;
     }

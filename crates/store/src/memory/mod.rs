@@ -1,5 +1,5 @@
 //! The store as plain maps. It is for servers that save nothing and for the simulator, and tests compare the engines
-//! with it. It shares the rules for marks with them, and no code of their layout.
+//! with it. It shares the rules for index entries with them, and no code of their layout.
 
 mod handle;
 mod members;
@@ -30,7 +30,7 @@ type NameMap<T> = BTreeMap<Box<str>, T>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemoryStore {
     owners: BTreeMap<RowOwner, OwnerData>,
-    /// The marks by their keys.
+    /// The index entries by their keys.
     index_entries: BTreeMap<Vec<u8>, IndexEntry>,
     members: MemoryClusterState,
 }
@@ -61,7 +61,7 @@ impl MemoryStore {
         self.commit_unless(batch, |_| false)
     }
 
-    /// Applies a member's batch, except for the returned owners. See [`crate::Shared::backend`].
+    /// Applies a member's batch, except for the returned owners. See [`crate::SharedStore::backend`].
     pub fn commit_in_lane(&mut self, lane: LaneId, batch: &WriteBatch) -> Vec<RejectedOwner> {
         if let Err(refused) = self.members.advance(lane, batch) {
             return refused;
@@ -108,7 +108,7 @@ impl MemoryStore {
         self.owners.entry(RowOwner::from(owner)).or_default()
     }
 
-    /// The answer to one question.
+    /// Runs one query.
     pub fn query(&self, owner: &EntityKey, query: &StoreQuery) -> QueryResult {
         if let StoreQuery::ForOwner(other, query) = query {
             return self.query(other, query);
@@ -243,8 +243,8 @@ impl OwnerData {
                     after.as_ref().zip(before.as_ref()).is_some_and(|(after, before)| after >= before);
                 let [start, end] =
                     [after, before].map(|key| key.as_deref().map_or(Bound::Unbounded, Bound::Excluded));
-                let names = self.collections.get(collection.0).filter(|_| !is_empty).into_iter();
-                let found = names.flat_map(|names| names.range::<str, _>((start, end)));
+                let names = if is_empty { None } else { self.collections.get(collection.0) };
+                let found = names.into_iter().flat_map(|names| names.range::<str, _>((start, end)));
                 let found = found.map(|(key, stored)| record(key, stored));
                 QueryResult::Records(match is_backward {
                     true => found.rev().take(*limit as usize).collect(),

@@ -1,4 +1,4 @@
-//! The marks of a store in memory.
+//! The owner index of a store in memory.
 
 use super::{MemoryStore, OwnerData};
 use crate::backend::StoreError;
@@ -23,9 +23,12 @@ impl MemoryStore {
         index_entries.take(limit).map(|(_, index_entry)| index_entry.clone()).collect()
     }
 
-    /// Brings an owner's marks in step with its changed rows.
+    /// Updates an owner's index entries after its rows have changed.
     pub(super) fn update_index(&mut self, owner: &RowOwner, changed: &ChangedRows) {
-        let Some(stored) = self.owners.get_mut(owner).filter(|_| !changed.is_empty()) else { return };
+        if changed.is_empty() {
+            return;
+        }
+        let Some(stored) = self.owners.get_mut(owner) else { return };
         let before = stored.facts;
         // Reading memory cannot fail.
         stored.facts = before.after(owner, changed, stored).unwrap_or(before);

@@ -13,7 +13,7 @@ use stentor_engine::LogId;
 
 /// The beginning of the keys of all floors.
 const FLOORS: &[u8] = b"!\0rerased\0";
-/// The bytes of values at which a portion ends. Each entry is read, because it names its contact.
+/// The bytes of values at which a chunk ends. Each entry is read, because it names its contact.
 const SWEEP_BYTES_MAX: usize = 1024 * 1024;
 
 /// True if this is the key of a floor.
@@ -31,7 +31,7 @@ pub(super) fn floor(view: &impl TableView, keys: &RowKeys) -> Result<LogId, Stor
     view.get(&floor_key(keys))?.map_or(Ok(LogId(0)), |row| layout::read_id(&row))
 }
 
-/// The same, once these changes are committed.
+/// The id below which the owner's entries are erased, once these changes are committed. Zero without a floor.
 pub(super) fn staged_floor(
     view: &impl TableView,
     keys: &RowKeys,
@@ -102,7 +102,7 @@ fn first_floor(view: &impl TableView) -> Result<Option<(RowKeys, LogId)>, StoreE
     Ok(found)
 }
 
-/// The changes that delete the next portion, and the number of its entries.
+/// The changes that delete the next chunk, and the number of its entries.
 fn next_batch(view: &impl TableView) -> Result<Option<(RowChanges, usize)>, StoreError> {
     let Some((keys, below)) = first_floor(view)? else { return Ok(None) };
     let mut changes = RowChanges::new();
@@ -111,8 +111,8 @@ fn next_batch(view: &impl TableView) -> Result<Option<(RowChanges, usize)>, Stor
     let erased = (LogId(0), LogId(below.0.saturating_sub(1)));
     let below = delete_entries(view, &keys, erased, &mut changes, |size| {
         let has_room = entries < SWEPT_ENTRIES_MAX && bytes < SWEEP_BYTES_MAX;
-        entries = entries + usize::from(has_room);
-        bytes = bytes + size;
+        entries += usize::from(has_room);
+        bytes += size;
         has_room
     })?;
     set_floor(&keys, below, &mut changes);
@@ -121,7 +121,7 @@ fn next_batch(view: &impl TableView) -> Result<Option<(RowChanges, usize)>, Stor
 
 impl<T: OrderedTable> LogSweeper for OrderedBackend<T> {
     fn sweep(&mut self) -> Result<Option<usize>, StoreError> {
-        let _turn = self.write_lock.lock();
+        let _guard = self.write_lock.lock();
         let Some((changes, entries)) = self.table.read(|view| next_batch(view))? else { return Ok(None) };
         self.apply(&[changes]).map(|()| Some(entries))
     }

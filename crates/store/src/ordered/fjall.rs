@@ -75,12 +75,14 @@ impl FjallTable {
     /// Reads all tables. If one is damaged, reads and commits wait until it is replaced. The caller must have no view.
     fn repair_tables(&self) -> Result<(), StoreError> {
         let FjallShared { opened: open_database, repairing, cache_bytes, directory } = &*self.0;
-        let _turn = repairing.lock();
+        let _guard = repairing.lock();
         // The version keeps its files, also those that a merge replaces.
         let version = self.opened().as_ref()?.rows.tree.current_version();
         let mut damaged = Vec::new();
         for table in version.iter_tables() {
-            damaged.extend(salvage::is_damaged(&table.path)?.then(|| table.path.to_path_buf()));
+            if salvage::is_damaged(&table.path)? {
+                damaged.push(table.path.to_path_buf());
+            }
         }
         drop(version);
         if damaged.is_empty() {
@@ -215,16 +217,17 @@ impl OrderedTable for FjallTable {
     }
 }
 
-/// All keys and values, one behind the other.
+/// Concatenates all keys and values.
 fn concatenate(changes: &[RowChanges]) -> ByteView {
     let parts =
         || changes.iter().flatten().flat_map(|(key, value)| [&key[..], value.as_deref().unwrap_or_default()]);
     let mut all = ByteView::builder(parts().map(<[u8]>::len).sum());
-    parts().fold(&mut all[..], |rest, part| {
-        let (place, rest) = rest.split_at_mut(part.len());
-        place.copy_from_slice(part);
-        rest
-    });
+    let mut rest = &mut all[..];
+    for part in parts() {
+        let (target, remaining) = rest.split_at_mut(part.len());
+        target.copy_from_slice(part);
+        rest = remaining;
+    }
     all.freeze()
 }
 
@@ -243,7 +246,7 @@ impl FjallView<'_> {
             fjall::Error::Storage(LsmError::Io(error)) => error.kind() == ErrorKind::UnexpectedEof,
             error => matches!(error, fjall::Error::Storage(_)),
         };
-        if let (true, Ok(opened)) = (is_damage, &*self.opened) {
+        if is_damage && let Ok(opened) = &*self.opened {
             self.repair.set(Some(Arc::clone(&opened.repair)));
         }
         error.into()

@@ -1,5 +1,5 @@
-//! The writer's copies of the rows that each message reads: its owner's tail and facts, and a few small records, whose
-//! versions it needs. Searching the table for a row costs as much as writing one.
+//! The writer's cache of the rows that each message reads: its owner's tail and indexed state, and a few small records
+//! whose versions it needs. Searching the table for a row costs as much as writing one.
 
 use super::layout::{RowKeys, RowLocation};
 use super::{KeyBounds, RowChanges, RowVisitor, ScanDirection, TableView, read};
@@ -7,14 +7,14 @@ use crate::backend::StoreError;
 use std::collections::HashMap;
 use stentor_engine::EntityKey;
 
-/// The most owners with copies, at 300 to 1,500 bytes each. When there are more, all copies are dropped.
+/// The maximum number of cached owners, at 300 to 1,500 bytes each. When it is exceeded, the cache is cleared.
 const OWNERS_MAX: usize = 32_768;
-/// The records of one owner that have copies, and the bytes of each with its key.
+/// The maximum number of cached records per owner, and the maximum size of each, including its key.
 const RECORDS_MAX: usize = 4;
 const RECORD_BYTES_MAX: usize = 256;
 
-/// The heads of owners that have appended to their logs. Only the writer changes these rows, and it stops for good after a
-/// failed commit. So a head may follow changes before they are applied.
+/// The cached rows (heads) of owners that have appended to their logs. Only the writer changes these rows, and it stops
+/// for good after a failed commit. So a head may be updated before the changes are applied.
 #[derive(Default)]
 pub(super) struct HeadCache(HashMap<EntityKey, CachedHead>);
 
@@ -24,12 +24,12 @@ impl HeadCache {
         self.0.get_mut(owner)
     }
 
-    /// Drops a head that has followed changes which are not applied.
+    /// Drops a head that was updated with changes which will not be applied.
     pub(super) fn remove(&mut self, owner: &EntityKey) {
         self.0.remove(owner);
     }
 
-    /// Reads the owner's head, unless it has one.
+    /// Reads the owner's head, unless it is cached.
     pub(super) fn load(&mut self, view: &impl TableView, owner: &EntityKey) -> Result<(), StoreError> {
         if self.0.contains_key(owner) {
             return Ok(());
@@ -52,9 +52,9 @@ impl HeadCache {
 /// A key, with its value if the row exists.
 type CachedRow = (Vec<u8>, Option<Vec<u8>>);
 
-/// The copies of one owner's rows.
+/// The cached rows of one owner.
 pub(super) struct CachedHead {
-    /// The tail and the facts.
+    /// The tail and the indexed state.
     fixed: [CachedRow; 2],
     /// Records that were written lately.
     records: Vec<CachedRow>,
@@ -64,7 +64,7 @@ pub(super) struct CachedHead {
 }
 
 impl CachedHead {
-    /// Updates the copies from their owner's changes.
+    /// Updates the cached rows from their owner's changes.
     pub(super) fn apply(&mut self, changes: &RowChanges) {
         self.is_new = false;
         let is_small = |key: &[u8], value: &Option<Vec<u8>>| {
@@ -86,7 +86,7 @@ impl CachedHead {
     }
 }
 
-/// A view that looks into a head first.
+/// A view that reads from a cached head before it reads from the table.
 pub(super) struct CachedView<'a, V>(pub(super) &'a V, pub(super) Option<&'a CachedHead>);
 
 impl<V: TableView> TableView for CachedView<'_, V> {

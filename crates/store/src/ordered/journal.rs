@@ -96,7 +96,7 @@ fn intact_length(file: &File) -> io::Result<u64> {
     Ok(end)
 }
 
-/// The bytes after `end`, without zeros at their end. fjall creates the file longer than its content.
+/// The bytes after `end`, without trailing zeros. fjall preallocates the file beyond its content.
 fn after(file: &mut File, end: u64) -> io::Result<Vec<u8>> {
     file.seek(SeekFrom::Start(end))?;
     let mut batch = vec![0; COPY_CHUNK_BYTES];
@@ -123,7 +123,7 @@ fn intact_batches(mut rest: &[u8]) -> Vec<u8> {
     while let Some((first, others)) = rest.split_first() {
         let length = if *first == START { batch(&mut &*rest).ok().flatten() } else { None };
         let (found, behind) =
-            length.and_then(|it| rest.split_at_checked(it as usize)).unwrap_or((&[], others));
+            length.and_then(|length| rest.split_at_checked(length as usize)).unwrap_or((&[], others));
         batches.extend_from_slice(found);
         rest = behind;
     }
@@ -186,7 +186,7 @@ fn is_full(error: &io::Error) -> bool {
 fn replace(path: &Path, content: impl Read) -> io::Result<()> {
     let draft = path.with_extension("new");
     if let Err(error) = write_copy(content, &draft).and_then(|()| fs::rename(&draft, path)) {
-        // The reason of the failure matters more than that of this one.
+        // The original error matters more than a failure to clean up.
         let _ = fs::remove_file(&draft);
         return Err(error);
     }

@@ -8,17 +8,17 @@
 //! | `l`, the log | id, 8 bytes big-endian | the entry's value; of format 2, before it the contact's length, 2 bytes, and the contact |
 //! | `r`, records | collection, NUL, name | version, 8 bytes big-endian, the record's value |
 //! | `t`, the tail | nothing | id, 8 bytes big-endian |
-//! | `u`, the facts behind the owner's marks | nothing | flags, 1 byte; skeleton, 16; oldest id, 8; days, 4 |
+//! | `u`, the owner's indexed state | nothing | flags, 1 byte; skeleton, 16; oldest id, 8; days, 4 |
 //!
 //! Addresses have no NUL (RFC 7622 forbids control characters), and names of collections have none either. So the
 //! rows of different owners are never mixed. `erasure.rs` describes the floors of erased logs.
 //!
-//! Behind all owners are the keys that begin with the byte 255:
+//! The keys that begin with the byte 255 come after all owners:
 //!
 //! | rest of the key | value, after the byte of the format |
 //! |---|---|
-//! | NUL: how far the marks are built | the number of owners, 8 bytes; the first key that is left, or 255 |
-//! | a mark: its kind, its place, the letter of the owner's kind, the address | the length of kind and place, 4 bytes |
+//! | NUL: the progress of the index migration | the number of owners, 8 bytes; the first key that is left, or 255 |
+//! | an index entry: its kind and sort key, the owner's kind, the address | the length of kind and sort key, 4 bytes |
 
 use crate::backend::StoreError;
 use crate::owner_index::IndexEntry;
@@ -33,10 +33,10 @@ const FORMAT: u8 = 1;
 const WITH_CONTACT: u8 = 2;
 /// The first key after the rows of all owners.
 pub(crate) const OWNERS_END: &[u8] = &[u8::MAX];
-/// The key of the row that says how far the marks are built.
+/// The key of the row with the progress of the index migration.
 pub(crate) const MIGRATED: &[u8] = &[u8::MAX, 0];
 
-/// The place of a row among those of its owner.
+/// The location of a row among those of its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RowLocation<'a> {
     Contact(&'a str, LogId),
@@ -237,8 +237,8 @@ pub(crate) fn read_entry(row: &[u8]) -> Result<(Option<&str>, &[u8]), StoreError
     Ok((Some(text(contact)?), value))
 }
 
-/// The value of the row with an owner's facts. The flags are those of `having` from the lowest bit, then whether there
-/// is a skeleton, and whether there is an oldest entry.
+/// The value of the row with an owner's indexed state. From the lowest bit, the flags are `preload_reasons`, then
+/// whether there is a skeleton, and whether there is an oldest entry.
 pub(crate) fn facts_value(indexed_state: &IndexedState) -> Vec<u8> {
     let flags = indexed_state
         .preload_reasons
@@ -273,14 +273,14 @@ pub(crate) fn index_entry_key(key: &[u8]) -> Vec<u8> {
     [OWNERS_END, key].concat()
 }
 
-/// The value of a mark's row.
+/// The value of an index entry's row.
 pub(crate) fn index_entry_value(index_entry: &IndexEntry) -> Vec<u8> {
     let mut row = vec![FORMAT];
     row.put_u32(u32::try_from(index_entry.prefix.len()).unwrap_or(u32::MAX));
     row
 }
 
-/// Reads the row of a mark.
+/// Reads the row of an index entry.
 pub(crate) fn read_index_entry(key: &[u8], row: &[u8]) -> Result<IndexEntry, StoreError> {
     let read = |length: &[u8]| {
         let length = usize::try_from(u32::from_be_bytes(length.try_into().ok()?)).ok()?;

@@ -1,4 +1,4 @@
-//! Builds the marks of a store that has none. Each portion is one commit, which also stores how far the work is.
+//! Builds the owner index of a store that has none. Each batch is one commit, which also stores the progress.
 
 use super::layout::{self, RowKeys};
 use super::{OrderedTable, RowChanges, ScanDirection, TableView, owner_index};
@@ -9,10 +9,10 @@ use crate::progress::MigrationProgress;
 use crate::row::RowOwner;
 use std::ops::{Bound, ControlFlow};
 
-/// Gives every owner its marks. If all have them, this reads one row.
+/// Creates the index entries of every owner. If the index is complete, this reads one row.
 ///
 /// # Errors
-/// The engine failed. The portions before are kept.
+/// The engine failed. The earlier batches are kept.
 pub(super) fn run(table: &impl OrderedTable) -> Result<(), StoreError> {
     let stored = table.read(|view| view.get(layout::MIGRATED))?;
     let (mut done, mut next) = stored.map(|row| layout::read_migrated(&row)).transpose()?.unwrap_or_default();
@@ -32,7 +32,7 @@ pub(super) fn run(table: &impl OrderedTable) -> Result<(), StoreError> {
                 }
                 updated => updated?,
             }
-            done = done + 1;
+            done += 1;
             next = RowKeys::from(&owner).end();
         }
         drop(view);

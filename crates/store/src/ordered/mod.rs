@@ -59,12 +59,12 @@ pub(crate) trait OrderedTable: Clone + Send + 'static {
     /// A committed state, for reading.
     fn view(&self) -> Self::View<'_>;
 
-    /// Runs `work` on a committed state. If it meets damage that the table can remove, it runs again afterwards.
+    /// Runs `work` on a committed state. If `work` hits damage that the table can repair, it is run again afterwards.
     fn read<R>(&self, mut work: impl FnMut(&Self::View<'_>) -> R) -> R {
         work(&self.view())
     }
 
-    /// See [`StoreReader::repair`].
+    /// Repairs the table, as [`StoreReader::repair`] describes.
     fn repair(&self) -> Result<Vec<String>, StoreError> {
         Ok(Vec::new())
     }
@@ -95,19 +95,19 @@ pub(crate) struct OrderedBackend<T> {
     table: T,
     /// The reason of the first failed commit.
     failure: Arc<OnceLock<String>>,
-    /// The writer and the sweeper take turns, because each changes what it has just read.
+    /// Serializes the writer and the sweeper, because each changes rows that it has just read.
     write_lock: Arc<Mutex<HeadCache>>,
     format: Arc<dyn StoreFormat>,
 }
 
 impl<T: OrderedTable> OrderedBackend<T> {
-    /// The store in this table. If the table lacks marks, this builds them first.
+    /// Opens the store in this table. If the owner index is incomplete, this builds it first.
     pub(crate) fn open(table: T) -> Result<Self, StoreError> {
         migrate::run(&table)?;
         Ok(Self::new(table))
     }
 
-    /// The same store, whose level is saved here.
+    /// Sets where the store's format level is saved.
     pub(crate) fn with_format(self, format: Arc<dyn StoreFormat>) -> Self {
         Self { format, ..self }
     }
@@ -121,7 +121,7 @@ impl<T: OrderedTable> OrderedBackend<T> {
         }
     }
 
-    /// The changes of a batch, and the refused owners, whose writes are not among them.
+    /// Returns the changes of a batch, and the rejected owners, whose writes are left out.
     fn stage(&self, batch: &WriteBatch, head_cache: &mut HeadCache) -> (Vec<RowChanges>, Vec<RejectedOwner>) {
         let mut staged = Vec::new();
         let mut refused = Vec::new();
@@ -153,7 +153,7 @@ impl<T: OrderedTable> OrderedBackend<T> {
     }
 }
 
-/// The changes of one owner's write sets, including its marks.
+/// The changes of one owner's write sets, including its index entries.
 fn stage_owner(
     view: &impl TableView,
     head_cache: &mut HeadCache,
@@ -252,10 +252,10 @@ impl<T: OrderedTable> StoreReader for OrderedBackend<T> {
             if queries.len() > 4 && read::has_no_rows(view, &keys).unwrap_or(false) {
                 return queries
                     .iter()
-                    .map(|it| read::query(&read::EmptyView, &keys, it).unwrap_or_else(failed))
+                    .map(|query| read::query(&read::EmptyView, &keys, query).unwrap_or_else(failed))
                     .collect();
             }
-            queries.iter().map(|it| read::query(view, &keys, it).unwrap_or_else(failed)).collect()
+            queries.iter().map(|query| read::query(view, &keys, query).unwrap_or_else(failed)).collect()
         })
     }
 

@@ -1,4 +1,4 @@
-//! Marks in an ordered table: changes them with their owner's rows, and lists them.
+//! The owner index in an ordered table: updates its entries together with their owner's rows, and lists them.
 
 use super::layout::{self, RowKeys, RowLocation};
 use super::{RowChanges, ScanDirection, TableView, erasure};
@@ -9,7 +9,7 @@ use crate::row::RowOwner;
 use std::ops::{Bound, ControlFlow};
 use stentor_engine::{Collection, LogId};
 
-/// Adds to `changes` what they change of an owner's facts and marks.
+/// Extends `changes` with the resulting changes to the owner's indexed state and index entries.
 pub(super) fn update(
     view: &impl TableView,
     owner: &RowOwner,
@@ -23,7 +23,7 @@ pub(super) fn update(
     let row_location = keys.row(RowLocation::Facts);
     let (before, changed) = match view.get(&row_location)?.map(|row| layout::read_facts(&row)).transpose() {
         Ok(stored) => (stored.unwrap_or_default(), changed),
-        // Damaged facts are derived again.
+        // A damaged indexed state is derived again.
         Err(_) => {
             changes.insert(row_location.clone(), None);
             (IndexedState::default(), &ChangedRows::ALL)
@@ -49,7 +49,7 @@ pub(super) fn update(
     Ok(())
 }
 
-/// See [`crate::StoreReader::index_entries`].
+/// Implements [`crate::StoreReader::index_entries`] for an ordered table.
 pub(super) fn list(
     view: &impl TableView,
     list: &OwnerList,

@@ -10,14 +10,17 @@ use stentor_files::{create_folder, sync_tree};
 const FOLDER: &str = "damaged";
 const LOSSES: &str = "losses.txt";
 
-/// Copies a damaged file before it is changed, and notes what is lost. `files` is the engine's folder.
+/// Copies a damaged file before it is changed, and records the loss. `files` is the engine's folder.
 pub(super) fn quarantine(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
     let folder = files.with_file_name(FOLDER);
     create_folder(&folder, MODE)?;
     let name = file.file_name().unwrap_or_default().display();
     let copy = folder.join(format!("{}-{name}", losses(files)?.len() + 1));
     // An incomplete copy would take the space that the next commits need.
-    fs::copy(file, &copy).inspect_err(|_| drop(fs::remove_file(&copy)))?;
+    if let Err(error) = fs::copy(file, &copy) {
+        let _ = fs::remove_file(&copy);
+        return Err(error);
+    }
     let mut list = File::options().create(true).append(true).open(folder.join(LOSSES))?;
     writeln!(list, "{} was damaged: {loss}. Its copy is {}", file.display(), copy.display())?;
     tracing::error!(file = %file.display(), loss, "a file of the store is damaged; continuing without that part");

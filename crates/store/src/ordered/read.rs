@@ -1,4 +1,4 @@
-//! Answers questions and reads exports from one state of a table.
+//! Runs queries and exports against one state of a table.
 
 use super::layout::{self, RowKeys, RowLocation};
 use super::{KeyBounds, RowVisitor, ScanDirection, TableView, erasure};
@@ -21,7 +21,7 @@ impl TableView for EmptyView {
     }
 }
 
-/// True if nothing of an owner is stored. For an account or a log, that takes only the look at its facts.
+/// True if nothing of an owner is stored. For an account or a log, this reads only the indexed state.
 pub(super) fn has_no_rows(view: &impl TableView, keys: &RowKeys) -> Result<bool, StoreError> {
     let mut has_none = view.get(&keys.row(RowLocation::Facts))?.is_none();
     if has_none {
@@ -37,7 +37,7 @@ pub(super) fn has_no_rows(view: &impl TableView, keys: &RowKeys) -> Result<bool,
     Ok(has_none)
 }
 
-/// The answer to one question.
+/// Runs one query.
 pub(super) fn query(
     view: &impl TableView,
     keys: &RowKeys,
@@ -113,7 +113,7 @@ fn order(is_backward: bool) -> ScanDirection {
     if is_backward { ScanDirection::Backward } else { ScanDirection::Forward }
 }
 
-/// Reads log entries by the rows that name their contact.
+/// Reads log entries through the index by contact.
 fn log_of(
     view: &impl TableView,
     keys: &RowKeys,
@@ -272,7 +272,7 @@ pub(super) fn rows(view: &impl TableView, each: &mut dyn FnMut(OwnedRow) -> bool
                         value: Bytes::copy_from_slice(value),
                     }
                 }
-                // These rows only repeat parts of others.
+                // These rows are derived from others.
                 RowLocation::Contact(..) | RowLocation::Facts => return Ok(ControlFlow::Continue(())),
                 RowLocation::Tail => StoredRow::Tail(layout::read_id(value)?),
             };

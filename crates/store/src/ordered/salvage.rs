@@ -32,7 +32,7 @@ pub(super) fn tables(files: &Path) -> io::Result<Vec<PathBuf>> {
 /// True if a part of the table fails its checksum.
 ///
 /// # Errors
-/// The file cannot be read. That may pass, so it is not taken for damage.
+/// The file cannot be read. That may be temporary, so it does not count as damage.
 pub(super) fn is_damaged(path: &Path) -> Result<bool, StoreError> {
     let bytes = fs::read(path).map_err(|error| StoreError::Engine(format!("{}: {error}", path.display())))?;
     Ok(blocks(&bytes).any(|block| block.is_none()) || open(path).is_none())
@@ -44,8 +44,11 @@ pub(super) fn is_damaged(path: &Path) -> Result<bool, StoreError> {
 /// The system failed. The table is not changed.
 pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), StoreError> {
     let id = path.file_name().and_then(|name| name.to_str()?.parse().ok());
-    // A merge may have replaced it since the check.
-    let Some(id) = id.filter(|_| path.exists()) else { return Ok(()) };
+    let Some(id) = id else { return Ok(()) };
+    // A merge may have replaced the table since the check.
+    if !path.exists() {
+        return Ok(());
+    }
     let draft = files.with_file_name("table.new");
     // An existing draft is from a repair that was interrupted.
     let _ = fs::remove_file(&draft);
@@ -62,17 +65,17 @@ pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), StoreError> {
     })
 }
 
-/// Returns what is lost. `None` if nothing of the table can be read.
+/// Copies the intact rows, and returns a description of the loss. `None` if nothing of the table can be read.
 fn copy_rows(path: &Path, mut writer: Writer) -> lsm_tree::Result<Option<String>> {
     let bytes = fs::read(path)?;
     let old = open(path);
     let range = old.as_ref().map(|old| &old.metadata.key_range);
-    // Each gap has the keys before and behind it.
+    // Each gap is described by the keys before and after it.
     let mut gaps = Vec::new();
     let mut last = range.map(|range| range.min().clone());
     let mut rows = 0;
     let is_among_rows =
-        |block: &Option<Block>| block.as_ref().is_none_or(|it| it.header.block_type == BlockType::Data);
+        |block: &Option<Block>| block.as_ref().is_none_or(|block| block.header.block_type == BlockType::Data);
     for block in blocks(&bytes).take_while(is_among_rows) {
         let Some(block) = block.map(DataBlock::new) else {
             gaps.push([last.clone(), None]);
@@ -80,14 +83,16 @@ fn copy_rows(path: &Path, mut writer: Writer) -> lsm_tree::Result<Option<String>
         };
         for row in block.iter().map(|row| row.materialize(block.as_slice())) {
             last = Some(row.key.user_key.clone());
-            rows = rows + 1;
+            rows += 1;
             if let Some([_, behind @ None]) = gaps.last_mut() {
                 behind.clone_from(&last);
             }
             writer.write(row)?;
         }
     }
-    if let Some(range) = range.filter(|_| rows == 0) {
+    if rows == 0
+        && let Some(range) = range
+    {
         // fjall expects the file, and has no empty tables.
         writer.write(InternalValue::new_tombstone(range.min().clone(), 0))?;
     }
@@ -129,7 +134,7 @@ fn blocks(mut rest: &[u8]) -> impl Iterator<Item = Option<Block>> {
     });
     found
         .flatten()
-        .take_while(|block| block.as_ref().is_none_or(|it| it.header.block_type != BlockType::Meta))
+        .take_while(|block| block.as_ref().is_none_or(|block| block.header.block_type != BlockType::Meta))
 }
 
 /// Reads an intact block. Only the metadata names the compression, and may be damaged. So LZ4 is tried first: other
@@ -137,8 +142,10 @@ fn blocks(mut rest: &[u8]) -> impl Iterator<Item = Option<Block>> {
 fn read_block(from: &mut &[u8]) -> Option<Block> {
     let header = Header::decode_from(from).ok()?;
     let stored = from.split_off(..header.data_length as usize)?;
-    (Checksum::from_raw(xxh3_128(stored)) == header.checksum).then_some(())?;
+    if Checksum::from_raw(xxh3_128(stored)) != header.checksum {
+        return None;
+    }
     let length = header.uncompressed_length as usize;
-    let unpacked = lz4_flex::decompress(stored, length).ok().filter(|it| it.len() == length);
+    let unpacked = lz4_flex::decompress(stored, length).ok().filter(|bytes| bytes.len() == length);
     Some(Block { header, data: unpacked.as_deref().unwrap_or(stored).into() })
 }

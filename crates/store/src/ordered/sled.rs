@@ -183,7 +183,7 @@ impl From<sled::Error> for StoreError {
 mod tests {
     use super::*;
 
-    /// Nothing would sync such a page before the log names it.
+    /// A large page that a reader wrote would not be synced before the log refers to it.
     #[test]
     fn readers_write_no_large_pages() {
         let folder = tempfile::tempdir().unwrap();

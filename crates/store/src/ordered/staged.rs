@@ -46,7 +46,8 @@ impl<'a, V: TableView> StagedWrites<'a, V> {
             StoreWrite::Put { collection, key, value, expect: precondition } => {
                 let key = self.keys.row(RowLocation::Record(collection.0, key));
                 let stored = self.get(&key)?;
-                let version = stored.as_deref().map(layout::read_record).transpose()?.map_or(0, |it| it.0);
+                let version =
+                    stored.as_deref().map(layout::read_record).transpose()?.map_or(0, |(version, _)| version);
                 let is_expected = match precondition {
                     Precondition::Any => true,
                     Precondition::Absent => version == 0,

@@ -140,8 +140,8 @@ fn failed_store_refuses_everything_until_reopened() {
     assert_eq!(reopened.commit(&batch(&["c@x.org"], 1)), []);
 }
 
-/// Any row can be damaged. The answer reports it, and the owner is refused. Other owners continue, and nothing
-/// panics.
+/// Any row can be damaged. The query result reports it, and the owner's writes are rejected. Other owners continue, and
+/// nothing panics.
 #[test]
 fn damaged_row_affects_only_its_owner() {
     let table = MapTable::default();

@@ -1,4 +1,4 @@
-//! The facts about an owner from which its marks follow, and the rows on which each fact depends.
+//! The state of an owner from which its index entries are derived, and the rows on which each part of it depends.
 
 use super::skeleton::{self, SkeletonDigest};
 use super::{ACCOUNT, IndexEntry, PreloadReason, day_sort_key, domain_sort_key, kind, slot_sort_key, split};
@@ -21,7 +21,7 @@ pub trait OwnerRows {
     fn first_entry(&self, from: LogId) -> Result<Option<LogId>, StoreError>;
 }
 
-/// The facts about an owner from which its marks follow.
+/// The state of an owner from which its index entries are derived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IndexedState {
     /// One flag for each kind of [`PreloadReason`].
@@ -34,11 +34,12 @@ pub struct IndexedState {
     pub days: u32,
 }
 
-/// The rows that have changed, as far as facts depend on them.
+/// The changed rows on which the indexed state depends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChangedRows {
     has_account: bool,
-    /// One flag for each of [`PreloadReason::ALL`]. That of [`PreloadReason::Sending`] stands for the record [`IDLE_RECORD`].
+    /// One flag for each of [`PreloadReason::ALL`]. That of [`PreloadReason::Sending`] stands for the record
+    /// [`IDLE_RECORD`].
     preload_reasons: [bool; 4],
     has_config: bool,
     /// The first appended entry.
@@ -89,22 +90,22 @@ impl ChangedRows {
         self.has_account |= collection == ACCOUNT.0;
         self.has_config |= (collection, key) == (ROOM_CONFIG.0.0, ROOM_CONFIG.1);
         self.has_older |= (collection, key) == (LOG.0, CHECKED_RECORD);
-        for (is_changed, preload_reasons) in self.preload_reasons.iter_mut().zip(PreloadReason::ALL) {
-            *is_changed |= match preload_reasons.collection() {
+        for (is_changed, reason) in self.preload_reasons.iter_mut().zip(PreloadReason::ALL) {
+            *is_changed |= match reason.collection() {
                 Some(Collection(name)) => collection == name,
                 None => (collection, key) == (LOG.0, IDLE_RECORD),
             };
         }
     }
 
-    /// True if no fact depends on the changed rows.
+    /// True if the indexed state depends on none of the changed rows.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
 impl IndexedState {
-    /// The facts after a change. An ordinary message of an account reads no row here.
+    /// The indexed state after a change. An ordinary message of an account reads no row here.
     ///
     /// # Errors
     /// A row could not be read.
@@ -133,13 +134,13 @@ impl IndexedState {
             let from = if changed.has_older { Some(checked) } else { self.oldest.or(changed.appended) };
             self.oldest = from.map(|from| rows.first_entry(from.max(checked))).transpose()?.flatten();
         }
-        for ((is_so, is_changed), preload_reasons) in
+        for ((applies, is_changed), reason) in
             self.preload_reasons.iter_mut().zip(changed.preload_reasons).zip(PreloadReason::ALL)
         {
-            match preload_reasons.collection() {
-                Some(collection) if is_changed => *is_so = rows.has_records(collection)?,
+            match reason.collection() {
+                Some(collection) if is_changed => *applies = rows.has_records(collection)?,
                 None if is_changed || is_log_changed => {
-                    *is_so = rows.value(LOG, IDLE_RECORD)?.is_none()
+                    *applies = rows.value(LOG, IDLE_RECORD)?.is_none()
                         && (self.oldest.is_some()
                             || checked > LogId(0) && rows.first_entry(LogId(0))?.is_some());
                 }
@@ -149,23 +150,26 @@ impl IndexedState {
         Ok(self)
     }
 
-    /// The marks of an owner with these facts.
+    /// The index entries of an owner with this state.
     pub fn index_entries(&self, owner: &RowOwner) -> Vec<IndexEntry> {
         let domain = domain_sort_key(split(&owner.address).1);
         let slot = slot_sort_key(owner.slot());
         let mut index_entries = Vec::new();
-        let mut add = |kind, place: &[u8]| index_entries.push(IndexEntry::new(kind, place, owner.clone()));
-        for (_, preload_reasons) in
-            self.preload_reasons.iter().zip(PreloadReason::ALL).filter(|(is_so, _)| **is_so)
+        let mut add =
+            |kind, sort_key: &[u8]| index_entries.push(IndexEntry::new(kind, sort_key, owner.clone()));
+        for (_, reason) in
+            self.preload_reasons.iter().zip(PreloadReason::ALL).filter(|(applies, _)| **applies)
         {
-            add(preload_reasons.kind(), &slot);
+            add(reason.kind(), &slot);
         }
         if let Some(skeleton) = self.skeleton {
             add(kind::ACCOUNT, &[]);
             add(kind::DOMAIN, &domain);
             add(kind::SKELETON, &skeleton);
         }
-        if let Some(day) = self.oldest.map(LogId::day).filter(|_| matches!(owner.kind, b'u' | b'r')) {
+        if matches!(owner.kind, b'u' | b'r')
+            && let Some(day) = self.oldest.map(LogId::day)
+        {
             add(kind::OLDEST, &day_sort_key(&domain, day));
             if self.days > 0 {
                 add(kind::DUE, &day_sort_key(&[], day.saturating_add(self.days)));

@@ -1,26 +1,26 @@
-//! Marks: the store's index of owners. They find the owners that have work to do, the accounts of a domain, similar
-//! names, and old messages, without reading any other owner.
+//! The store's index of owners. It finds the owners that have work to do, the accounts of a domain, similar names, and
+//! old messages, without reading any other owner.
 //!
-//! The store derives an owner's marks from its rows, and changes them in the same commit. So an export has no marks,
-//! and a restore builds them. `docs/decisions/0024-marks-of-owners.md` gives the reasons.
+//! The store derives an owner's index entries from its rows, and changes them in the same commit. So an export has no
+//! index entries, and a restore builds them. `docs/decisions/0024-marks-of-owners.md` gives the reasons.
 //!
-//! A mark has a kind, a place and an owner, and is ordered by them. An owner has at most one mark of each kind:
+//! An index entry has a kind, a sort key and an owner, and is ordered by them. An owner has at most one of each kind:
 //!
-//! | kind | place | the owner has |
+//! | kind | sort key | the owner has |
 //! |---|---|---|
 //! | `o`, `p`, `r` | slot | a record of `online`, of `occupants`, of `resting` |
 //! | `s` | slot | a log entry, and no record [`IDLE_RECORD`](stentor_engine::IDLE_RECORD) |
 //! | `a` | nothing | a record of `account` |
-//! | `d` | domain, NUL | the same |
-//! | `k` | digest of the name's skeleton and the domain | the same |
+//! | `d` | domain, NUL | a record of `account` |
+//! | `k` | digest of the name's skeleton and the domain | a record of `account` |
 //! | `e` | domain, NUL, day of the entry | a log entry that is not [checked](stentor_engine::CHECKED_RECORD); only users and rooms |
-//! | `x` | the entry's day plus the room's days | the same, and `archive_days` in the record `config` of `room` |
+//! | `x` | the entry's day plus the room's days | an entry as for `e`, and `archive_days` in `config` of `room` |
 //!
 //! Numbers are big-endian: a slot has two bytes, and a day four. `facts.rs` has these rules, and
 //! `postgres/sql/0006.sql` has them again for PostgreSQL.
 //!
-//! One exception keeps ordinary messages cheap: removing a log entry of an account changes no mark. So `s` and `e` may
-//! be outdated for an account, until it writes one of those two records. They are never missing or too late.
+//! One exception keeps ordinary messages cheap: removing a log entry of an account changes no index entry. So `s` and
+//! `e` may be outdated for an account, until it writes one of those two records. They are never missing or too late.
 
 pub(crate) mod facts;
 pub(crate) mod skeleton;
@@ -32,7 +32,7 @@ use stentor_engine::{Collection, Slot};
 /// The collection whose record makes its owner an account.
 pub(crate) const ACCOUNT: Collection = Collection("account");
 
-/// The letters of the kinds of marks, besides those of [`PreloadReason`].
+/// The tag bytes of the kinds of index entries, besides those of [`PreloadReason`].
 pub(crate) mod kind {
     pub(crate) const ACCOUNT: u8 = b'a';
     pub(crate) const DOMAIN: u8 = b'd';
@@ -41,7 +41,7 @@ pub(crate) mod kind {
     pub(crate) const DUE: u8 = b'x';
 }
 
-/// A reason to load an owner when its slot comes to a member.
+/// A reason to load an owner when a member acquires its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PreloadReason {
     /// A user has clients that others see.
@@ -77,7 +77,7 @@ impl PreloadReason {
     }
 }
 
-/// A list of owners that the store reads by their marks. Days are counted from 1970 UTC.
+/// A list of owners that the store reads from the owner index. Days are counted from 1970 UTC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnerList {
     /// Owners in these slots with this reason to be loaded, by slot.
@@ -95,14 +95,14 @@ pub enum OwnerList {
         /// The first day whose entries do not count.
         day: u32,
     },
-    /// The rooms that have a log entry whose time, by the room's own limit, ended before this day.
+    /// The rooms that have a log entry whose retention time, by the room's own limit, ended before this day.
     Expired(u32),
 }
 
 /// An owner at its position in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexEntry {
-    /// The kind and the place.
+    /// The kind and the sort key.
     pub(crate) prefix: Vec<u8>,
     /// The owner.
     pub owner: RowOwner,
@@ -113,13 +113,13 @@ impl IndexEntry {
         Self { prefix: [&[kind], sort_key].concat(), owner }
     }
 
-    /// The mark of this owner with this [key](IndexEntry::key). `None` if the key is another owner's.
+    /// The index entry of this owner with this [key](IndexEntry::key). `None` if the key is another owner's.
     pub fn from_key(key: &[u8], owner: RowOwner) -> Option<Self> {
         let prefix = key.strip_suffix(owner.address.as_bytes())?.strip_suffix(&[owner.kind])?;
         Some(Self { prefix: prefix.into(), owner })
     }
 
-    /// The bytes by which marks are ordered. The first one is the letter of the kind.
+    /// The bytes by which index entries are ordered. The first one is the kind.
     pub fn key(&self) -> Vec<u8> {
         [&self.prefix, &[self.owner.kind][..], self.owner.address.as_bytes()].concat()
     }
@@ -142,7 +142,7 @@ impl OwnerList {
             end.checked_sub(1).map(range).into_iter().collect()
         };
         let (kind, places) = match self {
-            Self::InSlots(having, slots) => (having.kind(), runs(slots)),
+            Self::InSlots(reason, slots) => (reason.kind(), runs(slots)),
             Self::Accounts => (kind::ACCOUNT, one(Vec::new())),
             Self::AccountsOf(domain) => (kind::DOMAIN, one(domain_sort_key(domain))),
             Self::Lookalikes(address) => (kind::SKELETON, one(skeleton::digest(address).into())),
@@ -150,7 +150,7 @@ impl OwnerList {
             Self::Expired(day) => (kind::DUE, days(&[], *day)),
         };
         let range = |(first, last): (Vec<u8>, Vec<u8>)| {
-            // The letter of an owner's kind follows the place, and is below this byte.
+            // The owner's kind follows the sort key, and is below this byte.
             let start = [&[kind], &*first].concat();
             let end = [&[kind], &*last, &[u8::MAX]].concat();
             let start = after.filter(|after| **after > *start).map_or(start, <[u8]>::to_vec);
@@ -160,7 +160,7 @@ impl OwnerList {
     }
 }
 
-/// The first and the last place of each run of neighbouring slots.
+/// The first and the last sort key of each run of neighbouring slots.
 fn runs(slots: &[Slot]) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut slots = slots.to_vec();
     slots.sort_unstable();

@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 use unicode_security::confusable_detection::skeleton;
 
-/// Stands for all addresses that look alike.
+/// A digest that all addresses which look alike share.
 pub(crate) type SkeletonDigest = [u8; 16];
 
 /// Equal for two prepared addresses of one domain that a reader could confuse. It uses UTS 39's skeleton (section 4),
@@ -44,7 +44,7 @@ mod tests {
         assert_ne!(digest("bob@a.example"), digest("bob@b.example"));
     }
 
-    /// Digests are stored. Other tables give some names another one, and need a migration that builds the marks again.
+    /// Digests are stored. Other Unicode tables change some, and need a migration that rebuilds the owner index.
     #[test]
     fn tables_are_those_of_stored_digests() {
         assert_eq!(unicode_security::UNICODE_VERSION, (18, 0, 0));

@@ -23,7 +23,8 @@ pub struct PostgresConfig {
     ///
     /// Some parameters of PostgreSQL's own programs are supported. `sslmode` can be `disable` or `require`. `require`
     /// also checks the server's certificate and name, like `verify-full`. `verify-ca` leaves out the name.
-    /// Without `sslmode`, TLS is required except for sockets and addresses of this machine. `sslrootcert` has the same meaning as `ca_file`.
+    /// Without `sslmode`, TLS is required except for sockets and addresses of this machine. `sslrootcert` has the same
+    /// meaning as `ca_file`.
     pub url: String,
     /// The password, if the URL does not contain it.
     pub password: Option<String>,
@@ -32,14 +33,14 @@ pub struct PostgresConfig {
     pub password_file: Option<PathBuf>,
     /// True to use TLS, like `sslmode=require`. `None`: as in the URL.
     pub is_tls: Option<bool>,
-    /// The authorities that are trusted for the server's certificate, as PEM. Without it, those of the system.
+    /// The CAs that are trusted for the server's certificate, as PEM. Without it, the system's CAs are used.
     pub ca_file: Option<PathBuf>,
     /// The schema for the tables. It is created if it does not exist. With different schemas, several clusters can
     /// share a database.
     pub schema: String,
     /// The number of lanes, up to [`LANES_MAX`].
     pub lanes: u16,
-    /// See [`StoreBackend::gather_time`](crate::StoreBackend::gather_time).
+    /// The value for [`StoreBackend::gather_time`](crate::StoreBackend::gather_time).
     pub gather_time: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
@@ -102,7 +103,7 @@ pub enum PostgresOpenError {
     /// The URL is invalid, or has an unsupported parameter.
     #[error("the URL of the database cannot be used: {0}")]
     Url(String),
-    /// The certificates of the authorities cannot be read.
+    /// The CA certificates cannot be read.
     #[error("the certificates that vouch for the database cannot be read: {0}")]
     CaCertificates(String),
     /// The database refuses the connection, or cannot be reached.
@@ -178,7 +179,7 @@ const PASSWORD_BYTES_MAX: u64 = 64 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TlsVerification {
     Off,
-    /// By TLS. The certificate may be for any name.
+    /// TLS is used, but the certificate may be for any name.
     VerifyCa,
     VerifyFull,
 }
@@ -233,8 +234,8 @@ impl PostgresContext {
         })
     }
 
-    /// The settings for a connection at this time, without a host. The second ones have the other reading of the
-    /// password's file, if there is one.
+    /// The current settings for a connection, without a host. The second value has the password file's line verbatim,
+    /// if that differs from the parsed password.
     pub(super) fn configs(&self) -> (tokio_postgres::Config, Option<tokio_postgres::Config>) {
         let with = |password: &str| self.config.clone().password(password).clone();
         if let Some(file) = &self.password_file {

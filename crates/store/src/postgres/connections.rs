@@ -26,7 +26,7 @@ const ALLOWED: &str = "SELECT allowed, name FROM (
 /// The connections that are needed and allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionBudget {
-    /// The most connections of one server.
+    /// The maximum number of connections of one server.
     pub per_server: u64,
     /// The number of servers, including this one.
     pub servers: u64,
@@ -37,11 +37,11 @@ pub struct ConnectionBudget {
 }
 
 impl ConnectionBudget {
-    /// Asks the database once, and changes nothing there. `member` is the name of this member, if it is one. The other
-    /// members are assumed to have the same settings.
+    /// Queries the database once, and changes nothing there. `member` is the name of this member, if it is one. The
+    /// other members are assumed to have the same settings.
     ///
     /// # Errors
-    /// The settings are invalid, or the database does not answer.
+    /// The settings are invalid, or the database does not respond.
     pub fn query(config: &PostgresConfig, member: Option<&str>) -> Result<Self, PostgresOpenError> {
         let context = Arc::new(PostgresContext::from_config(config)?);
         let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
@@ -55,7 +55,7 @@ impl ConnectionBudget {
         Ok(Self { per_server, servers: others.unsigned_abs() + 1, allowed: allowed.unsigned_abs(), limit })
     }
 
-    /// The most connections of all servers.
+    /// The maximum number of connections of all servers.
     pub fn needed(&self) -> u64 {
         self.per_server * self.servers
     }

@@ -21,7 +21,7 @@ const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(500);
 /// The request that asks whether a server supports TLS (PostgreSQL, "Message Formats", `SSLRequest`).
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 
-/// A client, and the task for its bytes.
+/// A client, and the future that drives its I/O.
 pub(super) type RawConnection =
     (Client, Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>);
 
@@ -45,8 +45,8 @@ pub(super) async fn connect(context: &PostgresContext) -> Result<(usize, RawConn
     };
     let (config, verbatim) = context.configs();
     match (with(&config).await, &verbatim) {
-        // The blanks or quotes in the password's file may belong to the password. Another host may have failed for
-        // another reason, so the kind of the trouble does not tell.
+        // The blanks or quotes in the password file may belong to the password. Another host may have failed for
+        // another reason, so the kind of the error is no guide.
         (Err(error), Some(verbatim)) => with(verbatim).await.map_err(|other| combine_errors(error, &other)),
         (raw_connection, _) => raw_connection,
     }
@@ -88,7 +88,8 @@ async fn open(
         Ok(raw_connection) => return Ok(raw_connection),
         Err(error) => error,
     };
-    if let Some(address) = address.filter(|_| is_without_tls(&error))
+    if let Some(address) = address
+        && is_without_tls(&error)
         && !has_no_tls(address).await
     {
         return Err(DatabaseError::Transient("the database has no room for another connection".to_owned()));
@@ -96,13 +97,13 @@ async fn open(
     Err(DatabaseError::from(&error))
 }
 
-/// True if the driver reported a server without TLS. It does so for any answer but "yes".
+/// True if the driver reported a server without TLS. It does so for any response but "yes".
 fn is_without_tls(error: &Error) -> bool {
     error.source().is_some_and(|source| source.to_string() == "server does not support TLS")
 }
 
-/// Asks again whether a server supports TLS. A server that cannot start a process answers the first question by an
-/// error.
+/// Checks again whether a server supports TLS. A server that cannot start a process responds to the first request with
+/// an error.
 async fn has_no_tls(address: SocketAddr) -> bool {
     let answer = async {
         let mut stream = TcpStream::connect(address).await?;

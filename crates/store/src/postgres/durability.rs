@@ -20,7 +20,7 @@ const SETTINGS: &str = "SELECT current_setting('fsync') = 'on', current_setting(
 pub struct DurabilitySettings {
     has_fsync: bool,
     has_full_page_writes: bool,
-    /// As it is in force for the store's connections, which raise `off` and `local` to `on`.
+    /// The value in force for the store's connections, which raise `off` and `local` to `on`.
     synchronous_commit: String,
     synchronous_standby_names: String,
     /// The standbys that are connected.
@@ -30,10 +30,10 @@ pub struct DurabilitySettings {
 }
 
 impl DurabilitySettings {
-    /// Asks the database once, and changes nothing there.
+    /// Queries the database once, and changes nothing there.
     ///
     /// # Errors
-    /// The settings are invalid, or the database does not answer.
+    /// The settings are invalid, or the database does not respond.
     pub fn query(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
         let context = Arc::new(PostgresContext::from_config(config)?);
         let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;

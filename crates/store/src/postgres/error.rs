@@ -11,7 +11,7 @@ pub(super) enum DatabaseError {
     /// this.
     #[error("{0}")]
     Transient(String),
-    /// The connection was lost, or no answer came. It is unknown whether the call had an effect.
+    /// The connection was lost, or no response was received. It is unknown whether the call had an effect.
     #[error("{0}")]
     Unknown(String),
     /// The call had no effect, and another attempt would fail as well.

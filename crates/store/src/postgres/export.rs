@@ -1,4 +1,4 @@
-//! Reads all rows of one state, as the answer to one statement. The database sends them as fast as they are taken,
+//! Reads all rows of one state, as the result of one statement. The database streams them as fast as they are consumed,
 //! without a round trip in between.
 
 use super::config::PostgresContext;
@@ -14,12 +14,12 @@ use stentor_engine::LogId;
 use tokio_postgres::types::FromSql;
 use tokio_postgres::{Error, RowStream};
 
-/// Rows that are taken from the connection in one go.
+/// The maximum number of rows in one batch that is read from the connection.
 const BATCH_ROWS_MAX: usize = 4_096;
-/// Their bytes, above which a portion gets no further row.
+/// The size in bytes above which a batch gets no further row.
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 
-/// The statement lasts as long as the export. Only each portion has a time limit. Without sorting, the only plan walks
+/// The statement lasts as long as the export. Only each batch has a timeout. Without sorting, the only plan walks
 /// along the indexes, so the first row comes at once.
 const SETTINGS: &str =
     "SET statement_timeout = 0; SET enable_sort = off; SET max_parallel_workers_per_gather = 0";
@@ -35,7 +35,7 @@ const ROWS: &str = "SELECT o.name, r.* FROM owners o CROSS JOIN LATERAL (
         UNION ALL SELECT o.tail, NULL, NULL, NULL WHERE o.tail > 0
     ) AS r ORDER BY o.owner";
 
-/// See [`crate::StoreReader::rows`].
+/// Implements [`crate::StoreReader::rows`] for PostgreSQL.
 pub(super) fn rows(
     context: &Arc<PostgresContext>,
     each: &mut dyn FnMut(OwnedRow) -> bool,
@@ -50,12 +50,12 @@ pub(super) fn rows(
     let mut stream = Box::pin(begun.map_err(to_store_error)?);
     let mut is_ended = false;
     while !is_ended {
-        // Not repeated: the statement ends with the connection.
+        // No retry: the statement ends with the connection.
         let taken = run_blocking(|| {
             session.run(context.statement_timeout, async |_| next_batch(stream.as_mut()).await)
         });
-        let rows;
-        (rows, is_ended) = taken.map_err(to_store_error)?;
+        let (rows, is_last) = taken.map_err(to_store_error)?;
+        is_ended = is_last;
         for row in &rows {
             if !each(read(row)?) {
                 return Ok(());

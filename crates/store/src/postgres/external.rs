@@ -1,4 +1,4 @@
-//! The database of another program, which an import reads. It has the rules for URLs and TLS of the store's own.
+//! The database of another program, which an import reads. URLs and TLS follow the rules of the store's own database.
 
 use super::config::{PostgresConfig, PostgresContext, PostgresOpenError};
 use super::dial;
@@ -12,7 +12,7 @@ const FETCH: &str = "FETCH 200 FROM import";
 /// The names of the columns, and rows with their values as text.
 pub type TextRows = (Vec<String>, Vec<Vec<Option<String>>>);
 
-/// A connection within one read-only transaction, so that all answers are from the same moment. Its calls block.
+/// A connection within one read-only transaction, so that all results are from the same moment. Its calls block.
 pub struct ExternalDatabase {
     client: Client,
     runtime: Runtime,
@@ -50,7 +50,7 @@ impl ExternalDatabase {
     /// The next rows. There are none at the end.
     ///
     /// # Errors
-    /// The same.
+    /// The database refuses the fetch, or the connection is lost.
     pub fn fetch(&self) -> Result<TextRows, PostgresOpenError> {
         let mut columns = Vec::new();
         let mut rows = Vec::new();

@@ -1,4 +1,4 @@
-//! The writing side. A batch is one statement and one round trip. If its answer is lost, the batch is sent again with
+//! The writing side. A batch is one statement and one round trip. If its response is lost, the batch is sent again with
 //! the same number, so that the database knows whether it was committed. The numbers also show whether the database
 //! was replaced by an older copy.
 
@@ -38,13 +38,13 @@ pub(super) struct PostgresLane {
     lane: LaneId,
     /// How many times the member has lost slots, as far as this lane knows. `None` before the first batch.
     moves: Option<i64>,
-    /// The number of the last batch, for a server without a cluster, which counts itself.
+    /// The number of the last batch. Only set on a server without a cluster, where the lane numbers its own batches.
     standalone: Option<i64>,
     lane_progress: Arc<LaneProgress>,
     failure: Option<StoreFailure>,
 }
 
-/// The answer to a batch. The numbers are positions of owners in it.
+/// The result of a batch. The numbers are positions of owners in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct BatchResult {
     fenced: Vec<i32>,
@@ -56,8 +56,8 @@ enum CommitAttempt {
     Done(BatchResult),
     /// The lane was taken from this server.
     Fenced,
-    /// The row of a lane is older than its last answer. These are the numbers of its last stored batch, and of the
-    /// last answered one. Nothing was changed.
+    /// The lane's row is older than its last acknowledged batch. These are the numbers of the last stored batch, and of
+    /// the last acknowledged one. Nothing was changed.
     RolledBack(i64, i64),
     /// The lane's row has later batches, which another server has written. Nothing was changed.
     Overtaken,
@@ -173,7 +173,9 @@ impl PostgresLane {
                 Ok(answer) => answer,
                 Err((last, answered)) => return Ok(CommitAttempt::RolledBack(last, answered)),
             };
-            if let Some(row) = answer.filter(|_| !self.session.was_warned()) {
+            if let Some(row) = answer
+                && !self.session.was_warned()
+            {
                 return verdict(&row, 0).map(CommitAttempt::Done);
             }
         }
@@ -188,7 +190,8 @@ impl PostgresLane {
         let last: i64 = get(&row, 0)?;
         let moves: i64 = get(&row, 1)?;
         // For a server without a cluster, this number only changes when another server opens the store.
-        let known = self.moves.replace(moves).filter(|_| is_alone).unwrap_or(moves);
+        let previous = self.moves.replace(moves);
+        let known = if is_alone { previous.unwrap_or(moves) } else { moves };
         Ok(match n - last {
             _ if known < moves => CommitAttempt::Fenced,
             _ if known > moves => CommitAttempt::RolledBack(last, n - 1),

@@ -1,18 +1,18 @@
-//! The last answered batch of each lane of a server. A database that went back in time may have lost only the batches
-//! of a lane that is idle now. Another lane must not write on top of that gap. A database can only go back by ending
-//! its connections, so each new connection compares the rows of all lanes with the answers that they got.
+//! The last acknowledged batch of each lane of a server. A database that was rolled back may have lost only the batches
+//! of a lane that is idle now. Another lane must not write on top of that gap. A database can only roll back by ending
+//! its connections, so each new connection compares the rows of all lanes with their acknowledged batches.
 
 use super::session::PostgresConnection;
 use crate::limits::LANES_MAX;
 use std::sync::atomic::{AtomicI64, Ordering};
 use tokio_postgres::Error;
 
-/// The first lane whose row is behind a number, with its own number and that one.
+/// Finds the first lane whose row is behind its acknowledged batch. Returns the stored and the acknowledged number.
 const BEHIND: &str = "SELECT l.number, a.number FROM unnest($2::bigint[]) WITH ORDINALITY AS a(number, place) \
                       JOIN lanes l ON l.member = $1 AND l.lane = a.place - 1 \
                       WHERE l.number < a.number AND ($3::bigint IS NULL OR l.moves = $3) LIMIT 1";
 
-/// The number of the last answered batch of each lane.
+/// The number of the last acknowledged batch of each lane.
 #[derive(Debug, Default)]
 pub(super) struct LaneProgress([AtomicI64; LANES_MAX as usize]);
 
@@ -23,8 +23,8 @@ impl LaneProgress {
         }
     }
 
-    /// Looks once on each connection for another lane that has lost batches. Returns the number of its last stored
-    /// batch, and that of its last answered one. `opening` is for a server without a cluster: rows with other `moves`
+    /// Checks once per connection whether another lane has lost batches. Returns the number of its last stored batch,
+    /// and that of its last acknowledged one. `opening` is for a server without a cluster: rows with other `moves`
     /// belong to its successor.
     pub(super) async fn find_lost_batches(
         &self,

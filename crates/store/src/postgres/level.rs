@@ -9,7 +9,7 @@ use std::sync::Arc;
 use stentor_engine::{FormatLevel, MemberInfo};
 use tokio_postgres::Error;
 
-/// Renewals of leases wait behind a statement that waits for a lock on their table. So it gives up soon, and is repeated.
+/// Lease renewals queue behind a statement that waits for a lock on their table. So it times out soon, and is retried.
 const SET_LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '500ms'";
 
 /// Each call has a connection of its own, because calls are rare.
@@ -41,7 +41,7 @@ async fn set_level(
     level: FormatLevel,
 ) -> Result<Result<(), FormatLevelError>, Error> {
     let transaction = connection.client.transaction().await?;
-    // The same lock as for a member that joins.
+    // A joining member takes this lock too.
     transaction.query_one("SELECT version FROM cluster FOR UPDATE", &[]).await?;
     let rows = transaction.query("SELECT info FROM members", &[]).await?;
     let members: Option<Vec<MemberInfo>> =

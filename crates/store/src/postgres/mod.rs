@@ -7,9 +7,8 @@
 //! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`, `sweeper.rs`: the backend. `register.rs`: leases and the
 //!   routing table.
 //! - `migrate.rs`: creates the tables, and migrates old ones. `level.rs`: reads and raises the format level.
-//! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
-//!   fails.
-//! - `lane_progress.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
+//! - `select.rs`: one statement for the queries of many owners. `queries.rs`: runs it, and isolates a query that fails.
+//! - `lane_progress.rs`: the last acknowledged batch of each lane. `connections.rs`: how many connections are needed.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
 //!   `config.rs`: the address and TLS settings. `error.rs`: the errors after which a retry makes sense.
 //! - `primary.rs`: keeps the connections on the newest primary. `durability.rs`: finds settings of the database that
@@ -70,7 +69,7 @@ impl PostgresStore {
     /// [`PostgresConfig::retry_timeout`].
     ///
     /// # Errors
-    /// See [`PostgresOpenError`].
+    /// The URL or the CA file is invalid, the database failed, or its tables are too new ([`PostgresOpenError`]).
     pub fn open(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
         let context = Arc::new(PostgresContext::from_config(config)?);
         let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
@@ -104,15 +103,15 @@ impl PostgresStore {
         Ok(self.query_secret(agree, &[&offered.as_slice()])?.map_or(offered, |agreed| agreed.0))
     }
 
-    /// That secret, if a server has offered one.
+    /// The common secret of all servers that open this store, if a server has offered one.
     ///
     /// # Errors
-    /// The same.
+    /// The database failed, or contains an invalid secret.
     pub fn stored_secret(&self) -> Result<Option<StoreSecret>, PostgresOpenError> {
         self.query_secret("SELECT secret FROM cluster", &[])
     }
 
-    /// Replaces that secret by the one of a backup. No server may run.
+    /// Replaces the common secret by that of a backup. No server may be running.
     ///
     /// # Errors
     /// The database failed.
@@ -171,7 +170,7 @@ impl PostgresStore {
 /// Takes over the lanes of a server without a cluster. Returns the name of a member if there is one.
 async fn claim_standalone_lanes(connection: &mut PostgresConnection) -> Result<Result<i64, String>, Error> {
     let transaction = connection.client.transaction().await?;
-    // The same lock as for a member that joins.
+    // A joining member takes this lock too.
     transaction.query_one("SELECT version FROM cluster FOR UPDATE", &[]).await?;
     if let Some(row) = transaction.query_opt("SELECT name FROM members ORDER BY id LIMIT 1", &[]).await? {
         transaction.rollback().await?;

@@ -1,4 +1,4 @@
-//! Marks in PostgreSQL: their lists, and the work that the triggers of `sql/0006.sql` leave to the program.
+//! The owner index in PostgreSQL: its lists, and the work that the triggers of `sql/0006.sql` leave to the program.
 
 use super::config::PostgresContext;
 use super::names;
@@ -21,12 +21,12 @@ const RESTORED: &str = "WITH skeletons AS (\
 /// The state of the migration, the estimated number of owners, and the names of the next ones.
 const UNINDEXED: &str = "SELECT after, done, (SELECT reltuples::bigint FROM pg_class WHERE oid = 'owners'::regclass), \
     ARRAY(SELECT name FROM owners WHERE owner > after ORDER BY owner LIMIT $1) FROM unmarked";
-/// Does nothing if another member has done this portion.
+/// Indexes one batch of owners. Does nothing if another member has already indexed it.
 const INDEX_BATCH: &str = "WITH advanced AS (\
         UPDATE unmarked SET after = $2, done = done + cardinality($3::bytea[]) WHERE after = $1 RETURNING done\
     ) SELECT count(mark_owner(owner, skeleton)) FROM advanced, unnest($3::bytea[], $4::bytea[]) AS o(owner, skeleton)";
 
-/// See [`crate::StoreReader::index_entries`]. The outer error is that of the connection.
+/// Implements [`crate::StoreReader::index_entries`] for PostgreSQL. The outer error is that of the connection.
 pub(super) async fn page(
     connection: &mut PostgresConnection,
     list: &OwnerList,
@@ -54,7 +54,7 @@ fn stored(owner: &RowOwner) -> Vec<u8> {
     names::owner(&names::name(owner.kind, &owner.address)).into_owned()
 }
 
-/// The marks of restored rows that no trigger sets.
+/// The index entries of restored rows that no trigger creates.
 #[derive(Default)]
 pub(super) struct RestoredIndexEntries {
     accounts: Vec<Vec<u8>>,
@@ -73,21 +73,23 @@ impl RestoredIndexEntries {
                     restored.accounts.push(stored(owner));
                     restored.skeletons.push(skeleton::digest(&owner.address).into());
                 }
-                StoredRow::Entry { .. } => drop(logs.insert(owner)),
+                StoredRow::Entry { .. } => {
+                    logs.insert(owner);
+                }
                 StoredRow::Record { .. } | StoredRow::Tail(_) => {}
             }
         }
         Self { logs: logs.into_iter().map(stored).collect(), ..restored }
     }
 
-    /// Sets the marks. Call this after the rows are written, in their transaction.
+    /// Writes the index entries. Call this after the rows are written, in their transaction.
     pub(super) async fn put(&self, transaction: &impl GenericClient) -> Result<(), Error> {
         transaction.execute(RESTORED, &[&self.accounts, &self.skeletons, &self.logs]).await.map(drop)
     }
 }
 
-/// Gives the owners of an older version their marks, in portions. Each portion is one statement, which also stores
-/// how far the work is. Several members may do this at the same time.
+/// Creates the index entries for the owners of an older version, in batches. Each batch is one statement, which also
+/// stores the progress. Several members may do this at the same time.
 pub(super) fn migrate(session: &mut PostgresSession, context: &PostgresContext) -> Result<(), DatabaseError> {
     let mut progress = MigrationProgress::default();
     while let Some((done, total)) = session.retry(context.retry_timeout, index_batch)? {

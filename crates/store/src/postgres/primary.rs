@@ -1,14 +1,14 @@
 //! Keeps all connections of a store on the newest primary.
 //!
-//! A primary that hung through a failover wakes up as a primary. Its commits wait for a standby that has left it, but it
-//! answers reads with old data. Each promotion starts a higher *timeline* (PostgreSQL, "Continuous Archiving"). So a
+//! A primary that hung through a failover wakes up as a primary. Its commits wait for a standby that has left it, but
+//! it serves reads with old data. Each promotion starts a higher *timeline* (PostgreSQL, "Continuous Archiving"). So a
 //! store that has seen one timeline uses no connection to a lower one.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
-/// How long a lower timeline is refused if no other host answers. After that it counts as a restored backup, which the
+/// How long a lower timeline is refused if no other host responds. After that it counts as a restored backup, which the
 /// lanes notice by their numbers. This is longer than Patroni needs to stop an old primary, and shorter than
 /// [`PostgresConfig::retry_timeout`](super::PostgresConfig::retry_timeout).
 const OLD_TIMELINE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ const TIMELINE: &str = "SELECT left(pg_catalog.pg_walfile_name(pg_catalog.pg_cur
 pub(super) struct WalTimeline(u32);
 
 impl WalTimeline {
-    /// Asks the database. `None` if it has no timelines, or does not show them.
+    /// Queries the database's timeline. `None` if it has no timelines, or does not show them.
     pub(super) async fn query(client: &Client) -> Result<Option<Self>, Error> {
         let answer = match client.simple_query(TIMELINE).await {
             Err(error) if error.as_db_error().is_some() => return Ok(None),
@@ -56,7 +56,7 @@ impl PrimaryTracker {
         self.known().first_host
     }
 
-    /// Notes a new connection to the host at this position. Returns false if it must not be used.
+    /// Records a new connection to the host at this position. Returns false if it must not be used.
     pub(super) fn admit(&self, host: usize, timeline: Option<WalTimeline>, now: Instant) -> bool {
         let mut primary_state = self.known();
         let timeline = timeline.unwrap_or(primary_state.timeline);

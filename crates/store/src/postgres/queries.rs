@@ -1,4 +1,4 @@
-//! Asks the database many questions at once. A question that fails does not take the others with it.
+//! Sends many requests to the database at once. A request that fails does not make the others fail.
 
 use super::config::PostgresContext;
 use super::select::SelectStatement;
@@ -6,10 +6,10 @@ use super::session::{DatabaseError, PostgresRetry, PostgresSession};
 use std::collections::VecDeque;
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 
-/// Passes the answers to each question to `on_result`, with the number of the question.
+/// Passes the results of each request to `on_result`, with the index of the request.
 ///
-/// One statement asks all of them. If the database refuses it, or does not finish it in time, one owner's rows may be
-/// the cause. So each half is then asked by itself.
+/// One statement runs all of them. If the database refuses it, or does not finish it in time, one owner's rows may be
+/// the cause. So each half is then retried separately.
 pub(super) fn query_all(
     session: &mut PostgresSession,
     context: &PostgresContext,
@@ -30,7 +30,10 @@ pub(super) fn query_all(
         };
         if !error.is_permanent() && !postgres_retry.wait() {
             groups.push_front((first, group));
-            return groups.into_iter().for_each(|(first, group)| fail(first, group, &error, on_result));
+            for (first, group) in groups {
+                fail(first, group, &error, on_result);
+            }
+            return;
         }
         match error {
             DatabaseError::Permanent(_) | DatabaseError::Unknown(_) if group.len() > 1 => {
@@ -43,7 +46,7 @@ pub(super) fn query_all(
     }
 }
 
-/// Answers all queries of these questions with an error. `first` is the number of the first question.
+/// Fails all queries of these requests with an error. `first` is the index of the first request.
 pub(super) fn fail(
     first: usize,
     requests: &[(EntityKey, Vec<StoreQuery>)],

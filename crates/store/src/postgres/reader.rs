@@ -1,4 +1,4 @@
-//! The reading side. It has its own connection, which is opened for the first question.
+//! The reading side. It has its own connection, which is opened for the first query.
 
 use super::config::PostgresContext;
 use super::level::PostgresFormat;
@@ -30,17 +30,17 @@ impl PostgresReader {
         call: impl FnOnce(&mut PostgresSession) -> Result<R, DatabaseError> + Send,
     ) -> Result<R, DatabaseError> {
         run_blocking(|| {
-            let mut place = self.session.lock();
+            let mut guard = self.session.lock();
             let io = |error: std::io::Error| DatabaseError::Permanent(error.to_string());
-            let mut session = match place.take() {
+            let mut session = match guard.take() {
                 Some(session) => session,
                 None => {
                     PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Reader).map_err(io)?
                 }
             };
-            let answer = call(&mut session);
-            *place = Some(session);
-            answer
+            let result = call(&mut session);
+            *guard = Some(session);
+            result
         })
     }
 }
@@ -55,14 +55,14 @@ impl StoreReader for PostgresReader {
     fn query_all(
         &self,
         requests: &[(EntityKey, Vec<StoreQuery>)],
-        answer: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
+        on_result: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
     ) {
         let done = self.with(|session| {
-            queries::query_all(session, &self.target, requests, answer);
+            queries::query_all(session, &self.target, requests, on_result);
             Ok(())
         });
         if let Err(error) = done {
-            queries::fail(0, requests, &error, answer);
+            queries::fail(0, requests, &error, on_result);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Leases and the routing table. A change of the table first locks its version, so that changes happen one after the
 //! other. Then it locks the lanes of members that lose slots. So their batches are either committed before, or see
-//! the change. A refused change is rolled back before it is answered. A transaction that is only dropped would keep
-//! its locks until the next question.
+//! the change. A refused change is rolled back before the response is sent. A transaction that is only dropped would
+//! keep its locks until the next request.
 
 use super::rows::number;
 use super::session::{DatabaseError, PostgresConnection, PostgresRetry, PostgresSession};
@@ -13,7 +13,7 @@ use stentor_engine::{
 };
 use tokio_postgres::{Client, Error, Row, Transaction};
 
-/// The longest time for a request. The member that asks has a lease of a few seconds.
+/// The timeout of a request. The requesting member has a lease of a few seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The member id for the lane of a server without a cluster.
@@ -41,7 +41,7 @@ const DIFFERENCE: &str = table_with_slots!("version > $1 AND version <= (SELECT 
 const NAMED_SLOTS: &str = table_with_slots!("number = ANY ($1)");
 const VERSION: &str = "SELECT version, last_member, digest FROM cluster FOR UPDATE";
 
-/// Answers a request. It is repeated only if nothing was done, or if repeating does no harm.
+/// Handles a request. It is retried only if it had no effect, or if it is idempotent.
 pub(super) fn handle_request(session: &mut PostgresSession, request: &RegistryRequest) -> RegistryResponse {
     let mut postgres_retry = PostgresRetry::until(REQUEST_TIMEOUT);
     loop {
@@ -216,7 +216,7 @@ async fn are_unchanged(transaction: &Transaction<'_>, counters: &[(MemberId, u64
     Ok(counters.iter().all(|(member, counter)| leases.get(member) == Some(counter)))
 }
 
-/// Moves slots by this version of the table. The lanes are locked first, so that no batch is under way that saw the old owners.
+/// Moves slots at this version of the table. It locks the lanes first, so no batch in flight has seen the old owners.
 async fn move_slots(
     transaction: &Transaction<'_>,
     moves: &[(Slot, MemberId)],
@@ -228,7 +228,7 @@ async fn move_slots(
     for (slot, member) in moves {
         let (to, epochs) = targets.entry(slot.number().into()).or_default();
         *to = number(member.0);
-        *epochs = *epochs + 1;
+        *epochs += 1;
     }
     let slots: Vec<i32> = targets.keys().copied().collect();
     let (to, epochs): (Vec<i64>, Vec<i64>) = targets.into_values().unzip();

@@ -1,5 +1,5 @@
-//! Writes rows of an export into an empty store. A portion needs four statements, however many rows it has. So it is
-//! also fast with a database far away.
+//! Writes rows of an export into an empty store. A batch needs four statements, however many rows it has. So it is
+//! also fast with a distant database.
 
 use super::names;
 use super::rows::number;
@@ -21,7 +21,7 @@ const RECORDS: &str = "INSERT INTO records (owner, collection, key, long_key, ve
      SELECT * FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bytea[])";
 const ENTRIES: &str = "INSERT INTO log (owner, id, value, contact) \
                        SELECT * FROM unnest($1::bytea[], $2::bigint[], $3::bytea[], $4::bytea[])";
-/// The ends of these two statements that replace stored rows. They make each row cost about half as much again.
+/// Suffixes for `RECORDS` and `ENTRIES` that replace stored rows. They make each row cost about half as much again.
 const REPLACING: [&str; 2] = [
     " ON CONFLICT (owner, collection, key) DO UPDATE SET version = excluded.version, value = excluded.value",
     " ON CONFLICT (owner, id) DO UPDATE SET value = excluded.value, contact = excluded.contact",
@@ -97,7 +97,7 @@ impl RestoreRows {
         Ok(restored)
     }
 
-    /// Writes all rows in one transaction. Some are there already if the answer to an earlier attempt was lost.
+    /// Writes all rows in one transaction. Some exist already if the response to an earlier attempt was lost.
     pub(super) async fn put(&self, connection: &mut PostgresConnection) -> Result<(), Error> {
         match self.put_with(connection, ["", ""]).await {
             Err(error) if error.code() == Some(&SqlState::UNIQUE_VIOLATION) => {

@@ -117,7 +117,7 @@ struct EntryValueColumns<'a> {
     value: Vec<&'a [u8]>,
 }
 
-/// The number for a comparison. An impossible one becomes -1, which no row has.
+/// Converts a number for SQL. One that does not fit becomes -1, which no row has.
 pub(super) fn number(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(-1)
 }
@@ -147,8 +147,12 @@ impl<'a> BatchColumns<'a> {
         let ties = batch.sets.iter().filter_map(|set| Some((set.offer_taken()?.sender(), &set.owner)));
         let (senders, followers): (HashSet<_>, HashSet<_>) = ties.unzip();
         for (ix, (owner, folded)) in (0..).zip(all) {
-            rows.senders.extend(senders.contains(owner).then_some(ix));
-            rows.followers.extend(followers.contains(owner).then_some(ix));
+            if senders.contains(owner) {
+                rows.senders.push(ix);
+            }
+            if followers.contains(owner) {
+                rows.followers.push(ix);
+            }
             let (folded, error) = match folded {
                 _ if orphans.contains(owner) => (FoldedWrites::default(), Some(CommitError::Orphaned)),
                 Ok(folded) => (folded, None),

@@ -12,7 +12,7 @@ use stentor_engine::{Collection, EntityKey, LogId, LogRow, QueryResult, StoreQue
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Error, Row};
 
-/// A kind of read. Its number is its place in [`PARTS`].
+/// A kind of read. Its number is its index in [`PARTS`].
 #[derive(Clone, Copy, Debug)]
 enum ReadKind {
     Records,
@@ -31,7 +31,7 @@ enum ReadColumn {
     /// The number of the read in the statement.
     Ix,
     Owner,
-    /// The most rows.
+    /// The maximum number of rows.
     Limit,
     /// A collection, or a contact.
     Name,
@@ -188,7 +188,7 @@ impl ReadRange<'_> {
     }
 }
 
-/// The next key in order: the same with a zero byte.
+/// The next key in order, which is this key followed by a zero byte.
 fn next_key(key: &str) -> Vec<u8> {
     [&*names::key(key), &[0]].concat()
 }
@@ -233,7 +233,7 @@ fn reads<'a>(query: &'a StoreQuery, mut read: impl FnMut(ReadKind, ReadRange<'a>
     }
 }
 
-/// The statement for some questions, each an owner with its queries.
+/// The statement for some requests, each an owner with its queries.
 pub(super) struct SelectStatement<'a> {
     requests: &'a [(EntityKey, Vec<StoreQuery>)],
     parts: [ReadColumns; PARTS.len()],
@@ -262,26 +262,29 @@ impl<'a> SelectStatement<'a> {
     /// The statement. `None` if nothing is to be read.
     pub(super) fn statement(&self) -> Option<&'static str> {
         let kinds = self.parts.iter().rev().fold(0, |bits, part| bits * 2 + usize::from(!part.ix.is_empty()));
-        let statement = STATEMENTS.get(kinds).filter(|_| kinds > 0)?;
+        if kinds == 0 {
+            return None;
+        }
+        let statement = STATEMENTS.get(kinds)?;
         Some(statement.get_or_init(|| render(kinds)))
     }
 
-    /// The parameters of that statement.
+    /// The parameters of the statement.
     pub(super) fn parameters(&self) -> Vec<&(dyn ToSql + Sync)> {
-        let requests = self.parts.iter().zip(&PARTS).filter(|(part, _)| !part.ix.is_empty());
-        requests.flat_map(|(part, (columns, ..))| columns.iter().map(|column| part.get(*column))).collect()
+        let used_parts = self.parts.iter().zip(&PARTS).filter(|(part, _)| !part.ix.is_empty());
+        used_parts.flat_map(|(part, (columns, ..))| columns.iter().map(|column| part.get(*column))).collect()
     }
 
-    /// The answers to each question, from the rows of the statement.
+    /// The results of each request, from the rows of the statement.
     ///
     /// # Errors
     /// A column has another type than this program gave it.
-    pub(super) fn results(&self, query_result: &[Row]) -> Result<Vec<Vec<QueryResult>>, Error> {
+    pub(super) fn results(&self, rows: &[Row]) -> Result<Vec<Vec<QueryResult>>, Error> {
         let mut found: Vec<Vec<&Row>> = vec![Vec::new(); self.parts.iter().map(|part| part.ix.len()).sum()];
-        for row in query_result {
+        for row in rows {
             let ix = row.try_get::<_, i32>(0)?.unsigned_abs() as usize;
-            if let Some(query_result) = found.get_mut(ix) {
-                query_result.push(row);
+            if let Some(read_rows) = found.get_mut(ix) {
+                read_rows.push(row);
             }
         }
         let mut found = found.into_iter();
@@ -294,7 +297,7 @@ impl<'a> SelectStatement<'a> {
 
 fn render(kinds: usize) -> String {
     let mut numbers = 1..;
-    let requests = PARTS.iter().enumerate().filter(|(at, _)| kinds & (1 << at) != 0);
+    let used_parts = PARTS.iter().enumerate().filter(|(at, _)| kinds & (1 << at) != 0);
     let part = |(_, (columns, row, source)): (usize, &(&[ReadColumn], &str, &str))| {
         let columns = || columns.iter().map(|column| column.name_and_type());
         let arrays: Vec<String> =
@@ -307,48 +310,48 @@ fn render(kinds: usize) -> String {
              CROSS JOIN LATERAL (SELECT {row} FROM {source}) AS r(key, long_key, number, value)"
         )
     };
-    requests.map(part).collect::<Vec<_>>().join(" UNION ALL ")
+    used_parts.map(part).collect::<Vec<_>>().join(" UNION ALL ")
 }
 
-/// The answer to a query, from the rows of the next reads. The statement promises no order, so they are sorted here.
+/// The result of a query, from the rows of the next reads. The statement promises no order, so they are sorted here.
 fn build_result<'a>(
     query: &StoreQuery,
     found: &mut impl Iterator<Item = Vec<&'a Row>>,
 ) -> Result<QueryResult, Error> {
     let count = if let StoreQuery::RecordsByKey { keys, .. } = query { keys.len() } else { 1 };
-    let mut query_result: Vec<&Row> = found.take(count).flatten().collect();
+    let mut rows: Vec<&Row> = found.take(count).flatten().collect();
     match query {
         StoreQuery::Record { .. } => {
-            return query_result.pop().map(record).transpose().map(QueryResult::Record);
+            return rows.pop().map(record).transpose().map(QueryResult::Record);
         }
         StoreQuery::Tail => {
-            return query_result.pop().map_or(Ok(0), number).map(|tail| QueryResult::Tail(LogId(tail)));
+            return rows.pop().map_or(Ok(0), number).map(|tail| QueryResult::Tail(LogId(tail)));
         }
         StoreQuery::ForOwner(..) | StoreQuery::Throttled(_) => {
             return Ok(QueryResult::Failed("a question that the readers have not split".to_owned()));
         }
         StoreQuery::RecordsByKey { .. } => {}
         StoreQuery::Records { .. } | StoreQuery::RecordsBetween { .. } => {
-            query_result.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
+            rows.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
         }
         StoreQuery::LogAfter { .. }
         | StoreQuery::LogBefore { .. }
         | StoreQuery::LogBetween { .. }
         | StoreQuery::LogOpen { .. } => {
-            query_result.sort_by_key(|row| number(row).unwrap_or_default());
+            rows.sort_by_key(|row| number(row).unwrap_or_default());
         }
     }
     if let StoreQuery::LogBefore { .. }
     | StoreQuery::LogBetween { is_backward: true, .. }
     | StoreQuery::RecordsBetween { is_backward: true, .. } = query
     {
-        query_result.reverse();
+        rows.reverse();
     }
     match query {
         StoreQuery::Records { .. } | StoreQuery::RecordsBetween { .. } | StoreQuery::RecordsByKey { .. } => {
-            query_result.into_iter().map(record).collect::<Result<_, _>>().map(QueryResult::Records)
+            rows.into_iter().map(record).collect::<Result<_, _>>().map(QueryResult::Records)
         }
-        _ => query_result.into_iter().map(entry).collect::<Result<_, _>>().map(QueryResult::Log),
+        _ => rows.into_iter().map(entry).collect::<Result<_, _>>().map(QueryResult::Log),
     }
 }
 

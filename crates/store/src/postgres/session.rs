@@ -25,7 +25,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pauses between attempts.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
-/// How long to wait until the server has learned that a connection is given up.
+/// How long to wait for a graceful close of a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Failures in a row that make an outage. Single ones are normal under load.
 const OUTAGE_FAILURES: u32 = 2;
@@ -45,7 +45,7 @@ pub(super) struct PostgresSession {
     target: Arc<PostgresContext>,
     purpose: ConnectionPurpose,
     live: Option<PostgresConnection>,
-    /// The calls that have failed since the last answer, and the start of the first one.
+    /// The number of calls that have failed since the last success, and the start of the first one.
     failures: Option<(u32, Instant)>,
     /// `None` once this is dropped.
     runtime: Option<Runtime>,
@@ -63,8 +63,8 @@ pub(super) struct PostgresConnection {
     count: Option<Arc<AtomicU64>>,
 }
 
-/// True if a warning of the database may mean that a commit is not safe. One warning is ignored: when transaction
-/// numbers run short, which takes months, every transaction gets it, and is as durable as any other.
+/// True if a warning of the database may mean that a commit is not durable. One warning is ignored: when transaction
+/// ids are running out, which takes months, every transaction gets it, and is as durable as any other.
 fn is_unsafe_warning(severity: Option<Severity>, routine: Option<&str>) -> bool {
     severity == Some(Severity::Warning)
         && !matches!(routine, Some("GetNewTransactionId" | "GetNewMultiXactId"))
@@ -85,7 +85,10 @@ impl PostgresConnection {
                         );
                     }
                     Some(Ok(_)) => {}
-                    Some(Err(error)) => return tracing::debug!(%error, "a connection to the database ended"),
+                    Some(Err(error)) => {
+                        tracing::debug!(%error, "a connection to the database ended");
+                        return;
+                    }
                     None => return,
                 }
             }
@@ -98,7 +101,7 @@ impl PostgresConnection {
         self.statements.contains_key(sql)
     }
 
-    /// Closes the connection. The server learns of it, unless it does not answer. So an unfinished transaction ends,
+    /// Closes the connection, and notifies the server unless it is unresponsive. So an unfinished transaction ends,
     /// and releases its locks.
     async fn close(self) {
         let Self { client, mut driver, .. } = self;
@@ -210,7 +213,7 @@ impl PostgresSession {
         self.live.as_ref().is_some_and(|live| live.is_warned.swap(false, Ordering::Relaxed))
     }
 
-    /// Runs `call` until it succeeds or is refused, or for about `time`. `call` must be safe to repeat.
+    /// Runs `call` until it succeeds or fails permanently, or for about `time`. `call` must be idempotent.
     pub(super) fn retry<R>(
         &mut self,
         time: Duration,
@@ -219,7 +222,7 @@ impl PostgresSession {
         self.retry_each(time, self.target.statement_timeout, call)
     }
 
-    /// Like [`PostgresSession::retry`], with a time limit for each attempt.
+    /// Retries `call` for about `time`, like [`PostgresSession::retry`]. `each` is the timeout of one attempt.
     pub(super) fn retry_each<R>(
         &mut self,
         time: Duration,
@@ -297,7 +300,7 @@ async fn connect(
     }
 }
 
-/// Settings of the connection. Whatever the database's own settings are, a commit is on disk when it is answered.
+/// Configures a connection. Whatever the database's own settings are, a commit is on disk when it is acknowledged.
 async fn configure(
     client: &Client,
     context: &PostgresContext,

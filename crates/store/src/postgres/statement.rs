@@ -15,7 +15,7 @@ pub(super) const FIRST: usize = 7;
 /// The kind of a statement. There are few kinds, because each connection prepares every statement that it uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct StatementShape {
-    /// True if there is one owner, and at most one row in each part. Then the parameters are no arrays.
+    /// True if there is one owner, and at most one row in each part. Then the parameters are scalars, not arrays.
     pub(super) is_scalar: bool,
     pub(super) has_appended: bool,
     pub(super) has_named: bool,

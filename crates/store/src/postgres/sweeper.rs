@@ -1,5 +1,5 @@
-//! Deletes the entries of erased logs, see [`LogSweeper`]. It needs no lane, because nobody sees what it deletes. It has
-//! a connection only while there is work.
+//! Deletes the entries of erased logs, see [`LogSweeper`]. It needs no lane, because the deleted entries are already
+//! invisible. It has a connection only while there is work.
 
 use super::config::PostgresContext;
 use super::session::{ConnectionPurpose, PostgresSession, run_blocking};
@@ -7,14 +7,14 @@ use crate::backend::{LogSweeper, StoreError};
 use crate::limits::SWEPT_ENTRIES_MAX;
 use std::sync::Arc;
 
-/// A portion fails if a batch has changed the floor since the statement began, because the batch may have put new
-/// entries where erased ones were. It also gives way to a batch that holds one of its rows. The last setting is for a
+/// A sweep fails if a write batch has changed the floor since the statement began, because the batch may have put new
+/// entries where erased ones were. It also yields to a batch that holds one of its rows. The last setting is for a
 /// trigger of `sql/0006.sql`.
 const SETTINGS: &str = "SET default_transaction_isolation = 'repeatable read'; SET lock_timeout = 50; \
                         SET stentor.is_sweeper = on";
 
 /// Deletes the newest entries below a floor that no other sweeper has locked. The floor stays above them, so the next
-/// portion passes them once more. That tells the index that they are dead, which would otherwise be left to a reader.
+/// sweep scans them once more. That marks them as dead in the index, which would otherwise be left to a reader.
 const SWEEP: &str = "WITH floor AS (
         SELECT owner, below FROM erasures ORDER BY owner LIMIT 1 FOR UPDATE SKIP LOCKED
     ), portion AS (
@@ -62,7 +62,9 @@ impl LogSweeper for PostgresSweeper {
             })
         });
         let entries = swept.map_err(|error| StoreError::Engine(error.to_string()))?;
-        self.session = entries.map(|_| session);
+        if entries.is_some() {
+            self.session = Some(session);
+        }
         Ok(entries.map(|entries| usize::try_from(entries).unwrap_or_default()))
     }
 }

@@ -1,7 +1,7 @@
 //! Decides when a small batch waits for more sets. A commit in a database costs several times as much as one more row
 //! in it. So under steady traffic, batches begin at intervals. Nothing waits if it would gain nothing:
 //!
-//! - while the database keeps up, so that a message leaves at once. With a fixed interval: while there are few writes;
+//! - while the database keeps up, so that a message is sent at once. With a fixed interval: while there are few writes;
 //! - while the waiting brings no further sets. Then the writers wait for their own results, as an import does.
 
 use crate::backend::BatchLimits;
@@ -15,10 +15,10 @@ const WINDOW_INTERVALS: u32 = 16;
 const STEADY_SETS: usize = 12;
 /// Without a fixed interval: the sets that arrive during one commit, from which commits queue up. A message has two.
 const BUSY_SETS: u32 = 2;
-/// The interval is then so many times as long as a commit.
+/// The interval for a busy database, as a multiple of the commit time.
 const BUSY_INTERVAL: u32 = 2;
-/// Waits in a row whose second half brought no set, after which the waiting is suspended. Near the least
-/// steady traffic, most waits are such.
+/// The number of consecutive waits whose second half brought no set, after which waiting is suspended. Most waits are
+/// like that when the traffic is barely steady.
 const EMPTY_WAITS_MAX: u32 = 16;
 /// The suspensions. Each is twice as long as the last one, until a wait brings a set again.
 const SUSPENSIONS: Backoff = Backoff::from_millis(1_000, 16_000);
@@ -61,7 +61,7 @@ impl GroupCommitPolicy {
     fn interval(&self, commit: Duration) -> Option<Duration> {
         let is_busy = commit.mul_f64(self.window.2 as f64) >= self.window_length() * BUSY_SETS;
         let by_load = is_busy.then(|| (commit * BUSY_INTERVAL).min(self.batching.interval_max));
-        self.fixed.or(by_load).filter(|_| self.window.2 >= STEADY_SETS)
+        if self.window.2 >= STEADY_SETS { self.fixed.or(by_load) } else { None }
     }
 
     /// Counts new sets.
@@ -90,7 +90,7 @@ impl GroupCommitPolicy {
         Some((self.batching.sets_target, at))
     }
 
-    /// A batch begins. `joined` tells when the last set arrived during a wait.
+    /// Records that a batch begins. `joined` returns when the last set arrived during a wait.
     pub(super) fn on_batch_started(&mut self, now: Instant, joined: impl FnOnce() -> Option<Instant>) {
         let Some(since) = self.since.take().filter(|since| *since < now) else { return };
         if joined().is_some_and(|joined| joined >= since + (now - since) / 2) {
@@ -102,7 +102,7 @@ impl GroupCommitPolicy {
         if self.empty_waits == EMPTY_WAITS_MAX {
             self.suspended_until = now + SUSPENSIONS.delay(self.suspensions);
             self.empty_waits = 0;
-            self.suspensions = self.suspensions + 1;
+            self.suspensions += 1;
         }
     }
 }
@@ -130,7 +130,9 @@ mod tests {
         let mut now = start;
         let mut last = start;
         let mut counts = (0, 0, 0);
-        while let Some(Reverse((first, _))) = coming.peek().filter(|_| now < start + TEST_DURATION) {
+        while now < start + TEST_DURATION
+            && let Some(Reverse((first, _))) = coming.peek()
+        {
             now = now.max(*first);
             policy.record_sets(0, now);
             let (enough, end) = policy.wait_target(last, COMMIT, now).unwrap_or((usize::MAX, now));

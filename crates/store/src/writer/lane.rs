@@ -36,7 +36,9 @@ impl WriterLane {
             notifier.record_failure(failure.clone());
             return reject_all(batch, &failure);
         };
-        if let Some(reason) = (!refused.is_empty()).then(|| self.backend.failure()).flatten() {
+        if !refused.is_empty()
+            && let Some(reason) = self.backend.failure()
+        {
             notifier.record_failure(reason);
         }
         notifier.commit_times.observe(began.elapsed());
@@ -73,12 +75,12 @@ fn reject_all(batch: &WriteBatch, failure: &StoreFailure) -> Vec<RejectedOwner> 
 
 /// The lanes that no thread uses at the moment.
 pub(super) struct LanePool {
-    /// Those with a connection, each with the end of its last use. They are sorted by number. The first is used
-    /// first, so that the others become spare.
+    /// The connected lanes, each with the end of its last use. They are sorted by number. The first is used first, so
+    /// that the others become spare.
     free: Vec<(WriterLane, Instant)>,
-    /// Those without a connection. The last one connects next.
+    /// The lanes without a connection. The last one connects next.
     closed: Vec<WriterLane>,
-    /// The time from which one of them may connect. `None` while one does.
+    /// The time from which a closed lane may connect. `None` while one is connecting.
     connects_from: Option<Instant>,
 }
 
@@ -101,12 +103,15 @@ impl LanePool {
 
     /// Takes a lane that can commit.
     pub(super) fn take_free(&mut self) -> Option<WriterLane> {
-        self.has_free().then(|| self.free.remove(0).0)
+        if self.has_free() { Some(self.free.remove(0).0) } else { None }
     }
 
     /// Takes a lane that is to connect. Give it back by [`LanePool::connected`].
     pub(super) fn take_closed(&mut self, now: Instant) -> Option<WriterLane> {
-        self.connects_from.take_if(|from| *from <= now && !self.closed.is_empty())?;
+        if self.connects_from? > now || self.closed.is_empty() {
+            return None;
+        }
+        self.connects_from = None;
         self.closed.pop()
     }
 
@@ -135,7 +140,7 @@ impl LanePool {
         self.closed.push(lane);
     }
 
-    /// A lane has tried to connect.
+    /// Takes back a lane that has tried to connect.
     pub(super) fn connected(&mut self, lane: WriterLane, has_connection: bool, now: Instant) {
         self.connects_from = Some(if has_connection { now } else { now + CONNECT_RETRY_DELAY });
         if has_connection { self.put_free(lane, now) } else { self.put_closed(lane) }

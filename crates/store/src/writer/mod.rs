@@ -3,7 +3,7 @@
 //! - `lane.rs`: the lanes, and which of them have a connection.
 //! - `gather.rs`: when a small batch waits for more.
 //!
-//! A batch begins when no other is under way. It begins beside others only if it is full, or if the last one is slow.
+//! A batch begins when no other is in flight. It begins beside others only if it is full, or if the last one is slow.
 //! So further lanes do not make batches small.
 //!
 //! There are as many threads as lanes, and all do the same. The thread that decides on a batch also commits and reports
@@ -22,12 +22,12 @@ use std::thread::Builder;
 use std::time::{Duration, Instant};
 use stentor_engine::{CommitOutcome, LaneScheduler, WriteBatch, WriteSet};
 
-/// A batch is slow when it has taken so many times as long as usual. Then another lane takes the sets that wait. If all
+/// A batch is slow when it has taken this many times as long as usual. Then another lane takes the waiting sets. If all
 /// batches take long, the database is short of CPU, and more of them at once would only cost it more.
 const SLOW_FACTOR: u32 = 4;
-/// The least and the most time after which a batch is slow.
+/// The minimum and maximum time after which a batch is slow.
 const SLOW_AFTER: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
-/// The least such time if another lane has to connect first. That takes longer than a short stall of a disk.
+/// The minimum time for a slow batch if another lane has to connect first, which takes longer than a short disk stall.
 const CONNECT_AFTER: Duration = Duration::from_millis(100);
 
 /// Write sets, each with the number of its arbiter.
@@ -74,7 +74,7 @@ fn serve(
     erasures: &BoundedQueue<()>,
     notifier: &CommitNotifier,
 ) {
-    // Calls to other crates are shielded, so no thread panics with the lock.
+    // Panics in other crates are caught, so no thread panics while it holds the lock.
     let writer = || writer.lock();
     loop {
         let step = writer().next_step(Instant::now());
@@ -113,7 +113,7 @@ struct BatchWriter<'a> {
     sets_max: usize,
     /// Sets that may wait in `lanes`: enough for a batch in each. All further sets stay in the queue, which is bounded.
     waiting_max: usize,
-    /// The number of batches that are under way.
+    /// The number of batches in flight.
     committing: usize,
     /// When the last batch began.
     began: Instant,
@@ -127,9 +127,9 @@ enum WriterStep {
     Commit(WriterLane, WriteBatch),
     Connect(WriterLane),
     Disconnect(WriterLane),
-    /// Wait for the sets that the queue was told to want, at most until then.
+    /// Wait until the queue reaches its wake threshold, at most until this time.
     Wait(Option<Instant>),
-    /// The queue is closed. If sets are left, a thread that commits goes on with them.
+    /// The queue is closed. If sets are left, a thread that is committing handles them.
     End,
 }
 
@@ -195,13 +195,13 @@ impl BatchWriter<'_> {
             self.pool.put_free(lane, now);
             return None;
         };
-        self.committing = self.committing + 1;
+        self.committing += 1;
         self.began = now;
         self.group_commit.on_batch_started(now, || self.sets.last_push());
         Some(WriterStep::Commit(lane, batch))
     }
 
-    /// This thread will block. Another one is woken at once if sets are ready, and else by the next set.
+    /// Prepares for a step that blocks this thread. Another is woken at once if sets are ready, or by the next set.
     fn yield_for(&self, step: WriterStep) -> WriterStep {
         self.sets.set_wake_threshold(usize::from(self.lanes.ready() == 0));
         step

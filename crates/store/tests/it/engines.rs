@@ -52,9 +52,9 @@ impl EngineFixture {
     }
 
     fn with_storage(name: &'static str, storage: FixtureStorage) -> Self {
-        let mut bench = Self { name, stored: storage, backend: None, batches: 0 };
-        bench.reopen();
-        bench
+        let mut fixture = Self { name, stored: storage, backend: None, batches: 0 };
+        fixture.reopen();
+        fixture
     }
 
     pub(crate) fn reopen(&mut self) {
@@ -181,12 +181,12 @@ pub(crate) fn row(key: &str, version: u64, value: &str) -> StoredRecord {
     StoredRecord { key: key.into(), version, value: Bytes::copy_from_slice(value.as_bytes()) }
 }
 
-pub(crate) fn is_log(query_result: &[(u64, &str)]) -> QueryResult {
+pub(crate) fn is_log(entries: &[(u64, &str)]) -> QueryResult {
     let row = |(id, value): &(u64, &str)| LogRow {
         id: LogId(*id),
         value: Bytes::copy_from_slice(value.as_bytes()),
     };
-    QueryResult::Log(query_result.iter().map(row).collect())
+    QueryResult::Log(entries.iter().map(row).collect())
 }
 
 pub(crate) fn is_tail(id: u64) -> QueryResult {

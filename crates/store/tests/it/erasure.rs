@@ -1,4 +1,4 @@
-//! An erased log disappears at once, and its entries are deleted in portions.
+//! An erased log disappears at once, and its entries are deleted in batches.
 
 use crate::databases::{Engines, test_each_engine};
 use crate::engines::*;
@@ -78,50 +78,50 @@ fn write(engine_fixture: &mut EngineFixture, model: &mut MemoryStore, writes: Ve
     );
 }
 
-/// The sizes of the portions, until nothing is left.
+/// Sweeps until nothing is left, and returns the sizes of the batches.
 fn sweep(backend: &dyn StoreBackend) -> Vec<usize> {
     let mut sweeper = backend.sweeper().unwrap();
     std::iter::from_fn(|| sweeper.sweep().unwrap()).collect()
 }
 
-/// The commit deletes the same few entries at each size. The rest survives a restart, unseen.
-fn erased_log_is_hidden_and_deleted_in_portions(engines: Engines) {
-    for mut bench in benches(engines) {
+/// The commit deletes a fixed, small number of entries, whatever the log's size. The rest survives a restart, hidden.
+fn erased_log_is_hidden_and_deleted_in_batches(engines: Engines) {
+    for mut fixture in benches(engines) {
         for batches in [1, 6] {
             let mut model = MemoryStore::new();
             let size = (INLINE_ERASE_MAX + batches * SWEPT_ENTRIES_MAX + 7) as u64;
             write(
-                &mut bench,
+                &mut fixture,
                 &mut model,
                 vec![StoreWrite::Erase, put(ROSTER, "old", "old", Precondition::Any)],
             );
-            write(&mut bench, &mut model, entries(1..=size));
-            write(&mut bench, &mut model, vec![StoreWrite::Erase]);
-            check(&mut bench, &model);
+            write(&mut fixture, &mut model, entries(1..=size));
+            write(&mut fixture, &mut model, vec![StoreWrite::Erase]);
+            check(&mut fixture, &model);
             let again =
                 vec![put(ROSTER, "new", "new", Precondition::Absent), append_of(size + 1, NURSE, "new")];
-            write(&mut bench, &mut model, again);
-            bench.reopen();
-            check(&mut bench, &model);
+            write(&mut fixture, &mut model, again);
+            fixture.reopen();
+            check(&mut fixture, &model);
             let mut expected = vec![SWEPT_ENTRIES_MAX; batches];
             expected.push(7);
-            assert_eq!(sweep(bench.backend()), expected, "{}", bench.name);
-            check(&mut bench, &model);
+            assert_eq!(sweep(fixture.backend()), expected, "{}", fixture.name);
+            check(&mut fixture, &model);
         }
     }
 }
-test_each_engine!(erased_log_is_hidden_and_deleted_in_portions);
+test_each_engine!(erased_log_is_hidden_and_deleted_in_batches);
 
 fn short_log_needs_no_sweeper(engines: Engines) {
-    for mut bench in benches(engines) {
-        bench.write(&romeo(), entries(1..=INLINE_ERASE_MAX as u64));
-        bench.write(&romeo(), vec![StoreWrite::Erase]);
-        assert_eq!(sweep(bench.backend()), [0; 0], "{}", bench.name);
+    for mut fixture in benches(engines) {
+        fixture.write(&romeo(), entries(1..=INLINE_ERASE_MAX as u64));
+        fixture.write(&romeo(), vec![StoreWrite::Erase]);
+        assert_eq!(sweep(fixture.backend()), [0; 0], "{}", fixture.name);
     }
 }
 test_each_engine!(short_log_needs_no_sweeper);
 
-/// A room that ends appends its undelivered mail again, with the old ids.
+/// A room that is destroyed appends its undelivered reliable messages again, with the old ids.
 fn new_entries_may_reuse_erased_ids(engines: Engines) {
     let id = || 1..400_u64;
     let change = prop_oneof![
@@ -133,23 +133,23 @@ fn new_entries_may_reuse_erased_ids(engines: Engines) {
         1 => id().prop_map(|id| StoreWrite::Trim { first: stentor_engine::LogId(id), last: stentor_engine::LogId(id + 50) }),
     ];
     let steps = vec(proptest::option::weighted(0.8, vec(change, 1..4)), 1..5);
-    for bench in benches(engines) {
-        let bench = std::cell::RefCell::new(bench);
+    for fixture in benches(engines) {
+        let fixture = std::cell::RefCell::new(fixture);
         let config = ProptestConfig { cases: 6, failure_persistence: None, ..ProptestConfig::default() };
         let run = TestRunner::new(config).run(&steps, |steps| {
-            let bench = &mut *bench.borrow_mut();
+            let fixture = &mut *fixture.borrow_mut();
             let mut model = MemoryStore::new();
-            write(bench, &mut model, [vec![StoreWrite::Erase], entries(1..400)].concat());
-            write(bench, &mut model, vec![StoreWrite::Erase]);
+            write(fixture, &mut model, [vec![StoreWrite::Erase], entries(1..400)].concat());
+            write(fixture, &mut model, vec![StoreWrite::Erase]);
             for step in steps {
                 match step {
-                    Some(writes) => write(bench, &mut model, writes),
-                    None => drop(bench.backend().sweeper().unwrap().sweep().unwrap()),
+                    Some(writes) => write(fixture, &mut model, writes),
+                    None => drop(fixture.backend().sweeper().unwrap().sweep().unwrap()),
                 }
-                check(bench, &model);
+                check(fixture, &model);
             }
-            sweep(bench.backend());
-            check(bench, &model);
+            sweep(fixture.backend());
+            check(fixture, &model);
             Ok(())
         });
         run.unwrap();
@@ -158,10 +158,10 @@ fn new_entries_may_reuse_erased_ids(engines: Engines) {
 test_each_engine!(new_entries_may_reuse_erased_ids);
 
 fn changing_an_erased_entry_does_not_revive_it(engines: Engines) {
-    for mut bench in benches(engines) {
+    for mut fixture in benches(engines) {
         let mut model = MemoryStore::new();
-        write(&mut bench, &mut model, entries(1..200));
-        write(&mut bench, &mut model, vec![StoreWrite::Erase]);
+        write(&mut fixture, &mut model, entries(1..200));
+        write(&mut fixture, &mut model, vec![StoreWrite::Erase]);
         for writes in [
             vec![
                 amend(90, "amended"),
@@ -174,24 +174,24 @@ fn changing_an_erased_entry_does_not_revive_it(engines: Engines) {
             vec![append(3, "new"), remove(3)],
             vec![append(4, "new")],
         ] {
-            write(&mut bench, &mut model, writes);
-            check(&mut bench, &model);
+            write(&mut fixture, &mut model, writes);
+            check(&mut fixture, &model);
         }
     }
 }
 test_each_engine!(changing_an_erased_entry_does_not_revive_it);
 
 /// The entry is too old to be deleted by the erasure itself, so the sweeper must find its row by contact.
-fn entry_that_is_changed_beside_an_erasure_leaves_nothing(engines: Engines) {
-    for mut bench in benches(engines) {
+fn entry_changed_in_the_erasing_batch_leaves_no_rows(engines: Engines) {
+    for mut fixture in benches(engines) {
         let mut model = MemoryStore::new();
-        write(&mut bench, &mut model, entries(1..200));
-        write(&mut bench, &mut model, vec![amend(9, "amended"), remove(8), StoreWrite::Erase]);
-        sweep(bench.backend());
-        check(&mut bench, &model);
+        write(&mut fixture, &mut model, entries(1..200));
+        write(&mut fixture, &mut model, vec![amend(9, "amended"), remove(8), StoreWrite::Erase]);
+        sweep(fixture.backend());
+        check(&mut fixture, &model);
     }
 }
-test_each_engine!(entry_that_is_changed_beside_an_erasure_leaves_nothing);
+test_each_engine!(entry_changed_in_the_erasing_batch_leaves_no_rows);
 
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -201,21 +201,21 @@ fn another_member_finishes_the_sweep() {
     let postgres = PostgresStore::open(&config).unwrap();
     let shared = Box::new(postgres.clone());
     let other = Box::new(postgres);
-    let mut bench = members::SharedStoreFixture { name: "postgres", shared, other };
-    let (one, mut lane) = bench.only_member();
+    let mut fixture = members::SharedStoreFixture { name: "postgres", shared, other };
+    let (one, mut lane) = fixture.only_member();
     assert_eq!(lane.commit(vec![set(&romeo(), entries(1..=1_000))]), []);
     assert_eq!(lane.commit(vec![set(&romeo(), vec![StoreWrite::Erase])]), []);
     assert_eq!(lane.backend.sweeper().unwrap().sweep(), Ok(Some(SWEPT_ENTRIES_MAX)));
-    let two = bench.join("two");
+    let two = fixture.join("two");
     let moves = Slot::all().map(|slot| (slot, two)).collect();
-    bench.change(RoutingTableChange { moves, removed: vec![one], ..RoutingTableChange::default() });
-    assert_eq!(bench.lane(two).commit(vec![entry(&romeo(), 2, 2_000)]), []);
+    fixture.change(RoutingTableChange { moves, removed: vec![one], ..RoutingTableChange::default() });
+    assert_eq!(fixture.lane(two).commit(vec![entry(&romeo(), 2, 2_000)]), []);
 
     let sql = SqlClient::new(&server.url);
     let rows = |table: &str| sql.number(&format!("SELECT count(*) FROM \"{}\".{table}", config.schema));
     assert_eq!(rows("log"), (1_001 - INLINE_ERASE_MAX - SWEPT_ENTRIES_MAX) as i64);
     assert_eq!(rows("shown_log"), 1);
-    let store = Store::from_backend(bench.lane(two).backend).unwrap();
+    let store = Store::from_backend(fixture.lane(two).backend).unwrap();
     until("the floor is gone", || rows("erasures") == 0);
     assert_eq!(rows("log"), 1);
     store.close();

@@ -1,5 +1,5 @@
 //! Faults of the database and of the connection to it, while batches are being committed. No acknowledged batch is
-//! lost, and none is applied twice. A repeated entry would be refused, because its id is not greater than the last
+//! lost, and none is applied twice. A duplicate entry would be refused, because its id is not greater than the last
 //! one.
 
 use crate::databases::{DatabaseKind, test_each_database};
@@ -30,8 +30,8 @@ fn bench(config: &PostgresConfig) -> SharedStoreFixture {
     SharedStoreFixture { name: "postgres", shared: Box::new(postgres.clone()), other: Box::new(postgres) }
 }
 
-/// Each request of a batch is cut in turn, and then each answer.
-fn batch_with_lost_answer_is_applied_once(kind: DatabaseKind) {
+/// Each request of a batch is cut in turn, and then each response.
+fn batch_with_lost_response_is_applied_once(kind: DatabaseKind) {
     for is_member in [true, false] {
         let database = kind.create();
         let proxy = DatabaseProxy::in_front_of(database.address());
@@ -45,7 +45,7 @@ fn batch_with_lost_answer_is_applied_once(kind: DatabaseKind) {
         };
         let mut lane = TestLane { backend, number: 0 };
         let mut id = 0;
-        // The two are on one shard, so the requests come in the same order each time.
+        // The two owners are on one shard, so the requests are sent in the same order each time.
         let is_near = |owner: &EntityKey| owner.slot().number() / 2_048 == romeo().slot().number() / 2_048;
         let refused_one = (0..).map(|n| user(&format!("u{n}@example.org"))).find(is_near).unwrap();
         let mut commit = |what: &str| {
@@ -64,19 +64,19 @@ fn batch_with_lost_answer_is_applied_once(kind: DatabaseKind) {
         commit("the first");
         let faults =
             [DatabaseFault::LoseResponses(2), DatabaseFault::LoseResponses(1), DatabaseFault::CutRequest];
-        for error in faults.into_iter().take(if is_member { 3 } else { 1 }) {
+        for fault in faults.into_iter().take(if is_member { 3 } else { 1 }) {
             for passing in 0.. {
-                proxy.arm(error, passing);
-                commit(&format!("{}: {error:?} after {passing} requests", database.name()));
+                proxy.arm(fault, passing);
+                commit(&format!("{}: {fault:?} after {passing} requests", database.name()));
                 if !proxy.has_triggered() {
-                    assert!(passing > 0, "{}: {error:?}", database.name());
+                    assert!(passing > 0, "{}: {fault:?}", database.name());
                     break;
                 }
             }
         }
     }
 }
-test_each_database!(batch_with_lost_answer_is_applied_once);
+test_each_database!(batch_with_lost_response_is_applied_once);
 
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -96,7 +96,7 @@ fn database_restart_loses_and_repeats_nothing() {
         for n in [40, 150] {
             until("more batches are acknowledged", || acknowledged.load(Ordering::Relaxed) >= n);
             server.restart();
-            // The restart does not remove any member, and requests are answered.
+            // The restart does not remove any member, and requests succeed.
             let renewed = bench.request(RegistryRequest::Renew(member));
             assert!(matches!(renewed, RegistryResponse::Renewed { .. }), "{renewed:?}");
         }
@@ -151,7 +151,7 @@ fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
         });
         assert_eq!(told, seen, "round {round}");
         tail = told;
-        epoch = epoch + 1;
+        epoch += 1;
         assert_eq!(bench.table().owner(romeo().slot()).epoch, Epoch(epoch));
     }
 }
@@ -252,7 +252,7 @@ fn silent_host_is_skipped() {
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
 }
 
-/// PostgreSQL sends this error first if it cannot start a process. A refusal for good ends the test.
+/// PostgreSQL sends this error first if it cannot start a process. A permanent refusal ends the test.
 #[test]
 fn overloaded_database_is_tried_again() {
     const OVERLOADED: &[u8] = b"Ecould not fork new process for connection: Cannot allocate memory\n\0";
@@ -272,7 +272,7 @@ fn overloaded_database_is_tried_again() {
         let retry_timeout = Duration::from_secs(60);
         let config = PostgresConfig { is_tls: Some(is_tls), retry_timeout, ..PostgresConfig::new(url) };
         let refused = PostgresStore::open(&config).map(|_| ()).unwrap_err();
-        // Each attempt opens a new connection and asks again whether TLS is available.
+        // Each attempt opens a new connection and checks again whether TLS is available.
         assert!(connections.load(Ordering::Relaxed) > 4, "TLS: {is_tls}: {refused}");
     }
 }
@@ -327,7 +327,7 @@ fn restore_and_export_need_few_requests() {
         [QueryResult::Tail(LogId(1_000))]
     );
 
-    // The portion is written again, as after a lost answer.
+    // The batch is written again, as after a lost response.
     backend.restore((0..10_000).map(row).collect()).unwrap();
     // An export also connects once, to read the format level.
     let before = proxy.requests();

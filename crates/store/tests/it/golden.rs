@@ -46,7 +46,8 @@ fn check(release: &str, engine: &str, reader: &dyn StoreReader) {
     assert_index_matches_rows(engine, reader);
     if release == "f09b3d7" {
         // Each engine had a run of its own, so the times and ids in the rows differ.
-        return check_first(engine, reader);
+        check_first(engine, reader);
+        return;
     }
     let occupied = listed(reader, &everywhere(PreloadReason::Occupants));
     assert!(occupied.iter().any(|room| room.starts_with("hall@")), "{engine}: {occupied:?}");

@@ -17,20 +17,20 @@ fn message(epoch: u64, id: u64, value: &str) -> Vec<WriteSet> {
 }
 
 /// The member hangs before each request of a batch in turn. It is removed, or only loses the slot.
-fn member_hanging_in_a_batch_holds_up_nobody(kind: DatabaseKind) {
+fn member_hanging_in_a_batch_does_not_block_others(kind: DatabaseKind) {
     let database = kind.create();
-    let mut bench = database.members();
+    let mut fixture = database.members();
     let proxy = DatabaseProxy::in_front_of(database.address());
     let hanging = database.open_at(&proxy.address).shared();
-    let heir = bench.join("heir");
-    let mut heirs_lane = bench.lane(heir);
+    let heir = fixture.join("heir");
+    let mut heirs_lane = fixture.lane(heir);
     let mut id = 0;
     for is_removed in [true, false] {
         for passing in 0.. {
-            let what = format!("{}, removed: {is_removed}, after {passing} requests", bench.name);
-            let member = bench.join(&what);
-            bench.assign_slots(member, [romeo().slot()]);
-            let epoch = bench.table().owner(romeo().slot()).epoch.0;
+            let what = format!("{}, removed: {is_removed}, after {passing} requests", fixture.name);
+            let member = fixture.join(&what);
+            fixture.assign_slots(member, [romeo().slot()]);
+            let epoch = fixture.table().owner(romeo().slot()).epoch.0;
             let mut lane =
                 TestLane { backend: hanging.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
             id += 2;
@@ -41,7 +41,7 @@ fn member_hanging_in_a_batch_holds_up_nobody(kind: DatabaseKind) {
                 until("it hangs or is done", || proxy.has_triggered() || batch.is_finished());
                 if proxy.has_triggered() {
                     let removed = Vec::from_iter(is_removed.then_some(member));
-                    bench.change(RoutingTableChange {
+                    fixture.change(RoutingTableChange {
                         removed,
                         moves: vec![(romeo().slot(), heir)],
                         ..RoutingTableChange::default()
@@ -63,19 +63,19 @@ fn member_hanging_in_a_batch_holds_up_nobody(kind: DatabaseKind) {
         }
     }
 }
-test_each_database!(member_hanging_in_a_batch_holds_up_nobody);
+test_each_database!(member_hanging_in_a_batch_does_not_block_others);
 
-/// The change takes a slot from a third member. Whoever gets a table that has the change can rely on it.
-fn member_hanging_in_a_change_holds_up_nobody(kind: DatabaseKind) {
+/// The change takes a slot from a third member. A member that gets a table with the change can rely on it.
+fn member_hanging_in_a_change_does_not_block_others(kind: DatabaseKind) {
     let database = kind.create();
-    let mut bench = database.members();
+    let mut fixture = database.members();
     let proxy = DatabaseProxy::in_front_of(database.address());
-    let (owner, mut lane) = bench.only_member();
-    let taker = bench.join("taker");
+    let (owner, mut lane) = fixture.only_member();
+    let taker = fixture.join("taker");
     for (id, passing) in (1..).step_by(2).zip([1, 2, 4]) {
-        let what = format!("{}, after {passing} requests", bench.name);
-        bench.assign_slots(owner, [romeo().slot()]);
-        let table = bench.table();
+        let what = format!("{}, after {passing} requests", fixture.name);
+        fixture.assign_slots(owner, [romeo().slot()]);
+        let table = fixture.table();
         let epoch = table.owner(romeo().slot()).epoch.0;
         assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id)]), [], "{what}");
         let change = RoutingTableChange {
@@ -88,21 +88,21 @@ fn member_hanging_in_a_change_holds_up_nobody(kind: DatabaseKind) {
         let settled = std::thread::scope(|scope| {
             scope.spawn(|| hanging.request(&RegistryRequest::Change(change)));
             until("it hangs", || proxy.has_triggered());
-            let is_moved = bench.table().owner(romeo().slot()).member == Some(taker);
+            let is_moved = fixture.table().owner(romeo().slot()).member == Some(taker);
             let expected = Vec::from_iter(is_moved.then_some((romeo(), CommitError::Fenced)));
             assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id + 1)]), expected, "{what}");
             until("another change is made", || {
                 let change = RoutingTableChange {
-                    base_version: bench.table().version(),
+                    base_version: fixture.table().version(),
                     ..RoutingTableChange::default()
                 };
-                matches!(bench.request(RegistryRequest::Change(change)), RegistryResponse::Changed { .. })
+                matches!(fixture.request(RegistryRequest::Change(change)), RegistryResponse::Changed { .. })
             });
-            let settled = bench.table();
+            let settled = fixture.table();
             proxy.disarm();
             settled
         });
-        assert_eq!(bench.table(), settled, "{what}");
+        assert_eq!(fixture.table(), settled, "{what}");
     }
 }
-test_each_database!(member_hanging_in_a_change_holds_up_nobody);
+test_each_database!(member_hanging_in_a_change_does_not_block_others);

@@ -74,7 +74,7 @@ fn slow_batch_holds_up_only_its_slots() {
     store.close();
 }
 
-/// A lock on the rows of two lanes holds up their batches.
+/// A lock on the rows of two lanes blocks their batches.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn spare_lane_closes_its_connection_and_comes_back() {
@@ -178,7 +178,7 @@ impl StoreBackend for GatedLane {
     }
     fn connect(&mut self) -> Result<(), StoreError> {
         self.begun.send((self.lane, 0)).unwrap();
-        self.can_connect.then_some(()).ok_or(StoreError::Engine("too many clients".to_owned()))
+        if self.can_connect { Ok(()) } else { Err(StoreError::Engine("too many clients".to_owned())) }
     }
     fn gather_time(&self) -> Option<Duration> {
         Some(self.gather_time)

@@ -28,7 +28,7 @@ fn backup(engine_fixture: &mut EngineFixture) -> String {
     String::from_utf8(text).unwrap()
 }
 
-fn level_moves_with_a_backup_and_stays(engines: Engines) {
+fn level_is_restored_from_a_backup_and_persists(engines: Engines) {
     let mut old = EngineFixture::new(StorageEngine::Memory);
     format(&mut old).set_level(FormatLevel::V1).unwrap();
     old.write(&user("romeo@example.org"), vec![append(1, "one")]);
@@ -56,7 +56,7 @@ fn level_moves_with_a_backup_and_stays(engines: Engines) {
         }
     }
 }
-test_each_engine!(level_moves_with_a_backup_and_stays);
+test_each_engine!(level_is_restored_from_a_backup_and_persists);
 
 fn restore_raises_the_level_of_an_empty_store(engines: Engines) {
     let text = backup(&mut EngineFixture::new(StorageEngine::Memory));
@@ -68,33 +68,33 @@ fn restore_raises_the_level_of_an_empty_store(engines: Engines) {
 }
 test_each_engine!(restore_raises_the_level_of_an_empty_store);
 
-fn old_member_keeps_the_level_down(engines: Engines) {
+fn old_member_prevents_raising_the_level(engines: Engines) {
     keeps_the_level_down(engines, FormatLevel::V1, FormatLevel::V2);
     keeps_the_level_down(engines, FormatLevel::V1, FormatLevel::V3);
     keeps_the_level_down(engines, FormatLevel::V2, FormatLevel::V3);
 }
-test_each_engine!(old_member_keeps_the_level_down);
+test_each_engine!(old_member_prevents_raising_the_level);
 
 /// The store has the level `before`, which is the highest that the member `old` reads.
 fn keeps_the_level_down(engines: Engines, before: FormatLevel, after: FormatLevel) {
-    let check = |mut bench: members::SharedStoreFixture, format: Arc<dyn StoreFormat>| {
+    let check = |mut fixture: members::SharedStoreFixture, format: Arc<dyn StoreFormat>| {
         format.set_level(before).unwrap();
         let [_, old] = [("new", FormatLevel::READABLE), ("old", FormatLevelRange(FormatLevel::V1, before))]
             .map(|(name, levels)| {
-                match bench.request(RegistryRequest::Join(MemberInfo { levels, ..info(name) })) {
+                match fixture.request(RegistryRequest::Join(MemberInfo { levels, ..info(name) })) {
                     RegistryResponse::Joined { member, .. } => member,
-                    reply => panic!("{}: {reply:?}", bench.name),
+                    reply => panic!("{}: {reply:?}", fixture.name),
                 }
             });
         let unread = FormatLevelError::Unsupported { level: after, members: vec!["old".into()] };
-        assert_eq!(format.set_level(after), Err(unread), "{}", bench.name);
-        assert_eq!(format.level(), Ok(before), "{}", bench.name);
+        assert_eq!(format.set_level(after), Err(unread), "{}", fixture.name);
+        assert_eq!(format.level(), Ok(before), "{}", fixture.name);
 
         let left =
             RoutingTableChange { base_version: 2, removed: vec![old], ..RoutingTableChange::default() };
-        bench.check(RegistryRequest::Change(left), RegistryResponse::Changed { version: 3 });
-        assert_eq!(format.set_level(after), Ok(()), "{}", bench.name);
-        assert_eq!((format.level(), bench.table().version()), (Ok(after), 4), "{}", bench.name);
+        fixture.check(RegistryRequest::Change(left), RegistryResponse::Changed { version: 3 });
+        assert_eq!(format.set_level(after), Ok(()), "{}", fixture.name);
+        assert_eq!((format.level(), fixture.table().version()), (Ok(after), 4), "{}", fixture.name);
     };
     match engines {
         Engines::Embedded => {

@@ -6,7 +6,8 @@ use stentor_store::limits::LOG_ID_MAX;
 
 pub(crate) fn contacts(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
-    let (juliet, nurse) = (Some("juliet@example.org"), Some("juliet@example.orgs"));
+    let juliet = Some("juliet@example.org");
+    let nurse = Some("juliet@example.orgs");
     let entries = [(1, juliet), (2, nurse), (300, juliet), (301, None), (70_000, juliet), (70_001, juliet)];
     for (id, contact) in entries {
         engine_fixture.write(&romeo, vec![append_of(id, contact, "v")]);

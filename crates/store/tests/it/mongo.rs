@@ -17,7 +17,7 @@ pub(crate) struct MongoTestServer {
     address: String,
     password: String,
     pub(crate) directory: PathBuf,
-    /// Databases that no test uses now, each with the first document of its register. A new one takes a second.
+    /// Unused databases, each with the first document of its register. Creating a new one takes a second.
     free: Mutex<Vec<(String, Document)>>,
     _child: Child,
 }
@@ -145,7 +145,9 @@ impl MongoTestDatabase {
 
 impl Drop for MongoTestDatabase {
     fn drop(&mut self) {
-        if let Some(first) = self.first.take().filter(|_| !std::thread::panicking()) {
+        if let Some(first) = self.first.take()
+            && !std::thread::panicking()
+        {
             self.server.free.lock().unwrap().push((self.name.clone(), first));
         }
     }

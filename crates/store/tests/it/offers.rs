@@ -17,9 +17,9 @@ fn follower(sender: &EntityKey, owner: &EntityKey, writes: Vec<StoreWrite>) -> W
     }
 }
 
-fn followers_fall_with_their_sender(engines: Engines) {
+fn followers_are_rejected_with_their_sender(engines: Engines) {
     let [a, b, c, other] = ["a@x", "b@x", "c@x", "other@x"].map(user);
-    for mut bench in engines.open() {
+    for mut fixture in engines.open() {
         let chain = |first: Vec<StoreWrite>, id, of_other| {
             let entry = |id| vec![append(id, "x")];
             vec![
@@ -29,20 +29,20 @@ fn followers_fall_with_their_sender(engines: Engines) {
                 set(&other, entry(of_other)),
             ]
         };
-        assert_eq!(bench.commit(chain(vec![append(1, "x")], 1, 1)), [], "{}", bench.name);
+        assert_eq!(fixture.commit(chain(vec![append(1, "x")], 1, 1)), [], "{}", fixture.name);
         // The first conflict is with a stored row, and the second within the batch.
         for (of_other, conflict) in [(2, vec![append(1, "x")]), (3, vec![append(5, "x"), append(4, "x")])] {
             let orphaned = |owner: &EntityKey| (owner.clone(), CommitError::Orphaned);
             let expected = [(a.clone(), CommitError::Conflict), orphaned(&b), orphaned(&c)];
-            assert_eq!(bench.commit(chain(conflict, 2, of_other)), expected, "{}", bench.name);
+            assert_eq!(fixture.commit(chain(conflict, 2, of_other)), expected, "{}", fixture.name);
             for (owner, tail) in [(&b, 1), (&c, 1), (&other, of_other)] {
-                bench.check("after a refusal", owner, StoreQuery::Tail, is_tail(tail));
+                fixture.check("after a refusal", owner, StoreQuery::Tail, is_tail(tail));
             }
         }
-        let refused = bench.commit(chain(vec![append(2, "x")], 2, 1));
-        assert_eq!(refused, [(other.clone(), CommitError::Conflict)], "{}", bench.name);
-        bench.check("beside another refusal", &c, StoreQuery::Tail, is_tail(2));
-        assert_eq!(bench.commit(vec![follower(&a, &user("nobody@x"), Vec::new())]), [], "{}", bench.name);
+        let refused = fixture.commit(chain(vec![append(2, "x")], 2, 1));
+        assert_eq!(refused, [(other.clone(), CommitError::Conflict)], "{}", fixture.name);
+        fixture.check("beside another refusal", &c, StoreQuery::Tail, is_tail(2));
+        assert_eq!(fixture.commit(vec![follower(&a, &user("nobody@x"), Vec::new())]), [], "{}", fixture.name);
     }
 }
-test_each_engine!(followers_fall_with_their_sender);
+test_each_engine!(followers_are_rejected_with_their_sender);

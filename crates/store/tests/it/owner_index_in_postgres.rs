@@ -1,4 +1,4 @@
-//! The cost of marks in PostgreSQL, in rows that its plans read, and their migration.
+//! The cost of the owner index in PostgreSQL, in rows that its plans read, and its migration.
 
 use crate::migrations::{execute, of_version_1, on_tables, one_row};
 use crate::owners::{everywhere, listed};
@@ -10,8 +10,8 @@ use stentor_store::{OwnerList, PreloadReason};
 const MARKS: &str = include_str!("../../src/postgres/sql/marks.sql");
 const ACCOUNTS: &str = include_str!("../../src/postgres/sql/accounts.sql");
 
-/// The rows of so many idle accounts with a message of day 100, and of ten in another domain that are online and have
-/// an older one.
+/// SQL that creates `idle` accounts with a message of day 100, and ten in another domain that are online and have an
+/// older one.
 fn accounts(idle: u32) -> String {
     format!(
         "INSERT INTO owners (owner, name, slot, tail)
@@ -54,7 +54,7 @@ fn plans_read_no_idle_account() {
         |collection| format!("INSERT INTO records VALUES ('uu7@a.org', '{collection}', 'x', NULL, 1, '')");
     let message = "INSERT INTO owners VALUES ('uu7@a.org', '', 7, 1e18) ON CONFLICT (owner) DO UPDATE SET tail = excluded.tail; \
                    INSERT INTO log VALUES ('uu7@a.org', 1e18, 'v')";
-    // The statement, the most rows that it may read, and whether it may call a function.
+    // The statement, the maximum number of rows that it may read, and whether it may call a function.
     let statements = [
         (page(r"'o\000\000'", r"'o\017\377\377'"), 10, false),
         (page(r"'s\000\000', 's\001\000'", r"'s\000\007\377', 's\017\377\377'"), 0, false),
@@ -89,10 +89,10 @@ fn plans_read_no_idle_account() {
 fn interrupted_migration_continues() {
     let server = PostgresTestServer::shared();
     let idle = MIGRATED_OWNERS_MAX + 200;
-    // The last portion fails at its last owner, whose row the migration changes.
-    let error = "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'interrupted'; END $$;
+    // The last batch fails at its last owner, whose row the migration changes.
+    let failing_trigger = "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'interrupted'; END $$;
                  CREATE TRIGGER fault BEFORE UPDATE ON owners FOR EACH ROW WHEN (NEW.owner = 'uu9@a.org') EXECUTE FUNCTION fail()";
-    let config = of_version_1(server, &(accounts(idle) + error));
+    let config = of_version_1(server, &(accounts(idle) + failing_trigger));
     let failure = PostgresStore::open(&config).map(|_| ()).unwrap_err().to_string();
     assert!(failure.contains("interrupted"), "{failure}");
     let state =
@@ -104,9 +104,11 @@ fn interrupted_migration_continues() {
         "DROP TRIGGER fault ON owners; UPDATE marks SET place = place || 'x' WHERE kind = 'k'",
     );
 
-    // Several members start at the same time. They leave the first portion alone.
+    // Several members start at the same time. They leave the first batch alone.
     std::thread::scope(|scope| {
-        (0..3).for_each(|_| drop(scope.spawn(|| PostgresStore::open(&config).unwrap())))
+        for _ in 0..3 {
+            scope.spawn(|| PostgresStore::open(&config).unwrap());
+        }
     });
     let untouched =
         one_row(server, &config, "SELECT count(*) FROM marks WHERE kind = 'k' AND length(place) > 16");

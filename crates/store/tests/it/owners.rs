@@ -1,4 +1,4 @@
-//! Owners listed by their marks: a case of the conformance suite.
+//! Owners listed from the owner index: a case of the conformance suite.
 
 use crate::engines::*;
 use stentor_engine::{
@@ -101,7 +101,7 @@ fn reasons_to_load(engine_fixture: &mut EngineFixture) {
         // An entry that retention has checked may still have to be sent.
         (vec![put(LOG, CHECKED_RECORD, r#"{"v":1,"before":6}"#, Precondition::Any)], &[Online, Sending]),
         (vec![StoreWrite::Erase], &[]),
-        // A removed account sends its last mail.
+        // A removed account sends its last reliable message.
         (vec![add(ACCOUNT, "credentials"), add(LOG, IDLE_RECORD), append(1, "v")], &[]),
         (vec![StoreWrite::Erase, append(2, "v")], &[Sending]),
         (vec![remove(2)], &[]),

@@ -7,7 +7,7 @@ use stentor_engine::WriteBatch;
 use stentor_store::postgres::{PostgresConfig, PostgresStore};
 use tokio_postgres::NoTls;
 
-/// Does to the session after each batch what such a pool does.
+/// Resets the session's settings after each batch, as a pool in transaction mode does.
 const FORGET_SETTINGS: &str = "
     CREATE FUNCTION forget() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RESET ALL; RETURN NULL; END';
     CREATE TRIGGER forget AFTER UPDATE ON stentor.lanes EXECUTE FUNCTION forget()";

@@ -84,7 +84,7 @@ impl PostgresTestServer {
         self.url.split(['@', '/']).find(|part| part.starts_with("127.0.0.1:")).unwrap()
     }
 
-    /// Restarts the server as after a crash. Requests under way are cut.
+    /// Restarts the server as after a crash. Requests in flight are cut.
     pub(crate) fn restart(&self) {
         self.run_script("restart", None);
     }
@@ -156,7 +156,7 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !holds() {
         assert!(Instant::now() < deadline, "it never came to this: {what}");
-        // Without a pause, the questions would take a core from what the test waits for.
+        // Without a pause, the polling would take a core from the work that the test waits for.
         std::thread::park_timeout(Duration::from_millis(2));
     }
 }

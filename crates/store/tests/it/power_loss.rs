@@ -21,13 +21,13 @@ struct PowerLossFixture {
 impl PowerLossFixture {
     fn after(commits: u64) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let mut cut = Self { directory, ends: vec![0] };
-        let mut backend = cut.open().unwrap();
+        let mut fixture = Self { directory, ends: vec![0] };
+        let mut backend = fixture.open().unwrap();
         for id in 1..=commits {
             commit(&mut *backend, id);
-            cut.ends.push(used(&cut.journal()));
+            fixture.ends.push(used(&fixture.journal()));
         }
-        cut
+        fixture
     }
 
     fn open(&self) -> Result<Box<dyn StoreBackend>, String> {
@@ -71,7 +71,9 @@ fn romeo() -> EntityKey {
 fn commit(backend: &mut dyn StoreBackend, id: u64) {
     let text = format!("{id}:{}", "x".repeat(1_500));
     let mut writes = vec![append(id, &text), put(ROSTER, "n", &text, Precondition::Any)];
-    writes.extend((id > 1).then(|| remove(id - 1)));
+    if id > 1 {
+        writes.push(remove(id - 1));
+    }
     assert_eq!(backend.commit(&WriteBatch { number: id, sets: vec![set(&romeo(), writes)] }), []);
 }
 
@@ -93,10 +95,10 @@ fn damaged_last_commit_keeps_earlier_ones() {
     assert!(sectors.len() > 5, "{sectors:?}");
     let whole = fixture.written();
     // Loses each sector alone, together with all later ones, and together with all earlier ones.
-    let standalone = sectors.iter().map(|sector| vec![*sector]);
+    let single = sectors.iter().map(|sector| vec![*sector]);
     let behind = (0..sectors.len()).map(|at| sectors[at..].to_vec());
     let before = (0..sectors.len()).map(|at| sectors[..=at].to_vec());
-    for lost in standalone.chain(behind).chain(before) {
+    for lost in single.chain(behind).chain(before) {
         fs::write(fixture.journal(), &whole).unwrap();
         for sector in lost.iter() {
             fixture.lose(3, *sector);

@@ -1,4 +1,4 @@
-//! A proxy before a database. It can lose or hold back a chosen request, or lose its answer.
+//! A proxy in front of a database. It can lose or hold back a chosen request, or lose its response.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,10 +9,10 @@ use std::sync::{Arc, Condvar, Mutex};
 pub(crate) enum DatabaseFault {
     /// The connection ends in the middle of the request.
     CutRequest,
-    /// The database gets the request, and the connection ends in place of the answer. That happens so many times in a
-    /// row, because a driver may repeat a request by itself.
+    /// The database gets the request, and the connection ends instead of a response. That happens this many times in a
+    /// row, because a driver may retry a request by itself.
     LoseResponses(usize),
-    /// The database gets neither this request nor any later one, until [`DatabaseProxy::disarm`]. So the client seems to hang.
+    /// The database gets neither this request nor any later one until [`DatabaseProxy::disarm`], as if the client hung.
     Hold,
 }
 
@@ -61,7 +61,7 @@ impl DatabaseProxy {
         proxy
     }
 
-    /// Lets so many requests pass, and then causes the fault.
+    /// Lets `passing` requests pass, and then causes the fault.
     pub(crate) fn arm(&self, fault: DatabaseFault, passing: usize) {
         *self.state.plan.lock().unwrap() =
             ProxyFaultPlan { next: Some((fault, passing)), has_triggered: false };
@@ -90,7 +90,7 @@ impl DatabaseProxy {
 impl DatabaseProxyState {
     /// The number of bytes that pass.
     fn request(&self, request: &[u8], is_doomed: &AtomicBool) -> usize {
-        // MongoDB's driver greets and watches the database whenever it likes.
+        // MongoDB's driver sends handshakes and heartbeats at unpredictable times.
         let has = |word: &[u8]| request.windows(word.len()).take(64).any(|bytes| bytes == word);
         if has(b"hello") || has(b"isMaster") || has(b"saslContinue") {
             return request.len();

@@ -1,4 +1,4 @@
-//! Readers that ask many questions together, and several at a time.
+//! Readers that send many queries in one batch, and several batches at a time.
 
 use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::*;
@@ -10,7 +10,7 @@ use stentor_store::limits::LOOKUP_BATCH_MAX;
 use stentor_store::postgres::{PostgresConfig, PostgresStore};
 use stentor_store::{QueryRequest, StorageEngine, Store};
 
-/// Only against hanging.
+/// A generous timeout that only keeps a failing test from hanging.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Writes rows that differ for each owner. Returns the owners, each with queries of all kinds.
@@ -43,7 +43,7 @@ fn filled(engine_fixture: &mut EngineFixture, owners: u64) -> Vec<(EntityKey, Ve
     (1..=owners).map(|n| (owner(n), queries(n))).collect()
 }
 
-/// The answers, and the number of statements that they took.
+/// Runs the requests as one batch. Returns the results, and the number of statements that they took.
 fn together(
     engine_fixture: &mut EngineFixture,
     requests: &[(EntityKey, Vec<StoreQuery>)],
@@ -51,11 +51,11 @@ fn together(
     let reader = engine_fixture.backend().reader();
     let count = || reader.statements().load(std::sync::atomic::Ordering::Relaxed);
     let before = count();
-    let mut answers = vec![None; requests.len()];
+    let mut results = vec![None; requests.len()];
     reader.query_all(requests, &mut |at, query_result| {
-        assert!(answers[at].replace(query_result).is_none(), "answered twice")
+        assert!(results[at].replace(query_result).is_none(), "answered twice")
     });
-    (answers.into_iter().map(Option::unwrap).collect(), count() - before)
+    (results.into_iter().map(Option::unwrap).collect(), count() - before)
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn many_owners_are_read_by_one_statement() {
     }
 }
 
-fn owners_read_together_get_their_own_answers(kind: DatabaseKind) {
+fn owners_read_in_one_batch_get_their_own_results(kind: DatabaseKind) {
     let mut memory = EngineFixture::new(StorageEngine::Memory);
     let requests = filled(&mut memory, 40);
     let mut engine_fixture = EngineFixture::with_database(kind.create());
@@ -87,10 +87,10 @@ fn owners_read_together_get_their_own_answers(kind: DatabaseKind) {
         engine_fixture.name
     );
 }
-test_each_database!(owners_read_together_get_their_own_answers);
+test_each_database!(owners_read_in_one_batch_get_their_own_results);
 
 /// Each commit changes a record, the log and its tail.
-fn queries_of_a_question_see_one_state(kind: DatabaseKind) {
+fn queries_of_a_request_see_one_state(kind: DatabaseKind) {
     let mut engine_fixture = EngineFixture::with_database(kind.create());
     let romeo = user("romeo@example.org");
     let reader = engine_fixture.backend().reader();
@@ -99,7 +99,11 @@ fn queries_of_a_question_see_one_state(kind: DatabaseKind) {
         |id| engine_fixture.write(&romeo, vec![append(id, "x"), put(ROSTER, "n", "x", Precondition::Any)]);
     write(1);
     std::thread::scope(|scope| {
-        let writer = scope.spawn(|| (2..40).for_each(write));
+        let writer = scope.spawn(|| {
+            for id in 2..40 {
+                write(id);
+            }
+        });
         while !writer.is_finished() {
             let query_result =
                 reader.query(&romeo, &[StoreQuery::Tail, record(ROSTER, "n"), before(None, 1)]);
@@ -108,7 +112,7 @@ fn queries_of_a_question_see_one_state(kind: DatabaseKind) {
         }
     });
 }
-test_each_database!(queries_of_a_question_see_one_state);
+test_each_database!(queries_of_a_request_see_one_state);
 
 fn damaged_owner_does_not_fail_the_others(kind: DatabaseKind) {
     let database = kind.create();
@@ -118,9 +122,9 @@ fn damaged_owner_does_not_fail_the_others(kind: DatabaseKind) {
     let damaged = user("damaged@example.org");
     engine_fixture.write(&damaged, vec![put(LOG, OPEN_RECORD, "no JSON", Precondition::Any)]);
     requests.insert(5, (damaged, vec![StoreQuery::LogOpen { limit: 9 }]));
-    let (mut answers, _) = together(&mut engine_fixture, &requests);
-    assert!(matches!(answers.remove(5)[..], [QueryResult::Failed(_)]));
-    assert_eq!(answers, expected);
+    let (mut results, _) = together(&mut engine_fixture, &requests);
+    assert!(matches!(results.remove(5)[..], [QueryResult::Failed(_)]));
+    assert_eq!(results, expected);
 }
 test_each_database!(damaged_owner_does_not_fail_the_others);
 
@@ -142,11 +146,11 @@ fn with_locked_log(server: &PostgresTestServer, readers: usize) -> (Store, SqlCl
 }
 
 fn ask(store: &Store, name: &str, query: StoreQuery) -> Receiver<Vec<QueryResult>> {
-    let (answer, answered) = channel();
+    let (sender, receiver) = channel();
     let owner = user(&format!("{name}@example.org"));
-    let reply = Box::new(move |query_result| drop(answer.send(query_result)));
+    let reply = Box::new(move |query_result| drop(sender.send(query_result)));
     assert!(store.query(QueryRequest { arbiter: 0, owner, queries: vec![query], reply }).is_ok());
-    answered
+    receiver
 }
 
 #[test]
@@ -158,11 +162,11 @@ fn waiting_questions_share_their_statements() {
         let first = ask(&store, "first", after(0, 1));
         until("the reader waits", || blocked() == 1);
         let names = 0..batches * LOOKUP_BATCH_MAX;
-        let answers: Vec<_> = names.map(|n| ask(&store, &n.to_string(), StoreQuery::Tail)).collect();
+        let receivers: Vec<_> = names.map(|n| ask(&store, &n.to_string(), StoreQuery::Tail)).collect();
         lock.run("COMMIT");
         assert_eq!(first.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
-        for answer in answers.iter() {
-            assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
+        for receiver in receivers.iter() {
+            assert_eq!(receiver.recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
         }
         assert_eq!(store.statements(), 1 + batches as u64);
         store.close();
@@ -180,10 +184,10 @@ fn slow_searches_and_loads_delay_no_login() {
     until("a search and a load wait", || blocked() == 2);
     let login = ask(&store, "juliet", record(ROSTER, "credentials"));
     assert_eq!(login.recv_timeout(DEADLINE), Ok(vec![QueryResult::Record(None)]));
-    assert!(slow.iter().all(|answer| answer.try_recv().is_err()));
+    assert!(slow.iter().all(|receiver| receiver.try_recv().is_err()));
     lock.run("COMMIT");
-    for answer in slow.iter() {
-        assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
+    for receiver in slow.iter() {
+        assert_eq!(receiver.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
     }
     store.close();
 }
@@ -193,20 +197,20 @@ fn slow_searches_and_loads_delay_no_login() {
 fn spare_readers_close_their_connections() {
     let server = PostgresTestServer::shared();
     let (store, lock, blocked) = with_locked_log(server, 3);
-    let answers = [1, 2, 3].map(|n| {
-        let answer = ask(&store, &n.to_string(), after(0, 1));
+    let receivers = [1, 2, 3].map(|n| {
+        let receiver = ask(&store, &n.to_string(), after(0, 1));
         until("one more reader waits", || blocked() == n);
-        answer
+        receiver
     });
     lock.run(&format!(
         "CREATE TEMPORARY TABLE readers AS \
          SELECT pid {WAITING} AND pg_backend_pid() = ANY (pg_blocking_pids(pid)); COMMIT"
     ));
-    for answer in answers.iter() {
-        assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
+    for receiver in receivers.iter() {
+        assert_eq!(receiver.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
     }
     assert_eq!(lock.number("SELECT count(*) FROM readers"), 3);
-    // A trickle of questions needs only one of them.
+    // A trickle of queries needs only one of them.
     until("two readers have closed", || {
         assert_eq!(ask(&store, "juliet", StoreQuery::Tail).recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
         std::thread::park_timeout(Duration::from_millis(200));

@@ -112,7 +112,7 @@ fn joining(fixture: &mut SharedStoreFixture) {
     assert_eq!(table.owner(slot(7)), SlotOwner { member: None, epoch: Epoch(0) });
     let counters = vec![(one, 1), (two, 1)];
     fixture.check(RegistryRequest::Leases, RegistryResponse::Leases { version: 2, counters });
-    // Both handles see the same.
+    // Both handles see the same table.
     assert_eq!(fixture.other.request(&RegistryRequest::Table), RegistryResponse::Table(table));
 }
 
@@ -322,7 +322,7 @@ fn once(fixture: &mut SharedStoreFixture) {
     ];
     let refused = lane.commit(sets.clone());
     assert_eq!(refused, [(juliet, CommitError::Conflict)], "{}", fixture.name);
-    // The batch is sent again, as if its answer had been lost.
+    // The batch is sent again, as if its response had been lost.
     let again = lane.backend.commit(&WriteBatch { number: lane.number, sets });
     assert_eq!(again, refused, "{}", fixture.name);
     let rows = lane.backend.reader().query(&romeo(), &[record(ROSTER, "n")]);
@@ -363,7 +363,7 @@ fn fencing(fixture: &mut SharedStoreFixture) {
     assert!(lane.backend.failure().is_some(), "{}", fixture.name);
     let mut heir = fixture.lane(two);
     assert_eq!((heir.tail(&romeo()), heir.tail(&other)), (1, 0), "{}", fixture.name);
-    // The same holds if the removed member opens its lane again.
+    // Its writes are also refused if the removed member opens its lane again.
     let mut lane = fixture.lane(one);
     assert_eq!(lane.commit(sets).len(), 2, "{}", fixture.name);
     fixture.assign_slots(two, [romeo().slot()]);

@@ -1,4 +1,4 @@
-//! One of MongoDB's routers is cut off from the shards, but still answers the server.
+//! One of MongoDB's routers is cut off from the shards, but still responds to the server.
 
 use crate::members::{TestLane, entry, romeo};
 use crate::mongo::MongoTestServer;
@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use stentor_mongodb::{MongoConfig, MongoStore};
 
-/// A proxy before the real router. While it is cut off, it answers all but heartbeats and logins with an error.
+/// A proxy in front of the real router. While it is cut off, it fails all requests but heartbeats and logins.
 #[derive(Default)]
 struct MongosProxy {
     is_cut_off: AtomicBool,
@@ -20,7 +20,7 @@ struct MongosProxy {
 }
 
 impl MongosProxy {
-    /// Returns its address too.
+    /// Starts the proxy, and returns it with its address.
     fn in_front_of(real: &str) -> (Arc<Self>, String) {
         let router = Arc::<Self>::default();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -58,7 +58,7 @@ impl MongosProxy {
             }
             let error = rawdoc! { "ok": 0, "code": 133, "errmsg": "no primary can be found" };
             let length = 21 + u32::try_from(error.as_bytes().len()).unwrap();
-            // An OP_MSG that answers this request, without flags, and with one document.
+            // An OP_MSG in response to this request, without flags, and with one document.
             let head: [&[u8]; 5] =
                 [&length.to_le_bytes(), &[0; 4], &request[4..8], &2013_u32.to_le_bytes(), &[0; 5]];
             client.write_all(&[&head.concat()[..], error.as_bytes()].concat())?;

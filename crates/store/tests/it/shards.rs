@@ -1,4 +1,4 @@
-//! What only MongoDB has: shards, ranges that move, states that it forgets, and its own way to log in.
+//! Behaviour specific to MongoDB: shards, ranges that move, snapshots that expire, and authentication.
 
 use crate::engines::*;
 use crate::members::{TestLane, entry, romeo};
@@ -103,7 +103,7 @@ fn reads_examine_only_what_they_return() {
     );
     let reads: Vec<_> =
         shards.iter().flat_map(|shard| shard.find(&database.name, "system.profile")).collect();
-    // The profile also has MongoDB's own commands, and reads that a router must repeat. These examine nothing.
+    // The profile also has MongoDB's own commands, and reads that a router must retry. These examine nothing.
     let reads = reads.iter().filter(|read| read.contains_key("keysExamined"));
     let reads: Vec<_> = reads.filter(|read| read.get_str("ns").unwrap().ends_with(".rows")).collect();
     assert!(reads.len() > queries.len(), "{reads:?}");
@@ -113,7 +113,7 @@ fn reads_examine_only_what_they_return() {
     }
 }
 
-/// Afterwards the lane's idea of the shards is outdated, and its transactions reach both.
+/// After the move, the lane's shard placement is outdated, and its transactions reach both shards.
 #[test]
 #[ignore = "needs MongoDB"]
 fn range_moves_to_another_shard_under_writes() {
@@ -173,7 +173,7 @@ fn export_outlives_its_snapshot_only_without_writes() {
             rows += 1;
             if rows == 1 {
                 assert_eq!(lane.commit(Vec::from_iter(is_written.then(|| entry(&romeo(), 1, 1)))), []);
-                // The router answers the next page with `SnapshotTooOld`.
+                // The router fails the next page with `SnapshotTooOld`.
                 let data = doc! { "failCommands": ["find"], "namespace": format!("{}.rows", database.name), "errorCode": 239 };
                 router.run("admin", doc! { "configureFailPoint": "failCommand", "mode": { "times": 1 }, "data": data });
             }
@@ -196,7 +196,7 @@ fn transaction_beyond_the_cache_is_halved() {
     let router = server.router();
     let _turn = FAIL_POINT.lock();
     let mut lane = lane(&database);
-    // The router answers the next writes with `TransactionTooLargeForCache`.
+    // The router fails the next writes with `TransactionTooLargeForCache`.
     let data = doc! { "failCommands": ["insert", "update"], "namespace": format!("{}.rows", database.name), "errorCode": 388 };
     let refuse = |times: i32| {
         router.run(
@@ -231,7 +231,7 @@ fn value_beyond_a_document_is_refused_alone() {
         set(&juliet, vec![long(1, VALUE_BYTES_MAX + 1)]),
     ]);
     assert!(matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == juliet), "{refused:?}");
-    // Together they are more than one answer can carry.
+    // Together they are more than one response can carry.
     let expected =
         (1..).zip(sizes).map(|(id, bytes)| LogRow { id: LogId(id), value: value(bytes) }).collect();
     assert!(lane.backend.reader().query(&romeo(), &[after(0, 9)]) == [QueryResult::Log(expected)]);

@@ -190,7 +190,7 @@ fn standby_without_the_opening_stops_the_lane() {
     );
 }
 
-/// The lane that lost a batch may stay idle. No other lane writes behind the gap.
+/// The lane that lost a batch may stay idle. No other lane may write on top of the gap.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn loss_in_one_lane_stops_the_others() {
@@ -223,7 +223,7 @@ fn loss_in_one_lane_stops_the_others() {
     }
 }
 
-/// A primary that hung through the failover wakes up, and still answers.
+/// A primary that hung through the failover wakes up, and still responds.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn replaced_primary_is_not_read() {

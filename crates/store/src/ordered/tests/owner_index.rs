@@ -1,4 +1,4 @@
-//! The cost of marks in rows, and their migration.
+//! The cost of the owner index in rows, and its migration.
 
 use super::super::{
     KeyBounds, OrderedBackend, OrderedTable, RowChanges, RowVisitor, ScanDirection, TableView, layout,
@@ -64,7 +64,7 @@ impl TableView for &CountingTable {
     }
 }
 
-/// So many idle accounts with a message of day 100, and ten of another domain that are online and have older ones.
+/// A table with `idle` accounts that have a message of day 100, and ten online ones of another domain with older ones.
 fn filled(idle: u32) -> CountingTable {
     let mut rows = Vec::new();
     for number in 0..idle + 10 {
@@ -116,7 +116,7 @@ fn ordinary_message_writes_no_mark() {
     let table = filled(1);
     let mut store = OrderedBackend::open(table.clone()).unwrap();
     let cost = table.count(|| assert_eq!(store.commit(&batch(&["u0@a.org"], 1 << 50)), []));
-    // It reads the record, the tail and the facts. It writes the record, the entry, its contact and the tail.
+    // It reads the record, the tail and the indexed state. It writes the record, the entry, its contact and the tail.
     assert_eq!(cost, (3, 4));
     let cost = table.count(|| assert_eq!(store.commit(&batch(&["u0@a.org"], 1 << 51)), []));
     assert_eq!(cost, (0, 4), "the writer remembers all three");
