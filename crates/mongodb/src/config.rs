@@ -9,15 +9,15 @@ use std::time::Duration;
 pub struct MongoConfig {
     /// `mongodb://USER@HOST:PORT,HOST:PORT/DATABASE`. The hosts are routers, or the servers of one replica set.
     pub url: String,
-    /// The readings of the user's password. The first one that the database accepts is used.
+    /// The candidate forms of the user's password. The first one that the database accepts is used.
     pub passwords: Vec<String>,
     /// True to use TLS. The server's certificate and name are checked.
     pub is_tls: bool,
-    /// The authorities that are trusted for the server's certificate, as PEM. Without it, those of the system.
+    /// The CAs that are trusted for the server's certificate, as PEM. Without it, the system's CAs are used.
     pub ca_file: Option<PathBuf>,
     /// The number of lanes, up to [`LANES_MAX`](stentor_store::limits::LANES_MAX).
     pub lanes: u16,
-    /// See [`StoreBackend::gather_time`](stentor_store::StoreBackend::gather_time).
+    /// The value for [`StoreBackend::gather_time`](stentor_store::StoreBackend::gather_time).
     pub gather_time: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails.
     pub retry_timeout: Duration,

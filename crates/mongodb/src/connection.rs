@@ -1,7 +1,7 @@
-//! The driver, on a thread of its own. Callers begin any number of calls, and then block until they are answered.
+//! The driver, on a thread of its own. Callers begin any number of calls, and then block until these complete.
 //!
-//! The driver's futures must not be dropped halfway. So a call that takes too long runs on, and only its answer is
-//! given up.
+//! The driver's futures must not be dropped halfway. So a call that times out keeps running, and only its result is
+//! discarded.
 
 use crate::config::MongoConfig;
 use crate::error::{MongoCallError, MongoRetry};
@@ -40,7 +40,7 @@ struct DriverThread {
     _end: oneshot::Sender<()>,
 }
 
-/// A call that is under way.
+/// A call that is in flight.
 #[must_use]
 pub(crate) struct PendingCall<T> {
     result: Receiver<Result<T, MongoCallError>>,
@@ -50,8 +50,8 @@ pub(crate) struct PendingCall<T> {
 /// The state that a read sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadIsolation {
-    /// All acknowledged writes, document by document. A primary that was replaced without noticing cannot answer with
-    /// less than this server has seen.
+    /// All acknowledged writes, document by document. A primary that was replaced without noticing cannot return less
+    /// than this server has seen.
     Committed,
     /// The state at this time.
     Snapshot(Timestamp),
@@ -59,10 +59,10 @@ pub(crate) enum ReadIsolation {
     Confirmed,
 }
 
-/// The answer to a read.
+/// The result of a read.
 pub(crate) struct FindResult {
     pub(crate) documents: Vec<RawDocumentBuf>,
-    /// A time of the database at which all that the read could see was there.
+    /// A cluster time at which all data that the read could see existed.
     pub(crate) time: Timestamp,
 }
 
@@ -134,7 +134,7 @@ impl MongoConnection {
         self.statements.fetch_add(commands as u64, Ordering::Relaxed);
     }
 
-    /// Begins work of the driver that may take so long.
+    /// Starts work on the driver's thread, with `time` as its timeout.
     pub(crate) fn spawn<T: Send + 'static>(
         &self,
         time: Duration,
@@ -228,7 +228,7 @@ impl MongoConnection {
     }
 }
 
-/// Returns the hosts of the URL too.
+/// Creates the client. Returns the URL's database and its hosts.
 async fn database(
     config: MongoConfig,
     password: Option<String>,
@@ -278,13 +278,13 @@ impl DriverThread {
 }
 
 impl<T> PendingCall<T> {
-    /// Blocks until the answer is there, or the time of the call is over.
+    /// Blocks until the result is available, or the call times out.
     pub(crate) fn wait(self) -> Result<T, MongoCallError> {
         let answer = self.result_within(self.deadline.saturating_duration_since(Instant::now()));
         answer.unwrap_or_else(|| Err(MongoCallError::Transient("no answer came in time".to_owned())))
     }
 
-    /// The answer, if it comes so soon.
+    /// The result, if it arrives within `time`.
     pub(crate) fn result_within(&self, time: Duration) -> Option<Result<T, MongoCallError>> {
         self.result.recv_timeout(time).ok()
     }

@@ -1,5 +1,5 @@
 //! Finds deployments that could lose acknowledged writes. Every write waits for the journal of a majority, whatever the
-//! database's defaults are. So the only question is where the copies of that majority are.
+//! database's defaults are. So it only matters where the copies of that majority are.
 
 use crate::config::{MongoConfig, MongoOpenError};
 use crate::connection::MongoConnection;
@@ -20,7 +20,7 @@ pub fn risks(config: &MongoConfig) -> Result<Vec<String>, MongoOpenError> {
     Ok(sets.map_err(|error| config.database_error(error))?.iter().filter_map(|set| risk(set)).collect())
 }
 
-/// Each as `NAME/HOST:PORT,HOST:PORT`. Arbiters and hidden servers are not listed.
+/// The replica sets, each as `NAME/HOST:PORT,HOST:PORT`. Arbiters and hidden servers are not listed.
 fn replica_sets(connection: &MongoConnection) -> Result<Vec<String>, MongoCallError> {
     match MongoTopology::detect(connection)? {
         MongoTopology::Sharded => {

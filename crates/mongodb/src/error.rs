@@ -1,4 +1,4 @@
-//! Why a call to the database failed, and the pauses before it is repeated.
+//! Why a call to the database failed, and the backoff before it is retried.
 
 use crate::connection::MongoConnection;
 use crate::limits::{CACHE_PAUSE, CACHE_RETRIES_MAX, OUTAGE_TIME_MIN, RETRY_BACKOFF};
@@ -23,10 +23,10 @@ pub(crate) enum MongoCallError {
     /// The next attempt may succeed. It is unknown whether this one had an effect.
     #[error("{0}")]
     Transient(String),
-    /// The database no longer has the state that was asked for.
+    /// The database no longer has the requested snapshot.
     #[error("{0}")]
     Outdated(String),
-    /// The user is not accepted, or lacks a privilege. In an open store this may pass, while users are being changed.
+    /// The user is not accepted, or lacks a privilege. In an open store this may be temporary, while users are changed.
     #[error("{0}")]
     Denied(String),
     /// The database's cache was full, mostly with this transaction. It had no effect. The same transaction may fit once
@@ -66,7 +66,7 @@ impl MongoCallError {
         }
     }
 
-    /// Finds the errors that the answer to a write has although it says `ok`.
+    /// Finds the errors that the response to a write has although it says `ok`.
     pub(crate) fn check(response: Document) -> Result<Document, Self> {
         let failed = response.get_array("writeErrors").ok().and_then(|errors| errors.first()?.as_document());
         let message = |error: &Document| error.get_str("errmsg").unwrap_or_default().to_owned();
@@ -83,7 +83,7 @@ impl MongoCallError {
 impl From<Error> for MongoCallError {
     fn from(error: Error) -> Self {
         match &*error.kind {
-            ErrorKind::Command(said) => Self::from_code(said.code, &said.message),
+            ErrorKind::Command(command_error) => Self::from_code(command_error.code, &command_error.message),
             ErrorKind::Authentication { message, .. } => Self::Denied(message.clone()),
             kind @ (ErrorKind::InvalidArgument { .. }
             | ErrorKind::InvalidTlsConfig { .. }
@@ -120,7 +120,7 @@ impl<'a> MongoRetry<'a> {
         Self { connection, count: 0, cache_retries: 0, started_at: Instant::now(), timeout }
     }
 
-    /// Waits for the next attempt. Returns the trouble at once if it is final, or if the time is over.
+    /// Waits for the next attempt. Returns the error at once if it is final, or if the timeout has passed.
     #[expect(clippy::disallowed_methods, reason = "the thread is there to wait for the database")]
     pub(crate) fn wait(&mut self, error: MongoCallError) -> Result<(), MongoCallError> {
         let is_final = error.is_final(self.connection.is_open(), self.cache_retries);
@@ -141,14 +141,14 @@ impl<'a> MongoRetry<'a> {
         Ok(())
     }
 
-    /// Notes that an attempt has succeeded. If that took long, an outage has ended.
+    /// Records that an attempt has succeeded. If that took long, an outage has ended.
     pub(crate) fn succeeded(self) {
         if self.started_at.elapsed() >= OUTAGE_TIME_MIN {
             self.connection.outage.record_success();
         }
     }
 
-    /// Runs `call` until it succeeds, or [`MongoRetry::wait`] gives up. `call` must be safe to repeat.
+    /// Runs `call` until it succeeds, or [`MongoRetry::wait`] gives up. `call` must be idempotent.
     pub(crate) fn run<T>(
         mut self,
         mut call: impl FnMut() -> Result<T, MongoCallError>,
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn refused_command_is_not_quoted() {
-        let said = "not authorized on x to execute command { insert: \"rows\", documents: [ secret ] }";
-        assert!(!MongoCallError::from_code(UNAUTHORIZED, said).to_string().contains("secret"));
+        let message = "not authorized on x to execute command { insert: \"rows\", documents: [ secret ] }";
+        assert!(!MongoCallError::from_code(UNAUTHORIZED, message).to_string().contains("secret"));
     }
 }

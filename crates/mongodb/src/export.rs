@@ -1,8 +1,7 @@
 //! Reads all rows of one state, in pages.
 //!
-//! MongoDB forgets a state after five minutes, unless it is told otherwise. If nothing was committed meanwhile, the
-//! present state is the same, and the export continues with it. So a store of any size can be exported while its servers
-//! are stopped.
+//! By default, MongoDB discards a snapshot after five minutes. If nothing was committed meanwhile, the present state is
+//! the same, and the export continues with it. So a store of any size can be exported while its servers are stopped.
 
 use crate::cluster;
 use crate::connection::{MongoConnection, ReadIsolation};
@@ -71,7 +70,7 @@ impl ExportSnapshot {
     }
 }
 
-/// See [`stentor_store::StoreReader::rows`].
+/// Implements [`stentor_store::StoreReader::rows`] for MongoDB.
 pub(crate) fn rows(
     mongo_context: &MongoContext,
     each: &mut dyn FnMut(OwnedRow) -> bool,
@@ -90,7 +89,9 @@ pub(crate) fn rows(
             }
         }
     }
-    owner_cursor.end().map(each);
+    if let Some(tail) = owner_cursor.end() {
+        each(tail);
+    }
     Ok(())
 }
 
@@ -133,11 +134,13 @@ impl OwnerCursor {
         Ok([tail, row.map(|row| OwnedRow { owner, row })])
     }
 
-    /// The owner's last row.
+    /// Finishes the current owner, and returns its tail row if it has one.
     fn end(&mut self) -> Option<OwnedRow> {
         let Self { owner, head } = std::mem::take(self);
-        owner
-            .filter(|_| head.tail > LogId(0))
-            .map(|owner| OwnedRow { owner, row: StoredRow::Tail(head.tail) })
+        if head.tail > LogId(0) {
+            owner.map(|owner| OwnedRow { owner, row: StoredRow::Tail(head.tail) })
+        } else {
+            None
+        }
     }
 }

@@ -1,5 +1,5 @@
-//! Stops the previous owners of slots. A change of the routing table names them in its own write. Nobody gets that table
-//! from the register before their lanes have been changed: so each of their batches is either committed before, or sees
+//! Stops the previous owners of slots. A change of the routing table names them in its own write. The register returns
+//! that table only after their lanes have been changed: so each of their batches is either committed before, or sees
 //! the change. Any member finishes this work for one that dies.
 
 use crate::cluster::{self, ClusterDocument, KEY};
@@ -13,9 +13,9 @@ use std::collections::BTreeSet;
 /// The writers that must be stopped, as the field `m` of their lanes has them.
 #[derive(Debug)]
 pub(crate) struct WriterFence {
-    /// Their lanes are deleted.
+    /// The writers whose lanes are deleted.
     removed: Vec<String>,
-    /// They have lost slots. Their lanes must read the table again.
+    /// The writers that have lost slots. Their lanes must read the table again.
     outdated: Vec<String>,
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn finish(
     let lanes = fence.unfenced_lanes(connection, version)?;
     if !lanes.is_empty() {
         fence.stop(connection, &lanes, version)?;
-        // A write that changes nothing proves nothing: a replaced primary may have answered it.
+        // A write that changes nothing proves nothing: a replaced primary may have acknowledged it.
         if !fence.unfenced_lanes(connection, version)?.is_empty() {
             return Err(MongoCallError::Transient(
                 "the lanes of a slot's previous owner are not stopped yet".to_owned(),

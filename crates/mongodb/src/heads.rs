@@ -1,5 +1,5 @@
-//! What the lanes of a server remember of owners. Nobody else writes to a slot in the same epoch, so an ordinary message
-//! needs no read before its write.
+//! A cache of owner states that the lanes of a server share. Nobody else writes to a slot in the same epoch, so an
+//! ordinary message needs no read before its write.
 
 use crate::layout::{DocumentKeys, HeadDocument, WriterId};
 use crate::limits::HEAD_CACHE_SIZE;
@@ -15,10 +15,10 @@ pub(crate) struct OwnerState {
     pub(crate) tail: LogId,
 }
 
-/// The writer, and the epoch of the slot. What was known in one tenure says nothing about another.
+/// The writer, and the epoch of the slot. A state that was cached in one owner epoch is invalid in another.
 pub(crate) type OwnerEpoch = (WriterId, Epoch);
 
-/// The owners that have written last. When the newer half is full, the older one is forgotten.
+/// The states of the owners that have written most recently. When the newer half is full, the older one is dropped.
 #[derive(Default)]
 pub(crate) struct OwnerStateCache {
     newer: HashMap<DocumentKeys, (OwnerEpoch, OwnerState)>,
@@ -26,14 +26,15 @@ pub(crate) struct OwnerStateCache {
 }
 
 impl OwnerStateCache {
-    /// Forgets an owner that is about to be written. So nothing is remembered of a write with an unknown result.
+    /// Removes and returns the state of an owner that is about to be written, so a write with an unknown result leaves
+    /// nothing cached.
     pub(crate) fn take(&mut self, keys: &DocumentKeys, owner_epoch: OwnerEpoch) -> Option<OwnerState> {
         let newer = self.newer.remove(keys);
         let older = self.older.remove(keys);
         newer.or(older).filter(|(kept, _)| *kept == owner_epoch).map(|(_, owner_state)| owner_state)
     }
 
-    /// Remembers an owner after its commit.
+    /// Caches an owner's state after its commit.
     pub(crate) fn put(&mut self, keys: DocumentKeys, owner_epoch: OwnerEpoch, owner_state: OwnerState) {
         if self.newer.len() >= HEAD_CACHE_SIZE {
             self.older = std::mem::take(&mut self.newer);

@@ -1,5 +1,5 @@
-//! The writing side. A batch is split by shard, and its parts commit at the same time, each in a transaction of its own.
-//! A transaction over several shards would cost twice as much.
+//! The writing side. A batch is split by shard, and its parts commit at the same time, each in a transaction of its
+//! own. A transaction over several shards would cost twice as much.
 
 use crate::cluster::ClusterDocument;
 use crate::connection::ReadIsolation;
@@ -33,7 +33,7 @@ pub(crate) struct MongoLane {
     parts: BTreeMap<u16, ShardWriter>,
     /// `None` if the table must be read before the next transaction.
     table: Option<Arc<RoutingTable>>,
-    /// The number of the last batch, and its answer.
+    /// The number of the last batch, and its result.
     last: (u64, Vec<RejectedOwner>),
     failure: Option<StoreFailure>,
 }
@@ -46,7 +46,7 @@ struct OwnerJob<'a> {
     result: Option<Result<(), CommitError>>,
 }
 
-/// The owners in a transaction, by their position in the batch, with what becomes of each if it commits.
+/// The owners in a transaction, by their position in the batch, with the result of each if it commits.
 type OwnerResults = Vec<(usize, Result<(OwnerEpoch, OwnerState), CommitError>)>;
 
 /// Why an attempt has left owners without a result.
@@ -117,7 +117,7 @@ impl MongoLane {
         }
     }
 
-    /// `unconfirmed` has the transactions without an answer. They are cleared up before anything is planned again.
+    /// `unconfirmed` has the transactions with an unknown result. They are resolved before anything is planned again.
     fn attempt(
         &mut self,
         jobs: &mut [OwnerJob<'_>],
@@ -126,7 +126,9 @@ impl MongoLane {
     ) -> Result<(), AttemptError> {
         while let Some(slot) = unconfirmed.keys().next().copied() {
             let is_committed = self.claim(slot)?;
-            if let Some(sent) = unconfirmed.remove(&slot).filter(|_| is_committed) {
+            if let Some(sent) = unconfirmed.remove(&slot)
+                && is_committed
+            {
                 self.apply(sent, jobs);
             }
         }
@@ -173,7 +175,7 @@ impl MongoLane {
         Ok(groups)
     }
 
-    /// Returns true if the part's last transaction was committed, although it had no answer.
+    /// Claims a part. Returns true if its last transaction was committed, although the response was lost.
     fn claim(&mut self, slot: u16) -> Result<bool, AttemptError> {
         self.table = None;
         let shard_writer =
@@ -193,7 +195,7 @@ impl MongoLane {
         }
     }
 
-    /// Fails if the holder of this lane was removed.
+    /// Reads the routing table. Fails if this lane's writer was removed.
     fn read_table(&mut self) -> Result<Arc<RoutingTable>, AttemptError> {
         let cluster = ClusterDocument::read(&self.target.connection, COMMAND_TIMEOUT)?;
         if cluster.has_writer(self.writer) {
@@ -240,10 +242,13 @@ impl MongoLane {
         for ((at, slot), plan) in groups.iter().zip(plans) {
             let (statements, results) = parts.entry(*slot).or_default();
             let plan = plan.unwrap_or_else(|error| Err(CommitError::Store(error.to_string())));
-            let verdict = plan.map(|(owner_epoch, (own, known))| {
-                statements.extend(own);
-                (owner_epoch, known)
-            });
+            let verdict = match plan {
+                Ok((owner_epoch, (own, known))) => {
+                    statements.extend(own);
+                    Ok((owner_epoch, known))
+                }
+                Err(error) => Err(error),
+            };
             results.push((*at, verdict));
         }
         Ok(parts)
@@ -254,9 +259,10 @@ impl MongoLane {
         let mut heads = self.target.heads.lock();
         for (at, verdict) in results {
             let Some(job) = jobs.get_mut(at) else { continue };
-            job.result = Some(
-                verdict.map(|(owner_epoch, known)| heads.put(job.writes.keys.clone(), owner_epoch, known)),
-            );
+            if let Ok((owner_epoch, known)) = &verdict {
+                heads.put(job.writes.keys.clone(), *owner_epoch, *known);
+            }
+            job.result = Some(verdict.map(|_| ()));
         }
     }
 }

@@ -7,12 +7,12 @@
 //! |---|---|---|
 //! | `h` | the head, which every owner with rows has | see [`HeadDocument`] |
 //! | `l`, generation, `:`, id in 16 hex digits | a log entry | `v`: the value, `c`: the contact |
-//! | `m`, the letter of its kind | a mark | `m`: its key, with a character for each byte |
+//! | `m`, the letter of its kind | an index entry | `m`: its key, with a character for each byte |
 //! | `r`, collection, NUL, name | a record | `v`: the value, `n`: the version |
 //! | `x`, generation | the note that this generation of the log is erased | `m`: `#` |
 //!
-//! The key of a lane's document is a slot, `!`, the [`WriterId`], `.` and the lane's number. Its field `m` is `!` and the
-//! holder. `shard_writer.rs` describes the others. The fields `c` and `m` have indexes.
+//! The key of a lane's document is a slot, `!`, the [`WriterId`], `.` and the lane's number. Its field `m` is `!` and
+//! the writer. `shard_writer.rs` describes the others. The fields `c` and `m` have indexes.
 
 use bytes::Bytes;
 use mongodb::bson::spec::BinarySubtype;
@@ -50,7 +50,7 @@ impl fmt::Display for WriterId {
     }
 }
 
-/// The keys of all holders' lanes in the field `m`.
+/// The range of the field `m` that contains the lanes of all writers.
 pub(crate) fn writers_range() -> KeyRange {
     ("!".to_owned(), "\"".to_owned())
 }
@@ -132,7 +132,7 @@ pub(crate) fn is_lane(key: &str) -> bool {
     key.as_bytes().get(3) == Some(&b'!')
 }
 
-/// The owner and the place of a document.
+/// The owner and the kind of a document.
 pub(crate) fn parse(document: &RawDocument) -> Result<(RowOwner, DocumentKind<'_>), StoreError> {
     parse_key(key_of(document)?).ok_or(StoreError::Corrupt("a key of an unknown form"))
 }
@@ -185,7 +185,7 @@ pub(crate) fn binary(bytes: &[u8]) -> Binary {
     Binary { subtype: BinarySubtype::Generic, bytes: bytes.into() }
 }
 
-/// The key of a mark as a string with the same order.
+/// The key of an index entry as a string with the same order.
 pub(crate) fn index_key_text(key: &[u8]) -> String {
     key.iter().copied().map(char::from).collect()
 }
@@ -198,7 +198,7 @@ pub(crate) fn parse_index_entry(document: &RawDocument) -> Result<IndexEntry, St
         .ok_or(StoreError::Corrupt("a mark of an unknown form"))
 }
 
-/// What the store keeps about an owner besides its rows. An ordinary message does not change it.
+/// The store's metadata about an owner. An ordinary message does not change it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeadDocument {
     /// The log's tail, unless the log has a later entry.

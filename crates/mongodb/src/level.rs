@@ -35,7 +35,9 @@ impl StoreFormat for MongoFormat {
         let set = self.0.with_retries(|| {
             register::edit(&self.0.connection, COMMAND_TIMEOUT, |cluster| {
                 let table = &mut cluster.table;
-                if let Err(refusal) = check_members(table.members().values().map(|it| &it.info), level) {
+                if let Err(refusal) =
+                    check_members(table.members().values().map(|member| &member.info), level)
+                {
                     return Ok(Break(Err(refusal)));
                 }
                 if !table.members().is_empty() {

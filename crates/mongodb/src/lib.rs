@@ -4,11 +4,11 @@
 //! - `store.rs`: the handle. `config.rs`: its settings. `setup.rs`: creates the collections. `durability.rs`: finds
 //!   deployments that could lose acknowledged writes.
 //! - `layout.rs`: the keys and documents. `placement.rs`: which slots are on the same shard.
-//! - `lane.rs`: commits a batch in one part for each shard. `shard_writer.rs`: the transaction of a part. `plan.rs`: the
-//!   statements for an owner's writes. `heads.rs`: what lanes remember of owners.
+//! - `lane.rs`: commits a batch in one part for each shard. `shard_writer.rs`: the transaction of a part. `plan.rs`:
+//!   the statements for an owner's writes. `heads.rs`: the lanes' cache of owner states.
 //! - `register.rs`: leases and the routing table. `cluster.rs`: their document. `fence.rs`: stops the previous owners
 //!   of slots.
-//! - `reader.rs`, `export.rs`, `sweeper.rs`: the reading side, and erasure. `lookups.rs`: reads for many owners at once.
+//! - `reader.rs`, `export.rs`, `sweeper.rs`: the reading side, and erasure. `lookups.rs`: batched reads of many owners.
 //! - `connection.rs`: the driver, behind calls that block. `error.rs`: the errors after which a retry makes sense.
 //!   `routers.rs`: avoids routers that do not reach the shards.
 //!

@@ -1,5 +1,5 @@
-//! Reads for many owners at once. Code asks for rows as if they were there. Rows that are missing are noted, and read
-//! together. Then the code runs again, until nothing is missing.
+//! Batches the reads for many owners. Code looks up rows as if they were loaded. Rows that are missing are recorded,
+//! and read together. Then the code runs again, until nothing is missing.
 
 use crate::connection::{MongoConnection, ReadIsolation};
 use crate::error::MongoCallError;
@@ -24,10 +24,10 @@ pub(crate) struct RangeScan {
     pub(crate) limit: usize,
 }
 
-/// Why rows are not there.
+/// Why a lookup returned no rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LookupError {
-    /// [`RowLoader::fetch`] will read them.
+    /// The rows are not loaded yet. [`RowLoader::fetch`] will read them.
     Missing,
     Failed(StoreError),
 }
@@ -38,7 +38,7 @@ impl From<StoreError> for LookupError {
     }
 }
 
-/// See the module.
+/// A cache of rows that records the lookups it cannot serve, and then reads them in a batch.
 pub(crate) struct RowLoader<'a> {
     connection: &'a MongoConnection,
     level: ReadIsolation,
@@ -46,7 +46,7 @@ pub(crate) struct RowLoader<'a> {
     /// A scan that the database refuses fails alone.
     scans: HashMap<RangeScan, Result<Vec<RawDocumentBuf>, StoreError>>,
     missing: RefCell<(BTreeSet<String>, BTreeSet<RangeScan>)>,
-    /// A time at which all that was read was there.
+    /// A cluster time at which all data that was read existed.
     pub(crate) time: Option<Timestamp>,
 }
 
@@ -166,11 +166,11 @@ impl<'a> RowLoader<'a> {
             let calls: Vec<_> = reads.by_ref().take(CONCURRENT_READS_MAX).map(begin).collect();
             self.connection.count_commands(calls.len());
             for (call, read) in calls {
-                let found = call.wait().map(|found| {
+                let found = call.wait();
+                if let Ok(found) = &found {
                     self.time = self.time.max(Some(found.time));
-                    found.documents
-                });
-                self.store_result(read, found)?;
+                }
+                self.store_result(read, found.map(|found| found.documents))?;
             }
         }
         Ok(())
@@ -188,9 +188,11 @@ impl<'a> RowLoader<'a> {
                 self.rows.extend(keys.into_iter().map(|key| (key, None)).chain(found));
             }
             (ReadRequest::RangeScan(scan), Err(MongoCallError::Permanent(reason))) => {
-                drop(self.scans.insert(scan, Err(StoreError::Engine(reason))))
+                self.scans.insert(scan, Err(StoreError::Engine(reason)));
             }
-            (ReadRequest::RangeScan(scan), found) => drop(self.scans.insert(scan, Ok(found?))),
+            (ReadRequest::RangeScan(scan), found) => {
+                self.scans.insert(scan, Ok(found?));
+            }
         }
         Ok(())
     }
@@ -219,7 +221,7 @@ impl<'a> RowLoader<'a> {
 impl ReadRequest {
     fn command(&self) -> Document {
         match self {
-            // One more than can be found, so that the first answer is known to be the last.
+            // One more than can be found, so that the first response is known to be the last.
             Self::Rows(keys) => {
                 doc! { "find": ROWS, "filter": { "_id": { "$in": keys } }, "batchSize": FILTER_KEYS_MAX as i64 + 1 }
             }

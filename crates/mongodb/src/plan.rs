@@ -1,5 +1,5 @@
-//! Turns the writes of one owner into statements without conditions. Expectations, marks and the head are decided here,
-//! from rows that were read before the transaction. That is safe because only one lane writes an owner at a time.
+//! Turns the writes of one owner into unconditional statements. Preconditions, index entries and the head are decided
+//! here, from rows that were read before the transaction. That is safe because only one lane writes an owner at a time.
 
 use crate::heads::OwnerState;
 use crate::layout::{
@@ -53,7 +53,7 @@ impl<'a> OwnerWrites<'a> {
         Self { keys: DocumentKeys::new(&owner), owner, folded, changed }
     }
 
-    /// The plan, or the reason for the owner's refusal. `owner_state` is what the server remembers of the owner.
+    /// The plan, or the reason for the owner's refusal. `owner_state` is the owner's cached state, if any.
     pub(crate) fn plan(
         &self,
         owner_state: Option<OwnerState>,
@@ -89,7 +89,7 @@ impl<'a> OwnerWrites<'a> {
         Ok(Ok((statements, owner_state)))
     }
 
-    /// An owner has one document for each kind of mark.
+    /// Writes the changed index entries. An owner has one document for each kind of index entry.
     fn write_index_entries(
         &self,
         before: &IndexedState,
@@ -101,21 +101,25 @@ impl<'a> OwnerWrites<'a> {
         }
         let old = before.index_entries(&self.owner);
         let new = after.index_entries(&self.owner);
-        let kept: Vec<String> = new.iter().map(|mark| self.keys.index_entry(mark)).collect();
-        statements
-            .deleted
-            .extend(old.iter().map(|mark| self.keys.index_entry(mark)).filter(|key| !kept.contains(key)));
-        for (mark, key) in new.iter().zip(kept).filter(|(mark, _)| !old.contains(mark)) {
-            statements.replace(key, rawdoc! { "m": index_key_text(&mark.key()) });
+        let kept: Vec<String> = new.iter().map(|index_entry| self.keys.index_entry(index_entry)).collect();
+        statements.deleted.extend(
+            old.iter()
+                .map(|index_entry| self.keys.index_entry(index_entry))
+                .filter(|key| !kept.contains(key)),
+        );
+        for (index_entry, key) in new.iter().zip(kept).filter(|(index_entry, _)| !old.contains(index_entry)) {
+            statements.replace(key, rawdoc! { "m": index_key_text(&index_entry.key()) });
         }
     }
 }
 
 fn check_value_size(value_bytes: usize) -> Result<(), CommitError> {
-    let too_long = || {
-        CommitError::Store(format!("a value has {value_bytes} bytes, but MongoDB takes {VALUE_BYTES_MAX}"))
-    };
-    (value_bytes <= VALUE_BYTES_MAX).then_some(()).ok_or_else(too_long)
+    if value_bytes > VALUE_BYTES_MAX {
+        return Err(CommitError::Store(format!(
+            "a value has {value_bytes} bytes, but MongoDB takes {VALUE_BYTES_MAX}"
+        )));
+    }
+    Ok(())
 }
 
 fn restore<'a>(folded: &mut FoldedWrites<'a>, row: &'a StoredRow) -> Result<(), CommitError> {
@@ -160,7 +164,7 @@ struct WritePlanner<'a> {
 impl WritePlanner<'_> {
     /// The stored head, if any stored row remains.
     fn remaining(&self) -> Option<HeadDocument> {
-        self.known.head.filter(|_| !self.folded.is_erased)
+        if self.folded.is_erased { None } else { self.known.head }
     }
 
     /// The tail below the appended entries.

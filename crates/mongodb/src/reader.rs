@@ -1,6 +1,6 @@
-//! The reading side. One read finds the heads of all owners, and answers the questions for a single record. It also tells
-//! a time at which their shards had every acknowledged write. All other questions are answered from the state at that
-//! time. A router's own time would not do, because it may not have heard of writes through other routers.
+//! The reading side. One read finds the heads of all owners, and serves the requests for a single record. It also
+//! yields a time at which their shards had every acknowledged write. All other requests are served from the snapshot at
+//! that time. A router's own time would not do, because it may not know of writes through other routers.
 
 use crate::connection::ReadIsolation;
 use crate::error::MongoCallError;
@@ -22,7 +22,7 @@ use stentor_store::{IndexEntry, MemoryStore, OwnedRow, OwnerList, ReadStrategy, 
 pub(crate) struct MongoReader(pub(crate) Arc<MongoContext>);
 
 impl MongoReader {
-    /// The answers to each question.
+    /// Runs the requests once, and returns the results of each.
     fn attempt(
         &self,
         requests: &[(EntityKey, Vec<StoreQuery>)],
@@ -154,7 +154,7 @@ impl StoreReader for MongoReader {
     fn query_all(
         &self,
         requests: &[(EntityKey, Vec<StoreQuery>)],
-        run_query: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
+        on_result: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
     ) {
         let answers = self.0.with_retries(|| self.attempt(requests)).unwrap_or_else(|error| {
             requests
@@ -163,7 +163,7 @@ impl StoreReader for MongoReader {
                 .collect()
         });
         for (at, query_result) in answers.into_iter().enumerate() {
-            run_query(at, query_result);
+            on_result(at, query_result);
         }
     }
 
@@ -186,7 +186,7 @@ impl StoreReader for MongoReader {
         export::rows(&self.0, each)
     }
 
-    /// Marks are beside their owners, so each shard is asked for a page.
+    /// Index entries are stored with their owners, so each shard is queried for a page.
     fn index_entries(
         &self,
         list: &OwnerList,

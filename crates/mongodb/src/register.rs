@@ -1,4 +1,4 @@
-//! Answers the requests for leases and the routing table.
+//! Handles the requests for leases and the routing table.
 
 use crate::cluster::{ClusterDocument, KEY, REGISTER, counters, fields, lease, missing_document_error};
 use crate::connection::{MongoConnection, ReadIsolation};
@@ -56,14 +56,14 @@ pub(crate) fn handle_request(
     }
 }
 
-/// The present revision, by which nobody but the owners of slots can write.
+/// Reads the present revision and completes its fence, so that only the owners of slots can write.
 fn read_fenced(connection: &MongoConnection) -> Result<ClusterDocument, MongoCallError> {
     let mut cluster = ClusterDocument::read(connection, REGISTER_TIMEOUT)?;
     fence::finish(connection, &mut cluster).map(|()| cluster)
 }
 
-/// Makes the next revision by `decide`, which may also answer without a change. It is called again if another change
-/// comes first. A write without an answer is not repeated, so after an error the change may have been made.
+/// Makes the next revision by `decide`, which may also return a result without a change. It is called again if another
+/// change comes first. A write without a response is not retried, so after an error the change may have been made.
 pub(crate) fn edit<T>(
     connection: &MongoConnection,
     time: Duration,
@@ -134,7 +134,7 @@ fn change(cluster: &mut ClusterDocument, change: &RoutingTableChange) -> EditDec
     Ok(Continue((edit, RegistryResponse::Changed { version })))
 }
 
-/// A repeated attempt has the same `renewal`, and counts once.
+/// Renews a member's lease. A retry has the same `renewal`, and counts once.
 fn renew(
     connection: &MongoConnection,
     member: MemberId,

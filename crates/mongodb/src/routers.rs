@@ -1,5 +1,5 @@
-//! Avoids routers that do not reach the shards. A router on a machine that is cut off from the others still answers the
-//! driver's heartbeats, so the driver would keep sending it a share of all calls.
+//! Avoids routers that do not reach the shards. A router on a machine that is cut off from the others still responds to
+//! the driver's heartbeats, so the driver would keep sending it a share of all calls.
 
 use crate::cluster::{KEY, REGISTER};
 use crate::connection::milliseconds;
@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 /// The hosts of the URL, and which of them get no calls.
 pub(crate) struct MongosRouters {
     all: Vec<ServerAddress>,
-    /// Never all of them.
+    /// The routers that get no calls. This is never all of them.
     avoided: Mutex<Vec<ServerAddress>>,
     suspicion: Notify,
 }
@@ -35,13 +35,13 @@ impl MongosRouters {
         SelectionCriteria::Predicate(Arc::new(move |server| !avoided.contains(server.address())))
     }
 
-    /// Notes that a call has failed. The driver does not tell through which router.
+    /// Records that a call has failed. The driver does not report through which router.
     pub(crate) fn suspect(&self) {
         self.suspicion.notify_one();
     }
 
-    /// After a failed call, probes all routers until each answers again. Must not run for the servers of a replica set,
-    /// because a choice by address could lead to a secondary.
+    /// After a failed call, probes all routers until each responds again. Must not run for the servers of a replica
+    /// set, because a choice by address could lead to a secondary.
     pub(crate) async fn watch(self: Arc<Self>, database: Database) {
         while self.all.len() > 1 {
             self.suspicion.notified().await;
@@ -51,7 +51,7 @@ impl MongosRouters {
                 let failed = self.all.iter().zip(answers).filter(|(_, has_answered)| !has_answered);
                 let failed: Vec<_> = failed.map(|(router, _)| router.clone()).collect();
                 let is_well = failed.is_empty();
-                // If all fail, the fault is the shard's, and tells nothing new about the routers.
+                // If all fail, the fault is the shard's, and says nothing new about the routers.
                 if failed.len() < self.all.len() {
                     self.avoid(failed);
                 }

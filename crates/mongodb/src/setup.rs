@@ -1,5 +1,5 @@
-//! Checks that a database is suitable, and creates the collections of a new store. Each step may be repeated, also by
-//! several members at the same time.
+//! Checks that a database is suitable, and creates the collections of a new store. Each step is idempotent, also if
+//! several members run it at the same time.
 
 use crate::cluster::{self, KEY, REGISTER};
 use crate::connection::MongoConnection;
@@ -17,7 +17,7 @@ const WIRE_VERSION_MIN: i32 = 25;
 /// The kind of deployment.
 pub(crate) enum MongoTopology {
     Sharded,
-    /// One replica set, with the answer of its primary to `hello`.
+    /// One replica set, with the response of its primary to `hello`.
     ReplicaSet(Document),
 }
 

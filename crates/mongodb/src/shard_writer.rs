@@ -2,8 +2,8 @@
 //!
 //! The document has the number of the part's transactions (`n`), the session that may write the next one (`session`),
 //! and the oldest version of the routing table by which it may be written (`table`). Every transaction begins by
-//! changing this document, if all three are as it expects. So a transaction is applied once, and whoever else has written
-//! the document knows that no earlier one is still open.
+//! changing this document, if all three are as it expects. So a transaction is applied once, and any other writer of
+//! the document knows that no earlier transaction is still open.
 
 use crate::connection::{MongoConnection, PendingCall, milliseconds};
 use crate::error::MongoCallError;
@@ -77,30 +77,30 @@ fn commands(name: &CStr, field: &CStr, statements: Vec<RawDocumentBuf>) -> Vec<R
     commands
 }
 
-/// See the module.
+/// The part of a lane on one shard. It runs the transactions there, each guarded by the part's document.
 pub(crate) struct ShardWriter {
     key: String,
     writer: WriterId,
     /// The number of its acknowledged transactions. `None` until the document exists.
     number: Option<i64>,
-    /// The session that the document names. `None` while a transaction is under way, and after one that failed.
+    /// The session that the document names. `None` while a transaction is in flight, and after one that failed.
     session: Option<ClientSession>,
     /// The id of the session whose transaction may still be open.
     unconfirmed: Option<Document>,
 }
 
-/// What a part finds in its document.
+/// The state in which a claim finds the part's document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClaimResult {
     /// The document has the acknowledged transactions.
     Unchanged,
-    /// It also has the one whose answer was lost.
+    /// The document also has the transaction whose response was lost.
     Committed,
-    /// It is missing.
+    /// The document is missing.
     Missing,
-    /// It lacks acknowledged transactions.
+    /// The document lacks acknowledged transactions.
     Behind,
-    /// It has transactions of somebody else.
+    /// The document has transactions of another writer.
     Ahead,
 }
 
@@ -180,7 +180,7 @@ impl ShardWriter {
         ))
     }
 
-    /// Waits for a transaction. After an error, only [`ShardWriter::claim`] tells whether it was committed.
+    /// Waits for a transaction. After an error, only [`ShardWriter::claim`] can determine whether it was committed.
     pub(crate) fn finish(
         &mut self,
         connection: &MongoConnection,

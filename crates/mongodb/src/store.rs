@@ -25,35 +25,35 @@ use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreBackend, StoreErr
 #[derive(Clone)]
 pub struct MongoStore(Arc<MongoContext>);
 
-/// What all handles, lanes and readers of a server share.
+/// The state that all handles, lanes and readers of a server share.
 pub(crate) struct MongoContext {
     pub(crate) config: MongoConfig,
     pub(crate) connection: MongoConnection,
     pub(crate) heads: Mutex<OwnerStateCache>,
-    /// With the time at which it is read again. `None` without shards.
+    /// The shard placement, and the time of its next refresh. The time is `None` without shards.
     placement: Mutex<(Arc<ShardPlacement>, Option<Instant>)>,
 }
 
 impl MongoContext {
-    /// One caller now and then reads it again. The others do not wait for that.
+    /// Returns the shard placement. If a refresh is due, one caller performs it. The others do not wait for that.
     pub(crate) fn placement(&self) -> Arc<ShardPlacement> {
-        let mut kept = self.placement.lock();
-        if kept.1.is_some_and(|due| due <= Instant::now()) {
-            kept.1 = Some(Instant::now() + PLACEMENT_TIMES.0);
-            drop(kept);
+        let mut cached = self.placement.lock();
+        if cached.1.is_some_and(|due| due <= Instant::now()) {
+            cached.1 = Some(Instant::now() + PLACEMENT_TIMES.0);
+            drop(cached);
             let chunks = placement::chunks(&self.connection);
-            kept = self.placement.lock();
+            cached = self.placement.lock();
             match chunks {
-                Ok(chunks) => kept.0 = Arc::new(ShardPlacement::from_chunks(&chunks)),
+                Ok(chunks) => cached.0 = Arc::new(ShardPlacement::from_chunks(&chunks)),
                 Err(error) => {
                     tracing::debug!(trouble = %error, "could not read which slots are on which shard")
                 }
             }
         }
-        Arc::clone(&kept.0)
+        Arc::clone(&cached.0)
     }
 
-    /// Runs a call that is safe to repeat, for as long as the settings allow.
+    /// Runs a call that is safe to retry, until it succeeds or the configured retry timeout expires.
     pub(crate) fn with_retries<T>(
         &self,
         call: impl FnMut() -> Result<T, MongoCallError>,
@@ -118,9 +118,9 @@ impl MongoStore {
         self.with_retries(|connection| {
             register::edit(connection, COMMAND_TIMEOUT, |cluster| {
                 Ok(match cluster.document.get_str("name") {
-                    Ok(kept) if kept == name => Break(Ok(())),
-                    Ok(kept) if !cluster.table.members().is_empty() => {
-                        Break(Err(MongoOpenError::OtherCluster(kept.to_owned())))
+                    Ok(stored_name) if stored_name == name => Break(Ok(())),
+                    Ok(stored_name) if !cluster.table.members().is_empty() => {
+                        Break(Err(MongoOpenError::OtherCluster(stored_name.to_owned())))
                     }
                     _ => Continue((RegisterEdit::setting(doc! { "name": name }), Ok(()))),
                 })
@@ -128,19 +128,19 @@ impl MongoStore {
         })?
     }
 
-    /// The common secret of all servers that open this store. The first one offers it, and all later ones get the same.
+    /// Returns the secret that all servers of this store share. The value that the first server offers is stored.
     ///
     /// # Errors
     /// The database failed, or contains an invalid secret.
     pub fn secret(&self, offered: [u8; 32]) -> Result<[u8; 32], MongoOpenError> {
         self.set_secret(doc! { "_id": KEY, "secret": { "$exists": false } }, StoreSecret(offered))?;
-        Ok(self.stored_secret()?.map_or(offered, |kept| kept.0))
+        Ok(self.stored_secret()?.map_or(offered, |stored| stored.0))
     }
 
-    /// That secret, if a server has offered one.
+    /// Returns the shared secret, if a server has offered one.
     ///
     /// # Errors
-    /// The same.
+    /// The database failed, or contains an invalid secret.
     pub fn stored_secret(&self) -> Result<Option<StoreSecret>, MongoOpenError> {
         self.with_retries(|connection| {
             let found =
@@ -153,7 +153,7 @@ impl MongoStore {
         })
     }
 
-    /// Replaces that secret by the one of a backup. No server may run.
+    /// Replaces the shared secret with the one from a backup. No server may be running.
     ///
     /// # Errors
     /// The database failed.

@@ -1,5 +1,5 @@
-//! Deletes the entries of erased logs, see [`LogSweeper`]. They are of a generation that nobody reads or writes any more, so
-//! it needs no lane and no transaction.
+//! Deletes the entries of erased logs, see [`LogSweeper`]. Their generation is no longer read or written, so the
+//! sweeper needs no lane and no transaction.
 
 use crate::connection::ReadIsolation;
 use crate::layout::{BY_INDEX_ENTRY, DocumentKeys, DocumentKind, ERASED, ROWS, after, key_of, parse};
