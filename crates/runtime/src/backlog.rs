@@ -1,5 +1,5 @@
 //! The work that an arbiter has accepted and not finished: events in the mailboxes of its entities, and writes that the
-//! store has not answered. While there is too much, its sessions accept no further stanzas. So the time that a message
+//! store has not finished. While there is too much, its sessions accept no further stanzas. So the time that a message
 //! waits inside the server does not grow with the number of clients that send.
 
 use crate::limits::{BACKLOG_BYTES_PER_UNIT, BACKLOG_ITEM_WEIGHT_MAX, BACKLOG_MAX, LINK_CHECK_INTERVAL};
@@ -11,7 +11,7 @@ use stentor_xmpp::Stanza;
 
 thread_local! {
     static BACKLOG: Cell<usize> = const { Cell::new(0) };
-    /// The write sets under way, oldest first.
+    /// The write sets in flight, oldest first.
     static SETS: RefCell<VecDeque<BacklogGuard>> = const { RefCell::new(VecDeque::new()) };
     /// Messages to other members since the links last had room.
     static SENT: Cell<usize> = const { Cell::new(0) };
@@ -27,12 +27,12 @@ impl BacklogGuard {
         Self(weight)
     }
 
-    /// Stanzas or writes of one account, with these sizes.
+    /// Creates a guard for stanzas or writes of one account, with these sizes.
     fn from_sizes(sizes: impl ExactSizeIterator<Item = usize>) -> Self {
         Self::new((sizes.len() + sizes.sum::<usize>() / BACKLOG_BYTES_PER_UNIT).min(BACKLOG_ITEM_WEIGHT_MAX))
     }
 
-    /// An event in a mailbox.
+    /// Creates a guard for an event in a mailbox.
     pub(crate) fn from_event(event: &EntityEvent) -> Self {
         match event {
             EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) => {
@@ -49,24 +49,24 @@ impl Drop for BacklogGuard {
     }
 }
 
-/// A write set goes to the store.
+/// Records that a write set was sent to the store.
 pub(crate) fn record_write_started(set: &WriteSet) {
     SETS.with_borrow_mut(|sets| {
         sets.push_back(BacklogGuard::from_sizes(set.writes.iter().map(StoreWrite::bytes)))
     });
 }
 
-/// The store has answered a write set. It need not be the oldest, but each gets one answer, so the sum stays right.
+/// Records that a write set has finished. It need not be the oldest, but each finishes once, so the sum stays right.
 pub(crate) fn record_write_finished() {
     SETS.with_borrow_mut(VecDeque::pop_front);
 }
 
-/// Messages were put on the link to another member.
+/// Records that messages were put on the link to another member.
 pub(crate) fn sent(count: usize) {
     SENT.set(SENT.get().saturating_add(count));
 }
 
-/// True if this arbiter has no event to handle, and no write under way.
+/// True if this arbiter has no event to handle, and no write in flight.
 pub(crate) fn is_empty() -> bool {
     BACKLOG.get() == 0
 }
@@ -76,16 +76,16 @@ pub fn is_behind() -> bool {
     BACKLOG.get() >= BACKLOG_MAX || has_congested_link()
 }
 
-/// The links are behind locks, so they are only looked at after many messages.
+/// True if a link is congested. The links are behind locks, so they are only checked after many messages.
 fn has_congested_link() -> bool {
     if SENT.get() < LINK_CHECK_INTERVAL {
         return false;
     }
-    let is_crowded = local::with(|local| local.shared.has_congested_link()).unwrap_or(false);
-    if !is_crowded {
+    let is_congested = local::with(|local| local.shared.has_congested_link()).unwrap_or(false);
+    if !is_congested {
         SENT.set(0);
     }
-    is_crowded
+    is_congested
 }
 
 #[cfg(test)]

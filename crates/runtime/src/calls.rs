@@ -16,7 +16,7 @@ impl RuntimeShared {
 }
 
 impl RuntimeHandle {
-    /// Sends the answer to such a request to the client, account or room that it names, on whichever member that is.
+    /// Sends the response to an entity's call to the client, account or room that it names, on any member.
     pub fn respond_to_call(&self, response: Stanza) {
         if let Some(key) = response.to().and_then(|to| self.hosts().entity_or_host(to)) {
             self.shared.dispatch(key, EntityEvent::Relay(response));

@@ -22,7 +22,7 @@ pub struct StoreCredentials {
 }
 
 impl StoreCredentials {
-    /// For the store of this runtime.
+    /// Creates a source that reads from the store of this runtime.
     pub fn new(shared: Arc<RuntimeShared>) -> Self {
         Self { shared }
     }
@@ -47,7 +47,7 @@ impl CredentialSource for StoreCredentials {
     }
 }
 
-/// The answer of the store.
+/// The future result of a store query.
 type StoreFuture<T> = Pin<Box<dyn Future<Output = Result<T, AuthBackendError>> + Send>>;
 
 impl StoreCredentials {
@@ -57,23 +57,23 @@ impl StoreCredentials {
         queries: Vec<StoreQuery>,
         read: fn(Vec<QueryResult>) -> Result<T, AuthBackendError>,
     ) -> StoreFuture<T> {
-        let (store_future, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let reply = Box::new(move |query_result: Vec<QueryResult>| {
             // Parsed here, on a reader's thread. The session may have ended.
-            let _ = store_future.send(read(query_result));
+            let _ = sender.send(read(query_result));
         });
         let request =
             QueryRequest { arbiter: u16::MAX, owner: EntityKey::User(account.clone()), queries, reply };
         let shared = Arc::clone(&self.shared);
-        let mut asked = self.shared.store.query(request);
+        let mut submitted = self.shared.store.query(request);
         Box::pin(async move {
             // After a takeover the store may be full of loads for clients that are connected. A login waits for them.
-            while let Err((GateError::Full, request)) = asked {
+            while let Err((GateError::Full, request)) = submitted {
                 tokio::time::sleep(STORE_RETRY_DELAY).await;
-                asked = shared.store.query(request);
+                submitted = shared.store.query(request);
             }
-            asked.map_err(|(why, _)| AuthBackendError::new(why.to_string()))?;
-            answered.await.map_err(|_| AuthBackendError::new("the store gave no answer"))?
+            submitted.map_err(|(why, _)| AuthBackendError::new(why.to_string()))?;
+            receiver.await.map_err(|_| AuthBackendError::new("the store gave no answer"))?
         })
     }
 }

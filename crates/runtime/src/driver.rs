@@ -1,4 +1,4 @@
-//! Carries out the decisions of `stentor_cluster::arbiter` in the server: with actors, their mailboxes and gates, and
+//! Executes the decisions of `stentor_cluster::arbiter` in the server: with actors, their mailboxes and gates, and
 //! the threads of the store.
 
 use crate::entity_actor::{DropEntity, EntityActor, EntityEnvelope};
@@ -81,9 +81,9 @@ impl ArbiterDriver for LocalArbiter {
         self.entities.insert(key.clone(), EntityHandle { address, gate, epoch });
     }
 
-    fn notify_entities(&mut self, mut tell: impl FnMut(&EntityKey) -> Option<ToEntity>) {
+    fn notify_entities(&mut self, mut notification_for: impl FnMut(&EntityKey) -> Option<ToEntity>) {
         for (key, handle) in self.entities.iter() {
-            match tell(key) {
+            match notification_for(key) {
                 Some(ToEntity::Event(event)) => {
                     post_entity(
                         &handle.address,
@@ -132,15 +132,15 @@ impl ArbiterDriver for LocalArbiter {
         SessionKey { member: self.shared.member, arbiter: self.state.number(), serial: self.serial }
     }
 
-    fn send_to_arbiter(&mut self, arbiter: u16, what: ToArbiter) {
-        if let Some(parcels) = self.outgoing.get_mut(usize::from(arbiter)) {
-            parcels.push(RouterMessage::Arbiter(what));
+    fn send_to_arbiter(&mut self, arbiter: u16, message: ToArbiter) {
+        if let Some(queue) = self.outgoing.get_mut(usize::from(arbiter)) {
+            queue.push(RouterMessage::Arbiter(message));
         }
     }
 
-    fn send_to_member(&mut self, member: MemberId, what: ToMember) {
+    fn send_to_member(&mut self, member: MemberId, message: ToMember) {
         self.increment(RuntimeCounter::SentToMembers, 1);
-        self.outgoing_members.entry(member).or_default().push(what);
+        self.outgoing_members.entry(member).or_default().push(message);
     }
 
     fn flush(&mut self) {
@@ -179,11 +179,11 @@ impl ArbiterDriver for LocalArbiter {
         });
     }
 
-    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, order: PeerCommand) {
-        if let Some(extra) = injected_bugs::extra_command(&order) {
+    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, command: PeerCommand) {
+        if let Some(extra) = injected_bugs::extra_command(&command) {
             self.shared.send_peer_command(owner, epoch, extra);
         }
-        self.shared.send_peer_command(owner, epoch, order);
+        self.shared.send_peer_command(owner, epoch, command);
     }
 
     fn reply(&mut self, requester: ResponseSender, reply: CommandReply) {
@@ -192,9 +192,9 @@ impl ArbiterDriver for LocalArbiter {
         }
     }
 
-    fn deliver_member_response(&mut self, requester: ResponseSender, answer: Bytes) {
+    fn deliver_member_response(&mut self, requester: ResponseSender, response: Bytes) {
         if let ResponseSender::Member(requester) = requester {
-            let _ = requester.send(answer);
+            let _ = requester.send(response);
         }
     }
 
@@ -206,8 +206,8 @@ impl ArbiterDriver for LocalArbiter {
         preload::preload(&self.shared, slots);
     }
 
-    fn record_metric(&mut self, what: MetricEvent) {
-        match what {
+    fn record_metric(&mut self, event: MetricEvent) {
+        match event {
             MetricEvent::Rejected(why) => {
                 self.increment(RuntimeCounter::Refused, 1);
                 if let Some(suppressed) = self.rejections.check(Instant::now()) {

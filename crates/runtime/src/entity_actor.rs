@@ -1,4 +1,4 @@
-//! The actor of an entity. It passes mail to the entity's keeper, and carries out the results.
+//! The actor of an entity. It passes messages to the entity's supervisor, and executes the outputs.
 
 use crate::backlog::BacklogGuard;
 use crate::limits::{ENTITY_IDLE_TIMEOUT, VACANT_IDLE_TIMEOUT};
@@ -16,7 +16,7 @@ use stentor_engine::{
 use stentor_entities::AnyEntity;
 use stentor_store::WriteCork;
 
-/// Mail for an entity. An event counts as work of the arbiter until it is handled.
+/// A message for an entity's mailbox. An event counts towards the arbiter's backlog until it is handled.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct EntityEnvelope(SupervisorMessage, BacklogGuard, Option<WriteCork>);
@@ -31,7 +31,7 @@ impl EntityEnvelope {
         Self(message, backlog_guard, None)
     }
 
-    /// The cork stays until the entity has handled the offer.
+    /// Wraps a commit offer. The cork is held until the entity has handled the offer.
     pub(crate) fn offer(offer: Arc<CommitOffer>, cork: WriteCork) -> Self {
         Self(SupervisorMessage::Offer(offer), BacklogGuard::default(), Some(cork))
     }
@@ -72,9 +72,9 @@ impl EntityActor {
         });
     }
 
-    fn report(&self, trouble: EntityFailure) {
+    fn report(&self, failure: EntityFailure) {
         let entity = self.supervisor.key().jid();
-        match trouble {
+        match failure {
             EntityFailure::Panicked(panics) => tracing::error!(%entity, panics, "an entity panicked"),
             EntityFailure::CommitRejected(error) => {
                 tracing::error!(%entity, %error, "a commit was refused");

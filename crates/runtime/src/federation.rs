@@ -1,5 +1,5 @@
-//! The interface to other servers. Orders of remote domains go to the part that makes connections, and stanzas from
-//! other servers come in.
+//! The interface to other servers. Commands of remote domains go to the dialer, and stanzas from other servers are
+//! dispatched to their recipients.
 
 use crate::requester::ResponseSender;
 use crate::router::RouterMessage;
@@ -16,11 +16,11 @@ use tokio::sync::oneshot;
 
 /// Makes connections to other servers. Its methods are called on arbiters, so they must not block.
 pub trait PeerDialer: Send + Sync {
-    /// Carries out an order. News goes back to `handle`.
+    /// Executes a command. Events of the connection are reported to `handle`.
     fn execute(&self, handle: RemoteDomainHandle, command: PeerCommand);
 }
 
-/// The entity that gave an order. It gets news of its connections as long as it runs and its slot stays here.
+/// The entity that issued a command. It gets the events of its connections as long as it runs and its slot stays here.
 #[derive(Clone)]
 pub struct RemoteDomainHandle {
     shared: Arc<RuntimeShared>,
@@ -34,22 +34,22 @@ impl RemoteDomainHandle {
         self.key.jid()
     }
 
-    /// Sends news to the entity.
-    pub fn notify(&self, news: PeerEvent) {
-        let event = EntityEvent::Peer(news);
+    /// Sends a connection event to the entity.
+    pub fn notify(&self, peer_event: PeerEvent) {
+        let event = EntityEvent::Peer(peer_event);
         self.shared
             .post(self.shared.arbiter_of(&self.key), RouterMessage::Own(self.key.clone(), self.epoch, event));
     }
 }
 
 impl RuntimeShared {
-    /// Sets the part that makes connections. Only the first call counts.
+    /// Sets the dialer. Only the first call counts.
     pub fn set_dialer(&self, dialer: Arc<dyn PeerDialer>) {
         let _ = self.dialer.set(dialer);
     }
 
-    /// Passes an order of a remote domain on. While the server starts, accounts with waiting messages can be faster than
-    /// the part that makes connections. Then the domain tries again after a pause.
+    /// Passes a command of a remote domain to the dialer. While the server starts, accounts with pending messages can
+    /// send before the dialer is set. Then the domain retries after a pause.
     pub(crate) fn send_peer_command(self: &Arc<Self>, owner: &EntityKey, epoch: Epoch, command: PeerCommand) {
         let handle = RemoteDomainHandle { shared: Arc::clone(self), key: owner.clone(), epoch };
         match (self.dialer.get(), command) {
@@ -71,8 +71,8 @@ impl RuntimeHandle {
         inbound_queue.push(&self.shared.hosts(), stanza);
     }
 
-    /// Sends a stanza of such a stream to its recipient, behind earlier ones. The future, if there is one, returns the
-    /// stanza's number and the answer for [`InboundQueue::on_reply`].
+    /// Sends a stanza from another server or a component to its recipient, after earlier ones. The future, if there is
+    /// one, returns the stanza's number and the reply for [`InboundQueue::on_reply`].
     pub fn dispatch(
         &self,
         dispatch: InboundDispatch,
@@ -85,11 +85,11 @@ impl RuntimeHandle {
             InboundDispatch::Deliver(key, delivery) => (key, delivery),
         };
         let number = delivery.number;
-        let (answer, answered) = oneshot::channel();
-        if let Some(ask) = self.shared.requests.register(ResponseSender::Entity(answer)) {
-            self.shared.dispatch(key, EntityEvent::Command(ask, EntityCommand::Deliver(delivery)));
+        let (sender, receiver) = oneshot::channel();
+        if let Some(request_id) = self.shared.requests.register(ResponseSender::Entity(sender)) {
+            self.shared.dispatch(key, EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
         }
-        Some(async move { (number, answered.await.ok()) })
+        Some(async move { (number, receiver.await.ok()) })
     }
 
     /// True if an entity is responsible for the address in `to`.
@@ -98,7 +98,7 @@ impl RuntimeHandle {
         stanza.to().is_some_and(|to| hosts.resolve(to) != RouteTarget::Unroutable)
     }
 
-    /// Sends a stanza of this server itself to another server: the answer to a malformed one.
+    /// Sends a stanza of this server itself to another server: the error for a malformed one.
     pub fn send_remote(&self, stanza: Stanza) {
         if let Some(key) = stanza.to().and_then(|to| self.shared.hosts().entity_of(to)) {
             self.shared.dispatch(key, EntityEvent::Relay(stanza));

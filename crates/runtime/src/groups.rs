@@ -14,7 +14,7 @@ impl RuntimeHandle {
     /// An account as a member of a group. `Ok(None)` if it does not exist.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn group_member(&self, account: &BareJid) -> Result<Option<NewGroupMember>, &'static str> {
         let query_result = self.read(EntityKey::User(account.clone()), account_query()).await;
         if !matches!(query_result[..], [QueryResult::Record(_), QueryResult::Record(_)]) {
@@ -25,9 +25,10 @@ impl RuntimeHandle {
         Ok(account.local().zip(account_created_at(&query_result)).map(member))
     }
 
-    /// Adds an account to a group of its host, as an invitation names it. Returns false if that was refused, or has failed.
+    /// Adds an account to a group of its host, as an invitation names it. Returns false if that was rejected or failed.
     pub async fn join_group(&self, account: &BareJid, group: &str) -> bool {
-        let (id, created) = group.split_once('/').map_or((group, None), |(id, it)| (id, it.parse().ok()));
+        let (id, created) =
+            group.split_once('/').map_or((group, None), |(id, created)| (id, created.parse().ok()));
         for _ in 0..ATTEMPTS_MAX {
             let Ok(Some(person)) = self.group_member(account).await else { continue };
             let change = GroupChange {

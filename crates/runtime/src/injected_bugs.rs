@@ -1,4 +1,4 @@
-//! Switches a planted bug on in a real process, to prove that the chaos tool finds it (`scripts/test.d/planted`).
+//! Enables an injected bug in a real process, to prove that the chaos tool finds it (`scripts/test.d/planted`).
 //!
 //! The variable `STENTOR_PLANTED` names the bug. Only a program that was compiled for the tests reads it: that needs
 //! the feature `planted` and debug assertions, and a release has neither.
@@ -12,7 +12,7 @@ use stentor_xmpp::{Jid, StanzaKind, ns};
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
 const LOG_TARGET: &str = "stentor_runtime::planted";
 
-/// The script says why two of the simulator's bugs are missing.
+/// The bugs by name. `scripts/test.d/planted` says why two of the simulator's bugs are missing.
 const BUGS: [(&str, InjectedBugs); 6] = [
     ("ACKNOWLEDGE_BEFORE_COMMIT", InjectedBugs::ACKNOWLEDGE_BEFORE_COMMIT),
     ("SKIP_THE_DEDUPE", InjectedBugs::SKIP_THE_DEDUPE),
@@ -22,16 +22,17 @@ const BUGS: [(&str, InjectedBugs); 6] = [
     ("FORWARD_WITHOUT_PREDECESSOR", InjectedBugs::FORWARD_WITHOUT_PREDECESSOR),
 ];
 
-/// A word of the variable that is no bug. It makes links as small as the simulator's, so that little traffic fills them.
+/// A word in the variable that is not a bug. It makes links as small as the simulator's, so little traffic fills them.
 const SMALL_LINKS: &str = "SMALL_LINKS";
 const SMALL_LINK_EVENTS_MAX: usize = 24;
 
-/// The words of the variable, which commas separate.
+/// The comma-separated words in `STENTOR_PLANTED`.
 static WORDS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let has_bugs = BUGS.iter().all(|(_, bug)| bug.is_enabled(*bug));
-    let Some(words) = has_bugs.then(|| std::env::var("STENTOR_PLANTED").ok()).flatten() else {
+    if !has_bugs {
         return Vec::new();
-    };
+    }
+    let Ok(words) = std::env::var("STENTOR_PLANTED") else { return Vec::new() };
     tracing::warn!(target: LOG_TARGET, words, "STENTOR_PLANTED is set; this server may lose messages on purpose");
     words.split(',').map(str::to_owned).collect()
 });
@@ -66,7 +67,7 @@ pub(crate) fn corrupt_event(mut event: EntityEvent) -> Option<EntityEvent> {
             let is_chosen = |id: &str| id.ends_with('0');
             for chat in stanzas
                 .iter_mut()
-                .filter(|it| it.kind() == StanzaKind::Message && it.id().is_some_and(is_chosen))
+                .filter(|stanza| stanza.kind() == StanzaKind::Message && stanza.id().is_some_and(is_chosen))
             {
                 chat.set_to(chat.to().and_then(|to| Jid::parse(&format!("nobody@{}", to.domain())).ok()));
             }
@@ -84,27 +85,31 @@ pub(crate) fn corrupt_writes(set: &mut WriteSet) {
     }
 }
 
-/// The order that the bug of repeated messages adds to this one.
+/// The extra command that the bug of duplicated messages adds to this one.
 pub(crate) fn extra_command(command: &PeerCommand) -> Option<PeerCommand> {
     let PeerCommand::Send(link, stanza) = command else { return None };
     let is_chosen = is_enabled("SEND_TWICE_TO_SERVERS") && stanza.id().is_some_and(|id| id.ends_with('0'));
     is_chosen.then(|| PeerCommand::Send(*link, stanza.clone()))
 }
 
-/// Passes a message for a session to `send`. With its bug, a notification that has waited changes places with the next
-/// stanza.
+/// Passes a message for a session to `send`. With the bug `SWAP_WAITING_NOTIFICATIONS`, a delayed notification is
+/// swapped with the next stanza.
 pub(crate) fn send_to_session(serial: u64, message: ToSession, send: impl Fn(u64, ToSession)) {
     thread_local!(static HELD: Cell<Option<(u64, ToSession)>> = const { Cell::new(None) });
     let (true, ToSession::Outbound { stanza, .. }) = (is_enabled("SWAP_WAITING_NOTIFICATIONS"), &message)
     else {
-        return send(serial, message);
+        send(serial, message);
+        return;
     };
     let text = String::from_utf8_lossy(stanza);
     let has_waited = text.contains("#event") && text.contains("<delay");
     match HELD.take() {
         None if has_waited => HELD.set(Some((serial, message))),
         held => {
-            [(serial, message)].into_iter().chain(held).for_each(|(serial, message)| send(serial, message))
+            send(serial, message);
+            if let Some((serial, message)) = held {
+                send(serial, message);
+            }
         }
     }
 }

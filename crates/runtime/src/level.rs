@@ -7,22 +7,22 @@ use stentor_engine::FormatLevel;
 use stentor_store::{FormatLevelError, StoreError, StoreFormat};
 use tokio::sync::{Mutex, Notify, oneshot};
 
-/// What changes of the level need. The level itself is among the settings of the entities.
+/// Synchronizes changes of the format level. The level itself is among the settings of the entities.
 #[derive(Default)]
 pub(crate) struct LevelSync {
-    /// Wakes those that wait for a level.
+    /// Wakes the tasks that wait for a level.
     raised: Notify,
     /// Held by the thread that waits for the store, so that there is only one.
     lock: Arc<Mutex<()>>,
 }
 
 impl RuntimeHandle {
-    /// The format level in force. It only rises.
+    /// The active format level. It only rises.
     pub fn level(&self) -> FormatLevel {
         self.hosts().level
     }
 
-    /// Resolves once this level is in force.
+    /// Resolves once this level is active.
     pub async fn wait_for_level(&self, level: FormatLevel) {
         loop {
             let raised = self.shared.settings.level_sync.raised.notified();
@@ -33,7 +33,7 @@ impl RuntimeHandle {
         }
     }
 
-    /// Puts the store's level in force, which another member may have raised.
+    /// Activates the store's level, which another member may have raised.
     ///
     /// # Errors
     /// The store failed.
@@ -41,7 +41,7 @@ impl RuntimeHandle {
         self.load_level(|format| format.level()).await
     }
 
-    /// Gives the store the newest level, and puts that in force here.
+    /// Raises the store to the newest level, and activates that level here.
     ///
     /// # Errors
     /// See [`FormatLevelError`].
@@ -49,8 +49,8 @@ impl RuntimeHandle {
         self.load_level(|format| format.set_level(FormatLevel::NEWEST).map(|()| FormatLevel::NEWEST)).await
     }
 
-    /// Puts the level in force that `stored` returns, also if the caller has given up by then. `stored` blocks, so it gets
-    /// a thread, for which the end of the process does not wait.
+    /// Activates the level that `stored` returns, even if the caller has given up by then. `stored` blocks, so it runs
+    /// on its own thread, for which the process does not wait when it exits.
     async fn load_level<E: From<StoreError> + Send + 'static>(
         &self,
         stored: fn(&dyn StoreFormat) -> Result<FormatLevel, E>,
@@ -63,13 +63,14 @@ impl RuntimeHandle {
         let (done, result) = oneshot::channel();
         let run = move || {
             let level = stored(&*this.store().format()).map(|level| this.apply_level(level));
-            drop((lock, done.send(level)));
+            let _ = done.send(level);
+            drop(lock);
         };
         thread::Builder::new().name("stentor-level".to_owned()).spawn(run).map_err(StoreError::from)?;
         result.await.map_err(|_| StoreError::Engine("its thread panicked".to_owned()))?
     }
 
-    /// Every later event is handled with this level. Returns the level in force.
+    /// Activates a level, so that every later event is handled with it. Returns the active level.
     fn apply_level(&self, level: FormatLevel) -> FormatLevel {
         // The store can only have a later level once this process is no longer a member.
         let level = level.min(FormatLevel::NEWEST);

@@ -1,9 +1,9 @@
-//! Runs entities and sessions with actix: the registry, entity actors, timers, store threads, and the orderly end.
+//! Runs entities and sessions with actix: the registry, entity actors, timers, store threads, and graceful shutdown.
 //!
-//! There is one [`Runtime`] in each process, with some arbiters (threads). Each arbiter has a [`ArbiterRouter`](router) with
-//! its registry, which finds the actor for a key. Nothing else stores the address of an actor.
+//! There is one [`Runtime`] in each process, with some arbiters (threads). Each arbiter has an
+//! [`ArbiterRouter`](router) with its registry, which finds the actor for a key. Nothing else stores actor addresses.
 //! [`stentor_engine::Shell`] decides what happens to an entity, and [`stentor_cluster::arbiter`] decides where events
-//! go. This crate carries out both.
+//! go. This crate executes the decisions of both.
 //!
 //! The mailboxes of actix have no limit, so there is a [`stentor_engine::MailboxGate`] in front of each. Only [`local`]
 //! decides what happens to refused events. A panic in an entity ends that entity, and not its arbiter.

@@ -6,36 +6,36 @@ use std::time::Duration;
 pub const ENTITY_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an entity without an account stays loaded. The time is enough for the next request of the same client.
 pub const VACANT_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many of these an arbiter keeps at the same time. Beyond that, each ends as soon as it has answered, and the
-/// next event loads it again. So more exist only while they answer, and the windows of sessions and links limit their
-/// number.
+/// How many entities without an account an arbiter keeps at the same time. Beyond that, each stops as soon as it has
+/// responded, and the next event loads it again. So more exist only while they respond, and the windows of sessions and
+/// links limit their number.
 pub const VACANT_MAX: usize = 1_024;
 /// The work that an arbiter may have before its sessions wait. A stanza, an event and a write each count as one. It is
-/// enough for several full batches of the store, and is done long before a sender repeats a message.
+/// enough for several full batches of the store, and is done long before a sender retries a message.
 pub const BACKLOG_MAX: usize = 4_096;
-/// The bytes of stanzas or writes that count as one more.
+/// The bytes of stanzas or writes that count as one more unit of the backlog.
 pub const BACKLOG_BYTES_PER_UNIT: usize = 4 * 1024;
 /// The most that one event or write set counts, so that one account cannot stop all others.
 pub const BACKLOG_ITEM_WEIGHT_MAX: usize = 128;
 /// Messages of an arbiter to other members, after which it checks whether they keep up.
 pub const LINK_CHECK_INTERVAL: usize = 256;
-/// The pause before a login asks the store again, if that had no room for its question.
+/// The pause before a login queries the store again, if the store's queue was full.
 pub const STORE_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How long another member may take to answer a question to the member itself. It only has to read its memory.
+/// How long another member may take to respond to a request to the member itself. It only has to read its memory.
 pub const MEMBER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Questions to the member itself that it answers at the same time. Further ones get an empty answer.
+/// Requests to the member itself that it handles at the same time. Further ones get an empty response.
 pub const MEMBER_REQUESTS_MAX: usize = 16;
 /// How long a client's request may take at another member, which is longer than a BOSH client waits.
 pub const RELAY_TIMEOUT: Duration = Duration::from_secs(70);
-/// Owners whose names are read from the store in one go, when all of a list are loaded.
+/// Owners whose names are read from the store in one page, when all of a list are loaded.
 pub const OWNERS_PAGE_SIZE: usize = 1_024;
 /// Users of gained slots that are loaded at the same time, for each arbiter. One statement reads them all.
 pub const CONCURRENT_PRELOADS_MAX: usize = 64;
-/// The pause before users that could not be loaded are tried again. The next limit is the number of attempts.
+/// The pause before users that could not be preloaded are tried again.
 pub const PRELOAD_RETRY_DELAY: Duration = Duration::from_secs(5);
-/// See [`PRELOAD_RETRY_DELAY`].
+/// The number of attempts to preload a user, with [`PRELOAD_RETRY_DELAY`] between them.
 pub const PRELOAD_ATTEMPTS_MAX: u32 = 5;
-/// How long a command to an entity waits for its answer.
+/// How long a command to an entity waits for its reply.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// The shortest time between two log messages about an event that can happen many times a second, such as a
 /// connection that cannot be accepted.

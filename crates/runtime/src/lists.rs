@@ -7,7 +7,7 @@ use stentor_xmpp::BareJid;
 use tokio::task::spawn_blocking;
 
 impl RuntimeShared {
-    /// See [`stentor_store::StoreReader::index_entries`].
+    /// Reads a page of a list of owners with [`stentor_store::StoreReader::index_entries`], on a blocking thread.
     pub(crate) async fn index_page(
         &self,
         list: OwnerList,
@@ -49,7 +49,7 @@ impl RuntimeHandle {
     ) -> Result<Vec<RowOwner>, StoreError> {
         let list = domain.map_or(OwnerList::Accounts, |domain| OwnerList::AccountsOf(domain.into()));
         let after = after.map(|jid| list.position(RowOwner::from(&EntityKey::User(jid))));
-        Ok(self.shared.index_page(list, after, limit).await?.into_iter().map(|mark| mark.owner).collect())
+        Ok(self.shared.index_page(list, after, limit).await?.into_iter().map(|entry| entry.owner).collect())
     }
 
     /// True if a reader could confuse the name with that of an account of the same host (UTS 39).
@@ -70,8 +70,8 @@ mod tests {
 
     #[test]
     fn store_marks_the_collections_of_entities() {
-        let marked = [PreloadReason::Online, PreloadReason::Occupants, PreloadReason::Resting]
+        let indexed = [PreloadReason::Online, PreloadReason::Occupants, PreloadReason::Resting]
             .map(PreloadReason::collection);
-        assert_eq!(marked, [ONLINE, OCCUPANTS, SUSPENDED].map(Some));
+        assert_eq!(indexed, [ONLINE, OCCUPANTS, SUSPENDED].map(Some));
     }
 }

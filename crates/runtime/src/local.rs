@@ -34,7 +34,7 @@ use stentor_store::{QueryRequest, WriteCork};
 pub enum SessionMessage {
     /// From the user.
     User(ToSession),
-    /// A timer of the session has gone off.
+    /// A timer of the session has fired.
     Timer(u64),
     /// The member that owns the session's user cannot be reached. The client should reconnect to another member.
     Lost,
@@ -59,7 +59,7 @@ pub(crate) struct LocalArbiter {
     pub timers: TimerWheel,
     pub outgoing: Vec<Vec<RouterMessage>>,
     pub outgoing_members: HashMap<MemberId, Vec<ToMember>>,
-    /// Write sets and questions for which the store had no room, in order.
+    /// Write sets and queries for which the store had no room, in order.
     waiting_sets: VecDeque<WriteSet>,
     waiting_queries: VecDeque<QueryRequest>,
     removals: PendingRemovals,
@@ -103,7 +103,7 @@ pub(crate) fn install(arbiter: u16, shared: Arc<RuntimeShared>) {
         limits_reached: LogThrottle::default(),
         vacant: Rc::new(()),
     };
-    LOCAL.with_borrow_mut(|place| *place = Some(local));
+    LOCAL.with_borrow_mut(|current| *current = Some(local));
 }
 
 /// Runs `f` on this arbiter's state. `None` if the thread is no arbiter.
@@ -159,7 +159,7 @@ pub fn new_session(session: Recipient<SessionMessage>, user: Option<&EntityKey>)
     })
 }
 
-/// Records the session's user, who lives on this arbiter. If the user's slot moves to another member, the session
+/// Records the session's user, which runs on this arbiter. If the user's slot moves to another member, the session
 /// attaches there.
 pub fn set_session_user(session: SessionKey, user: &EntityKey) {
     with(|local| {
@@ -179,7 +179,7 @@ pub fn remove_session(key: SessionKey) {
     });
 }
 
-/// The session has attached again, as it was told to.
+/// Records that the session has reattached, as it was requested to.
 pub fn on_reattached(key: SessionKey) {
     with(|local| local.decide().on_session_attached(key.serial));
 }
@@ -233,7 +233,7 @@ impl LocalArbiter {
         }
     }
 
-    /// Tells every session that the process ends.
+    /// Notifies every session that the process shuts down.
     pub(crate) fn end_sessions(&self) {
         for (recipient, user) in self.sessions.values() {
             let owner = user.and_then(|slot| self.state.table().owner(slot).member);
@@ -265,23 +265,29 @@ impl LocalArbiter {
         self.removals.record(&set);
         backlog::record_write_started(&set);
         if !self.waiting_sets.is_empty() {
-            return self.waiting_sets.push_back(set);
+            self.waiting_sets.push_back(set);
+            return;
         }
         let store = &self.shared.store;
         let number = self.state.number();
         let written = match offer {
             None => store.write(number, set),
-            Some(offer) => store.write_with_offer(number, set).map(|cork| {
-                if let Some(parcels) =
-                    self.outgoing.get_mut(usize::from(self.shared.arbiter_of(&offer.recipient)))
-                {
-                    parcels.extend(
-                        cork.map(|cork| RouterMessage::Offer(self.state.table().version(), offer, cork)),
-                    );
+            Some(offer) => match store.write_with_offer(number, set) {
+                Ok(cork) => {
+                    let arbiter = usize::from(self.shared.arbiter_of(&offer.recipient));
+                    if let Some(queue) = self.outgoing.get_mut(arbiter)
+                        && let Some(cork) = cork
+                    {
+                        queue.push(RouterMessage::Offer(self.state.table().version(), offer, cork));
+                    }
+                    Ok(())
                 }
-            }),
+                Err(rejected) => Err(rejected),
+            },
         };
-        self.waiting_sets.extend(written.err().map(|(_, set)| set));
+        if let Err((_, set)) = written {
+            self.waiting_sets.push_back(set);
+        }
     }
 
     /// Passes an offer to its recipient, if that is loaded.
@@ -293,7 +299,7 @@ impl LocalArbiter {
         }
     }
 
-    /// Puts an entity's question to the store. Without a token, the answer loads the entity.
+    /// Sends an entity's queries to the store. Without a token, the results load the entity.
     pub(crate) fn query(
         &mut self,
         owner: &EntityKey,
@@ -324,7 +330,7 @@ impl LocalArbiter {
         }
     }
 
-    /// A timer has run out.
+    /// Handles a timer that has fired.
     pub(crate) fn on_timer(&mut self, timer: TimerTarget) {
         match timer {
             TimerTarget::Arbiter(timer) => self.decide().on_timer(timer),

@@ -11,7 +11,7 @@ pub struct LogThrottle {
 }
 
 impl LogThrottle {
-    /// The event has happened again. If it may be logged, returns how many times it was not.
+    /// Records another occurrence of the event. If it may be logged, returns how many were suppressed before it.
     pub fn check(&mut self, now: Instant) -> Option<u64> {
         if self
             .last_logged
@@ -34,12 +34,12 @@ mod tests {
     fn repeated_events_are_reported_once_a_minute() {
         let begun = Instant::now();
         let mut throttle = LogThrottle::default();
-        let mut last_logged = Vec::new();
+        let mut logged = Vec::new();
         for tenths in 0..=1_250 {
             if let Some(suppressed) = throttle.check(begun + Duration::from_millis(100 * tenths)) {
-                last_logged.push((tenths, suppressed));
+                logged.push((tenths, suppressed));
             }
         }
-        assert_eq!(last_logged, [(0, 0), (600, 599), (1_200, 599)]);
+        assert_eq!(logged, [(0, 0), (600, 599), (1_200, 599)]);
     }
 }

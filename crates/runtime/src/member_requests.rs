@@ -1,5 +1,5 @@
-//! Questions to arbiters, and to other members themselves instead of their entities. The content of questions and
-//! answers between members is not read here.
+//! Requests to arbiters, and to other members themselves instead of their entities. The content of requests and
+//! responses between members is opaque here.
 
 use crate::limits::{MEMBER_REQUESTS_MAX, MEMBER_RESPONSE_TIMEOUT};
 use crate::local::{self, LocalArbiter};
@@ -17,11 +17,11 @@ use stentor_engine::{EntityKey, MemberId, RequestId, RoutingTable, Slot};
 use stentor_xmpp::BareJid;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// Answers a question of another member. The answer is empty if there is none.
+/// Handles a request from another member. The response is empty if there is none.
 type MemberRequestHandler = Box<dyn Fn(RuntimeHandle, Bytes) -> MemberResponseFuture + Send + Sync>;
 type MemberResponseFuture = Pin<Box<dyn Future<Output = Bytes> + Send>>;
 
-/// The function that answers, and the number of answers under way.
+/// The handler for requests from other members, and the permits that limit the requests in flight.
 pub(crate) struct MemberResponder {
     handler: OnceLock<MemberRequestHandler>,
     in_flight: Arc<Semaphore>,
@@ -33,7 +33,7 @@ impl MemberResponder {
     }
 }
 
-/// Asks for the users whose entities are on this arbiter: the first `limit` after `after`.
+/// Requests the users whose entities are on this arbiter: the first `limit` after `after`.
 #[derive(Message)]
 #[rtype(result = "Vec<BareJid>")]
 pub(crate) struct ListLoadedUsers {
@@ -41,10 +41,10 @@ pub(crate) struct ListLoadedUsers {
     limit: usize,
 }
 
-/// The names of the members, each with its future answer. The answer fails if its sender is dropped.
+/// The names of the members, each with the receiver of its response. Receiving fails if the sender is dropped.
 type PendingMemberResponses = Vec<(Box<str>, oneshot::Receiver<Bytes>)>;
 
-/// A question to every other member that has slots.
+/// A request to every other member that has slots.
 #[derive(Message)]
 #[rtype(result = "PendingMemberResponses")]
 pub(crate) struct BroadcastRequest(Bytes);
@@ -78,8 +78,8 @@ impl LocalArbiter {
     fn request_all_members(&mut self, request: &Bytes) -> PendingMemberResponses {
         let table = Arc::clone(self.state.table());
         let me = self.shared.member;
-        // A member without slots has no entities, and may have no link. If it were asked, an unreachable one would
-        // spoil the whole answer.
+        // A member without slots has no entities, and may have no link. If it got the request, an unreachable one would
+        // make the whole result incomplete.
         let has_slots = |member: MemberId| table.slots_of(member).next().is_some();
         let others = table.members().iter().filter(|(member, _)| **member != me && has_slots(**member));
         let responses = others
@@ -90,12 +90,12 @@ impl LocalArbiter {
     }
 
     fn request_member(&mut self, member: MemberId, request: Bytes) -> oneshot::Receiver<Bytes> {
-        let (answer, answered) = oneshot::channel();
-        self.decide().send_member_request(member, ResponseSender::Member(answer), request);
-        answered
+        let (sender, receiver) = oneshot::channel();
+        self.decide().send_member_request(member, ResponseSender::Member(sender), request);
+        receiver
     }
 
-    /// Handles a question of another member. It always gets an answer, if only an empty one.
+    /// Handles a request from another member. It always gets a response, if only an empty one.
     pub(crate) fn respond_to_member(&mut self, member: MemberId, request_id: RequestId, request: Bytes) {
         if self.handle_relayed(member, request_id, &request) {
             return;
@@ -103,25 +103,26 @@ impl LocalArbiter {
         let shared = Arc::clone(&self.shared);
         let permit = Arc::clone(&shared.responder.in_flight).try_acquire_owned();
         let (Some(handler), Ok(permit)) = (shared.responder.handler.get(), permit) else {
-            return self.send_to_member(member, ToMember::Response(request_id, Bytes::new()));
+            self.send_to_member(member, ToMember::Response(request_id, Bytes::new()));
+            return;
         };
-        let handler = handler(RuntimeHandle { shared: Arc::clone(&shared) }, request);
-        spawn_response(member, request_id, permit, handler);
+        let response = handler(RuntimeHandle { shared: Arc::clone(&shared) }, request);
+        spawn_response(member, request_id, permit, response);
     }
 }
 
-/// Sends an answer to another member when it is ready, and then returns the permit.
+/// Sends a response to another member when it is ready, and then returns the permit.
 pub(crate) fn spawn_response(
     member: MemberId,
     request_id: RequestId,
     permit: OwnedSemaphorePermit,
-    answer: impl Future<Output = Bytes> + 'static,
+    response: impl Future<Output = Bytes> + 'static,
 ) {
     tokio::task::spawn_local(async move {
-        let answer = answer.await;
+        let response = response.await;
         drop(permit);
         local::with(|local| {
-            local.send_to_member(member, ToMember::Response(request_id, answer));
+            local.send_to_member(member, ToMember::Response(request_id, response));
             local.flush();
         });
     });
@@ -134,12 +135,12 @@ impl RuntimeShared {
         arbiter: u16,
         work: impl FnOnce(&mut LocalArbiter) -> R + Send + 'static,
     ) -> Option<R> {
-        let (answer, answered) = oneshot::channel();
-        self.spawn_on(arbiter.into(), move || drop(answer.send(local::with(work))));
-        answered.await.ok().flatten()
+        let (sender, receiver) = oneshot::channel();
+        self.spawn_on(arbiter.into(), move || drop(sender.send(local::with(work))));
+        receiver.await.ok().flatten()
     }
 
-    /// Sets the function that answers questions of other members. Until then all answers are empty.
+    /// Sets the handler for requests from other members. Until then all responses are empty.
     pub fn set_member_request_handler(
         &self,
         handler: impl Fn(RuntimeHandle, Bytes) -> MemberResponseFuture + Send + Sync + 'static,
@@ -165,7 +166,7 @@ impl RuntimeHandle {
         users
     }
 
-    /// Those of these users whose entities are loaded at this member.
+    /// Returns the given users whose entities are loaded at this member.
     pub async fn loaded_among(&self, users: &[BareJid]) -> BTreeSet<BareJid> {
         let keys: Arc<[EntityKey]> = users.iter().cloned().map(EntityKey::User).collect();
         let mut found = BTreeSet::new();
@@ -180,7 +181,7 @@ impl RuntimeHandle {
         found
     }
 
-    /// Those of these users whose slots other members own, by member.
+    /// Groups the given users by the member that owns their slots. Users of this member are left out.
     pub async fn group_by_remote_member(&self, users: &[BareJid]) -> BTreeMap<MemberId, Vec<BareJid>> {
         let mut shares = BTreeMap::<_, Vec<_>>::new();
         let Some(table) = self.table().await else { return shares };
@@ -205,37 +206,39 @@ impl RuntimeHandle {
         self.shared.on_arbiter(0, |local| Arc::clone(local.state.table())).await
     }
 
-    /// Asks each of these members a question of its own. Returns the answers in order, as [`Self::request_all_members`] does.
+    /// Sends each of these members its own request. Returns the responses in order, as [`Self::request_all_members`]
+    /// does.
     pub async fn request_each(&self, requests: Vec<(MemberId, Bytes)>) -> Vec<Option<Bytes>> {
         let count = requests.len();
-        let asked = self.shared.on_arbiter(0, |local| {
-            let asked = requests.into_iter().map(|(member, request)| local.request_member(member, request));
-            let asked: Vec<_> = asked.collect();
+        let receivers = self.shared.on_arbiter(0, |local| {
+            let receivers =
+                requests.into_iter().map(|(member, request)| local.request_member(member, request));
+            let receivers: Vec<_> = receivers.collect();
             local.flush();
-            asked
+            receivers
         });
-        let mut answers = collect_responses(asked.await.unwrap_or_default()).await;
-        answers.resize(count, None);
-        answers
+        let mut responses = collect_responses(receivers.await.unwrap_or_default()).await;
+        responses.resize(count, None);
+        responses
     }
 
-    /// Asks every other member that has slots. Returns their names and answers. The answer is `None` if it is empty
-    /// or did not arrive.
+    /// Sends a request to every other member that has slots. Returns their names and responses. A response is `None` if
+    /// it is empty or did not arrive.
     pub async fn request_all_members(&self, request: Bytes) -> Vec<(Box<str>, Option<Bytes>)> {
         let Some(router) = self.shared.routers.first() else { return Vec::new() };
-        let asked = router.0.send(BroadcastRequest(request)).await.unwrap_or_default();
-        let (names, asked): (Vec<_>, Vec<_>) = asked.into_iter().unzip();
-        names.into_iter().zip(collect_responses(asked).await).collect()
+        let receivers = router.0.send(BroadcastRequest(request)).await.unwrap_or_default();
+        let (names, receivers): (Vec<_>, Vec<_>) = receivers.into_iter().unzip();
+        names.into_iter().zip(collect_responses(receivers).await).collect()
     }
 }
 
-/// Waits for the answers of members, all within one time limit.
-async fn collect_responses(asked: Vec<oneshot::Receiver<Bytes>>) -> Vec<Option<Bytes>> {
-    let mut collect_responses = Vec::new();
+/// Waits for the responses of members, all within one timeout.
+async fn collect_responses(receivers: Vec<oneshot::Receiver<Bytes>>) -> Vec<Option<Bytes>> {
+    let mut responses = Vec::new();
     let end = tokio::time::Instant::now() + MEMBER_RESPONSE_TIMEOUT;
-    for answered in asked {
-        let answer = tokio::time::timeout_at(end, answered).await.ok().and_then(Result::ok);
-        collect_responses.push(answer.filter(|answer| !answer.is_empty()));
+    for receiver in receivers {
+        let response = tokio::time::timeout_at(end, receiver).await.ok().and_then(Result::ok);
+        responses.push(response.filter(|response| !response.is_empty()));
     }
-    collect_responses
+    responses
 }

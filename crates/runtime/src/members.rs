@@ -1,4 +1,4 @@
-//! The arbiters' connection to other members, and the news that they get about the cluster.
+//! The arbiters' connection to other members, and the notifications that they get about the cluster.
 
 use crate::router::RouterMessage;
 use crate::start::RuntimeShared;
@@ -20,7 +20,7 @@ pub trait MemberTransport: Send + Sync {
     /// Receives a report.
     fn report(&self, report: ArbiterReport);
 
-    /// True if effects may leave: this member's lease is valid on its own clock.
+    /// True if effects may be released: this member's lease is valid on its own clock.
     fn may_release(&self) -> bool;
 }
 
@@ -41,8 +41,8 @@ impl RuntimeShared {
     }
 
     /// A member was removed from the table. The table without it is installed, the messages that it had not accepted
-    /// were returned, and no message from it follows. Its unanswered questions fail once every arbiter has handled
-    /// this. By then, no question or answer can be on its way.
+    /// were returned, and no message from it follows. Pending requests to it fail once every arbiter has handled
+    /// this. By then, no request or response can be in flight.
     pub fn on_member_removed(&self, member: MemberId) {
         let barrier = ArbiterBarrier::new(self.routers.len());
         self.post_all(|| ToArbiter::MemberRemoved(member, barrier.clone()));
@@ -54,7 +54,7 @@ impl RuntimeShared {
         self.post_all(|| ToArbiter::Unreachable(member));
     }
 
-    /// Effects may leave again.
+    /// Notifies the arbiters that effects may be released again.
     pub fn on_lease_renewed(&self) {
         self.post_all(|| ToArbiter::LeaseRenewed);
     }
@@ -68,9 +68,9 @@ impl RuntimeShared {
         }
     }
 
-    fn post_all(&self, what: impl Fn() -> ToArbiter) {
+    fn post_all(&self, message: impl Fn() -> ToArbiter) {
         for arbiter in 0..self.arbiters() {
-            self.post(arbiter, RouterMessage::Arbiter(what()));
+            self.post(arbiter, RouterMessage::Arbiter(message()));
         }
     }
 }

@@ -118,12 +118,12 @@ impl ArbiterMetrics {
     }
 
     pub(crate) fn add(&self, counter: RuntimeCounter, count: u64) {
-        if let Some(place) = self.counters.get(counter as usize) {
-            place.fetch_add(count, Ordering::Relaxed);
+        if let Some(value) = self.counters.get(counter as usize) {
+            value.fetch_add(count, Ordering::Relaxed);
         }
     }
 
     pub(crate) fn get(&self, counter: RuntimeCounter) -> u64 {
-        self.counters.get(counter as usize).map_or(0, |place| place.load(Ordering::Relaxed))
+        self.counters.get(counter as usize).map_or(0, |value| value.load(Ordering::Relaxed))
     }
 }

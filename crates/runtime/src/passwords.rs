@@ -1,10 +1,10 @@
-//! The least length of a new password. Imported passwords are not new, and keep their length.
+//! The minimum length of a new password. Imported passwords are not new, and keep their length.
 
 use std::sync::atomic::Ordering;
 
 use crate::start::{RuntimeHandle, RuntimeShared};
 
-/// The characters that pages ask for, unless the operator names a length. Commands warn below it.
+/// The minimum length on web pages, unless the operator configures one. Commands warn below it.
 pub const PASSWORD_LENGTH_RECOMMENDED: usize = 10;
 
 /// Where a password is chosen.
@@ -12,7 +12,7 @@ pub const PASSWORD_LENGTH_RECOMMENDED: usize = 10;
 pub enum PasswordOrigin {
     /// On a web page.
     Page,
-    /// In a client, a command or the API. Unless the operator names a length, any will do.
+    /// In a client, a command or the API. Unless the operator configures a minimum, any length is accepted.
     Program,
 }
 
@@ -35,12 +35,12 @@ impl RuntimeShared {
 }
 
 impl RuntimeHandle {
-    /// Sets the least length for every way. 0 names none.
+    /// Sets the minimum length for all origins. 0 means that none is configured.
     pub fn set_password_length_min(&self, length: u64) {
         self.shared.password_length_min.store(length.try_into().unwrap_or(usize::MAX), Ordering::Relaxed);
     }
 
-    /// The characters that a new password needs.
+    /// The minimum number of characters of a new password.
     pub fn password_length_min(&self, origin: PasswordOrigin) -> usize {
         self.shared.password_length_min(origin)
     }

@@ -1,4 +1,4 @@
-//! Loads the entities of gained slots that no event would load. These are senders with messages under way, which
+//! Loads the entities of gained slots that no event would load. These are senders with messages in flight, which
 //! continue without waiting for the user, and users whose contacts may not know that they are offline.
 
 use crate::limits::{CONCURRENT_PRELOADS_MAX, OWNERS_PAGE_SIZE, PRELOAD_ATTEMPTS_MAX, PRELOAD_RETRY_DELAY};
@@ -22,17 +22,23 @@ pub(crate) struct PreloadQueue {
 impl PreloadQueue {
     /// Adds slots. Returns whether the caller must start the task.
     fn add(&self, slots: impl IntoIterator<Item = Slot>) -> bool {
-        let mut waking = self.slots.lock();
-        waking.0.extend(slots);
-        !waking.0.is_empty() && !std::mem::replace(&mut waking.1, true)
+        let mut state = self.slots.lock();
+        let (queued, is_running) = &mut *state;
+        queued.extend(slots);
+        if queued.is_empty() || *is_running {
+            return false;
+        }
+        *is_running = true;
+        true
     }
 
     /// Takes all slots. `None` if there are none, and the task ends.
     fn take_slots(&self) -> Option<Vec<Slot>> {
-        let mut waking = self.slots.lock();
-        let slots: Vec<Slot> = std::mem::take(&mut waking.0).into_iter().collect();
-        waking.1 = !slots.is_empty();
-        waking.1.then_some(slots)
+        let mut state = self.slots.lock();
+        let (queued, is_running) = &mut *state;
+        let slots: Vec<Slot> = std::mem::take(queued).into_iter().collect();
+        *is_running = !slots.is_empty();
+        if *is_running { Some(slots) } else { None }
     }
 }
 
@@ -52,9 +58,9 @@ pub(crate) fn preload(shared: &Arc<RuntimeShared>, slots: impl IntoIterator<Item
 }
 
 async fn preload_slots(shared: &Arc<RuntimeShared>, slots: Arc<[Slot]>) {
-    let mut asleep = Vec::new();
+    let mut failed = Vec::new();
     // A single server has streams that wait to be resumed there. A cluster has accounts of guests that another member
-    // has left behind. They are removed when they are loaded. Both have owners with timers or owed pushes.
+    // has left behind. They are removed when they are loaded. Both have owners with timers or pending pushes.
     // Rooms are loaded to ask their occupants whether they are still there.
     for preload_reason in
         [PreloadReason::Resting, PreloadReason::Online, PreloadReason::Occupants, PreloadReason::Sending]
@@ -63,25 +69,25 @@ async fn preload_slots(shared: &Arc<RuntimeShared>, slots: Arc<[Slot]>) {
         let mut after = None;
         while let Some(mut page) = page_with_retries(shared, &list, after).await {
             let entities =
-                page.iter().filter_map(|mark| EntityKey::from_parts(mark.owner.kind, &mark.owner.address));
-            asleep.extend(preload_batch(shared, entities.collect()).await);
+                page.iter().filter_map(|entry| EntityKey::from_parts(entry.owner.kind, &entry.owner.address));
+            failed.extend(preload_batch(shared, entities.collect()).await);
             if page.len() < OWNERS_PAGE_SIZE {
                 break;
             }
             after = page.pop();
         }
     }
-    // Tries those again that could not be loaded. After the last attempt, the next event for an entity loads it.
+    // Retries the entities that could not be loaded. After the last attempt, the next event for an entity loads it.
     for _ in 0..PRELOAD_ATTEMPTS_MAX {
-        if asleep.is_empty() {
+        if failed.is_empty() {
             return;
         }
         tokio::time::sleep(PRELOAD_RETRY_DELAY).await;
-        asleep = preload_batch(shared, asleep).await;
+        failed = preload_batch(shared, failed).await;
     }
-    if !asleep.is_empty() {
+    if !failed.is_empty() {
         tracing::warn!(
-            users = asleep.len(),
+            users = failed.len(),
             "could not load some accounts of newly owned slots; their next stanza loads them"
         );
     }
@@ -105,15 +111,15 @@ async fn page_with_retries(
 
 /// Loads these entities. Returns those that could not be loaded.
 async fn preload_batch(shared: &Arc<RuntimeShared>, users: Vec<EntityKey>) -> Vec<EntityKey> {
-    let mut waking = JoinSet::new();
+    let mut tasks = JoinSet::new();
     let mut failed = Vec::new();
     for user in users {
-        if waking.len() >= CONCURRENT_PRELOADS_MAX * usize::from(shared.arbiters()) {
-            failed.extend(waking.join_next().await.and_then(|joined| joined.ok().flatten()));
+        if tasks.len() >= CONCURRENT_PRELOADS_MAX * usize::from(shared.arbiters()) {
+            failed.extend(tasks.join_next().await.and_then(|joined| joined.ok().flatten()));
         }
-        waking.spawn_local(preload_entity(Arc::clone(shared), user));
+        tasks.spawn_local(preload_entity(Arc::clone(shared), user));
     }
-    while let Some(joined) = waking.join_next().await {
+    while let Some(joined) = tasks.join_next().await {
         failed.extend(joined.ok().flatten());
     }
     failed

@@ -14,7 +14,7 @@ pub type RemovalHandler = Box<dyn Fn(&BareJid) + Send + Sync>;
 /// The receiver of removed accounts, once there is one.
 pub(crate) type RemovalHandlerCell = OnceLock<RemovalHandler>;
 
-/// The removed accounts in the write sets of an arbiter, until the store has answered. Each has the owner, the epoch
+/// The removed accounts in the write sets of an arbiter, until the store has responded. Each has the owner, the epoch
 /// and the ticket of its write set.
 #[derive(Default)]
 pub(crate) struct PendingRemovals(Vec<(BareJid, EntityKey, Epoch, u64)>);
@@ -27,7 +27,7 @@ impl PendingRemovals {
         );
     }
 
-    /// Reports the accounts of a write set, if the store has taken it.
+    /// Reports the accounts of a write set, if the store has committed it.
     pub(crate) fn on_committed(&mut self, commit_result: &CommitResult, cell: &RemovalHandlerCell) {
         let done = self.0.extract_if(.., |(_, owner, epoch, ticket)| {
             (&*owner, *epoch, *ticket) == (&commit_result.owner, commit_result.epoch, commit_result.ticket)
@@ -49,18 +49,18 @@ impl RuntimeShared {
 }
 
 impl RuntimeHandle {
-    /// Reads an account's standing from the store. It loads no entity. `None` if the store has failed.
+    /// Reads from the store whether an account's grants are valid. It loads no entity. `None` if the store has failed.
     pub async fn permits(&self, account: &BareJid) -> Option<GrantValidity> {
         let rows = self.read(EntityKey::User(account.clone()), GrantValidity::queries()).await;
         GrantValidity::read(&rows, self.hosts().is_closed(account.domain()))
     }
 
-    /// See [`UploadCleanup::removed_until`].
+    /// Queries the store, and returns the result of [`UploadCleanup::removed_until`] for this account.
     pub async fn removed_until(&self, account: BareJid) -> Option<u64> {
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for (owner, queries) in UploadCleanup::removal_queries(&account)? {
-            answers.extend(self.read(owner, queries).await);
+            results.extend(self.read(owner, queries).await);
         }
-        UploadCleanup::removed_until(&answers)
+        UploadCleanup::removed_until(&results)
     }
 }

@@ -1,5 +1,5 @@
-//! Requests of clients that arrive at one member, but can only be answered by another. These are BOSH requests,
-//! because a BOSH session stays at the member where it began. They are sent as questions between members, and may
+//! Client requests that arrive at one member, but can only be handled by another. These are BOSH requests,
+//! because a BOSH session stays at the member where it began. They are sent as requests between members, and may
 //! take as long as the client waits.
 
 use crate::limits::RELAY_TIMEOUT;
@@ -17,13 +17,13 @@ use stentor_cluster::arbiter::{ArbiterDriver, ToMember};
 use stentor_engine::{MemberId, RequestId};
 use tokio::sync::{Semaphore, oneshot};
 
-/// The first byte of such a question. All others are JSON, which has no NUL.
+/// The first byte of a relayed request. All other requests between members are JSON, which has no NUL.
 const RELAY_PREFIX: u8 = 0;
 
-/// Answers a request that another member has sent on.
+/// Handles a request that another member has relayed.
 pub type RelayHandler = Box<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
 
-/// The function that answers, and the number of requests under way, in both directions.
+/// The handler for relayed requests, and the permits that limit the requests in flight, in both directions.
 pub(crate) struct RequestRelay {
     handler: OnceLock<RelayHandler>,
     in_flight: Arc<Semaphore>,
@@ -35,12 +35,12 @@ impl RequestRelay {
     }
 }
 
-/// Why there is no answer to a request.
+/// Why there is no response to a relayed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelayError {
     /// The member was removed.
     MemberRemoved,
-    /// Too many requests are under way. It may be sent again.
+    /// Too many requests are in flight. The request may be retried.
     Busy,
 }
 
@@ -62,14 +62,14 @@ impl LocalArbiter {
         if !self.state.table().members().contains_key(&member) {
             return None;
         }
-        let (answer, answered) = oneshot::channel();
-        self.decide().send_member_request(member, ResponseSender::Member(answer), payload);
+        let (sender, receiver) = oneshot::channel();
+        self.decide().send_member_request(member, ResponseSender::Member(sender), payload);
         self.flush();
-        Some(answered)
+        Some(receiver)
     }
 
-    /// Answers a question if it is such a request. Returns false for other questions. If too many are under way, the
-    /// answer is empty.
+    /// Handles a relayed request. Returns false for other requests between members. If too many are in flight, the
+    /// response is empty.
     pub(crate) fn handle_relayed(
         &mut self,
         member: MemberId,
@@ -91,12 +91,12 @@ impl LocalArbiter {
 }
 
 impl RuntimeShared {
-    /// Sets the function that answers requests from other members. Until then there are no answers. At most
-    /// `in_flight_max` requests are under way, in both directions together.
+    /// Sets the handler for requests that other members relay. Until then there are no responses. At most
+    /// `in_flight_max` requests are in flight, in both directions together.
     pub fn set_relay_handler(&self, handler: RelayHandler, in_flight_max: usize) {
         // Only the first call counts.
         if self.relay.handler.set(handler).is_ok() {
-            // Each waits as a question, and must not take the place of another.
+            // Each counts as a pending request, and must not crowd out the others.
             self.requests.raise_limit(in_flight_max);
             self.relay.in_flight.add_permits(in_flight_max);
         }
@@ -109,19 +109,19 @@ impl RuntimeHandle {
         self.shared.member
     }
 
-    /// Sends a request to the member that can answer it.
+    /// Relays a request to the member that can handle it.
     ///
     /// # Errors
-    /// There is no answer.
+    /// There is no response.
     pub async fn relay(&self, member: MemberId, request: &[u8]) -> Result<Bytes, RelayError> {
         let _permit = self.shared.relay.in_flight.try_acquire().map_err(|_| RelayError::Busy)?;
         let router = self.shared.routers.first().ok_or(RelayError::MemberRemoved)?;
         let payload = [&[RELAY_PREFIX], request].concat().into();
-        let asked = router.0.send(RelayRequest(member, payload)).await;
-        let answered = asked.ok().flatten().ok_or(RelayError::MemberRemoved)?;
-        match tokio::time::timeout(RELAY_TIMEOUT, answered).await {
-            Ok(Ok(answer)) if answer.is_empty() => Err(RelayError::Busy),
-            Ok(Ok(answer)) => Ok(answer),
+        let sent = router.0.send(RelayRequest(member, payload)).await;
+        let receiver = sent.ok().flatten().ok_or(RelayError::MemberRemoved)?;
+        match tokio::time::timeout(RELAY_TIMEOUT, receiver).await {
+            Ok(Ok(response)) if response.is_empty() => Err(RelayError::Busy),
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(_)) => Err(RelayError::MemberRemoved),
             Err(_) => Err(RelayError::Busy),
         }

@@ -1,15 +1,15 @@
-//! The parts of this process that wait for the answer to a question.
+//! The parts of this process that wait for the response to a request.
 
 use bytes::Bytes;
 use stentor_cluster::arbiter;
 use stentor_engine::CommandReply;
 use tokio::sync::oneshot;
 
-/// Receives the answer to a question.
+/// The channel on which the response to a request is delivered.
 pub(crate) enum ResponseSender {
-    /// For an entity's answer.
+    /// For an entity's reply.
     Entity(oneshot::Sender<CommandReply>),
-    /// For another member's own answer.
+    /// For the response of another member itself.
     Member(oneshot::Sender<Bytes>),
 }
 
@@ -22,5 +22,5 @@ impl arbiter::Requester for ResponseSender {
     }
 }
 
-/// The open questions of this process.
+/// The pending requests of this process.
 pub(crate) type RuntimeRequests = arbiter::PendingRequests<ResponseSender>;

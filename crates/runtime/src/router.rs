@@ -14,9 +14,9 @@ use stentor_store::{CommitListener, CommitResult, WriteCork};
 pub(crate) enum RouterMessage {
     /// From another arbiter, or from the code that manages the member's part in the cluster.
     Arbiter(ToArbiter),
-    /// The answer to an effect of an entity, which released it in this epoch.
+    /// The result of an effect of an entity, which released it in this epoch.
     Own(EntityKey, Epoch, EntityEvent),
-    /// The store's answer to an entity. Without a token it loads the entity.
+    /// The results of an entity's queries to the store. Without a token they load the entity.
     Rows(EntityKey, Epoch, Option<u64>, Vec<QueryResult>),
     /// An offer, with the version of its sender's table.
     Offer(u64, Arc<CommitOffer>, WriteCork),
@@ -36,7 +36,7 @@ pub(crate) struct RouterBatch(pub Vec<RouterMessage>);
 #[rtype(result = "()")]
 pub(crate) struct InstallRuntime(pub Arc<RuntimeShared>);
 
-/// Asks for the number of entities, of sessions, and of clients.
+/// Requests the number of entities, of sessions, and of clients.
 #[derive(Message)]
 #[rtype(result = "(usize, usize, usize)")]
 pub(crate) struct CountEntities;
@@ -89,7 +89,7 @@ impl Handler<RouterBatch> for ArbiterRouter {
         local::with(|local| {
             for router_message in router_batch {
                 match router_message {
-                    RouterMessage::Arbiter(what) => local.decide().handle(what),
+                    RouterMessage::Arbiter(message) => local.decide().handle(message),
                     RouterMessage::Own(key, epoch, event) => local.decide().deliver_own(&key, epoch, event),
                     RouterMessage::Rows(key, epoch, token, rows) => {
                         local.decide().on_query_result(&key, epoch, token, rows)

@@ -1,5 +1,5 @@
 //! The settings of the entities, with the table of domains. They are replaced as a whole, and an entity takes the new
-//! ones before its next event. So a change costs nothing for entities that rest.
+//! ones before its next event. So a change costs nothing for idle entities.
 
 use crate::level::LevelSync;
 use crate::local::LocalArbiter;
@@ -82,7 +82,7 @@ impl LocalArbiter {
         let keys: Vec<_> =
             self.entities.keys().filter(|key| domains.contains(key.jid().domain())).cloned().collect();
         for key in keys {
-            // No question has the number 0, so nobody gets the answer.
+            // No request has the id 0, so the reply is discarded.
             self.decide().dispatch(
                 EventSource::Member,
                 key,

@@ -122,7 +122,7 @@ impl RuntimeShared {
         Arc::clone(&self.table)
     }
 
-    /// True if effects may leave.
+    /// True if effects may be released.
     pub(crate) fn may_release(&self) -> bool {
         self.peers.as_ref().is_none_or(|peers| peers.may_release())
     }
@@ -154,7 +154,7 @@ impl RuntimeShared {
         }
     }
 
-    /// Reports a change of slots that move.
+    /// Passes an arbiter's report about moving slots to the cluster.
     pub(crate) fn report(&self, report: ArbiterReport) {
         if let Some(peers) = &self.peers {
             peers.report(report);
@@ -169,22 +169,22 @@ pub struct RuntimeHandle {
 }
 
 impl RuntimeHandle {
-    /// Sends a command to an entity. `None` if too many are under way, or the entity is lost before it answers.
+    /// Sends a command to an entity. `None` if too many are in flight, or the entity is lost before it replies.
     pub async fn request(&self, key: EntityKey, command: EntityCommand) -> Option<CommandReply> {
-        let (answer, answered) = oneshot::channel();
-        let ask = self.shared.requests.register(ResponseSender::Entity(answer))?;
-        self.shared.dispatch(key, EntityEvent::Command(ask, command));
-        // The answer may never come, if another member was lost with the question.
-        tokio::time::timeout(COMMAND_TIMEOUT, answered).await.ok()?.ok()
+        let (sender, receiver) = oneshot::channel();
+        let request_id = self.shared.requests.register(ResponseSender::Entity(sender))?;
+        self.shared.dispatch(key, EntityEvent::Command(request_id, command));
+        // The reply may never arrive, if another member was lost with the request.
+        tokio::time::timeout(COMMAND_TIMEOUT, receiver).await.ok()?.ok()
     }
 
-    /// Reads an entity's data from the store. Empty if the store has no room for the question.
+    /// Reads an entity's data from the store. Empty if the store has no room for the query.
     pub async fn read(&self, owner: EntityKey, queries: Vec<StoreQuery>) -> Vec<QueryResult> {
-        let (answer, answered) = oneshot::channel();
-        let reply = Box::new(move |query_result: Vec<QueryResult>| drop(answer.send(query_result)));
+        let (sender, receiver) = oneshot::channel();
+        let reply = Box::new(move |query_result: Vec<QueryResult>| drop(sender.send(query_result)));
         let request = QueryRequest { arbiter: u16::MAX, owner, queries, reply };
         match self.shared.store.query(request) {
-            Ok(()) => answered.await.unwrap_or_default(),
+            Ok(()) => receiver.await.unwrap_or_default(),
             Err(_) => Vec::new(),
         }
     }
@@ -225,7 +225,7 @@ impl RuntimeHandle {
         all
     }
 
-    /// Tells every session that the process ends. The sessions then close their streams.
+    /// Notifies every session that the process shuts down. The sessions then close their streams.
     pub async fn end_sessions(&self) {
         self.run_shutdown_step(ShutdownStep::EndSessions).await;
     }
@@ -233,11 +233,11 @@ impl RuntimeHandle {
     /// Makes every user write the state that is only in memory. The store has received the writes when this returns.
     pub async fn flush_entities(&self) {
         self.run_shutdown_step(ShutdownStep::Flush).await;
-        // The question for the count waits behind the messages to the entities.
+        // The request for the count is queued behind the messages to the entities.
         self.count().await;
     }
 
-    /// True if no arbiter has an event to handle, or a write under way. An event between two of them is not seen.
+    /// True if no arbiter has an event to handle, or a write in flight. An event between two arbiters is not seen.
     pub async fn is_idle(&self) -> bool {
         for router in &self.shared.routers {
             if router.0.send(CheckIdle).await.is_ok_and(|is_idle| !is_idle) {
@@ -259,7 +259,7 @@ impl RuntimeHandle {
     }
 }
 
-/// This process's place in a cluster, if there is one.
+/// This process's membership in a cluster, if there is one.
 pub struct ClusterMembership {
     member: MemberId,
     table: Arc<RoutingTable>,
@@ -267,14 +267,14 @@ pub struct ClusterMembership {
 }
 
 impl ClusterMembership {
-    /// A server without a cluster. It owns every slot, and loads users that have something under way.
+    /// A server without a cluster. It owns every slot, and loads users that have something in flight.
     pub fn standalone() -> Self {
         let member = MemberId(1);
         Self { member, table: Arc::new(RoutingTable::standalone(member)), peers: None }
     }
 
-    /// A member, with its first table. Its slots in this table are open, and their users that have something under
-    /// way are loaded.
+    /// A member, with its first table. Its slots in this table are open, and their users that have something in flight
+    /// are loaded.
     pub fn member(member: MemberId, table: Arc<RoutingTable>, transport: Arc<dyn MemberTransport>) -> Self {
         Self { member, table, peers: Some(transport) }
     }
@@ -385,7 +385,7 @@ impl Runtime {
         }
     }
 
-    /// Commits all writes under way, closes the store, and ends the arbiters. End the sessions before.
+    /// Commits all writes in flight, closes the store, and stops the arbiters. End the sessions first.
     pub async fn stop(&self) {
         let store = self.shared.store.clone();
         let _ = tokio::task::spawn_blocking(move || store.close()).await;

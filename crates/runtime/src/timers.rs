@@ -24,11 +24,11 @@ pub(crate) struct TimerWheel {
     by_session: HashMap<u64, SmallVec<[delay_queue::Key; 2]>>,
 }
 
-/// The room for this number of timers is always kept.
+/// The wheel always keeps capacity for this number of timers.
 const CAPACITY_MIN: usize = 1_024;
 
 impl TimerWheel {
-    /// Adds a timer that goes off after this time.
+    /// Adds a timer that fires after this time.
     pub(crate) fn insert(&mut self, after: Duration, timer: TimerTarget) {
         let session = if let TimerTarget::Session(serial, _) = timer { Some(serial) } else { None };
         let key = self.wheel.insert(timer, after);
@@ -37,7 +37,7 @@ impl TimerWheel {
         }
     }
 
-    /// The next timer that has gone off.
+    /// The next timer that has fired.
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<TimerTarget> {
         match self.wheel.poll_expired(context) {
             Poll::Ready(Some(expired)) => {
@@ -53,7 +53,7 @@ impl TimerWheel {
         }
     }
 
-    /// The session has ended.
+    /// Removes the timers of a session that has ended.
     pub(crate) fn remove_session(&mut self, serial: u64) {
         for key in self.by_session.remove(&serial).unwrap_or_default() {
             self.wheel.try_remove(&key);
@@ -88,14 +88,14 @@ mod tests {
         assert!(timer_wheel.wheel.capacity() <= 4 * CAPACITY_MIN, "{}", timer_wheel.wheel.capacity());
         // Remaining sessions get all their timers in time, including later ones.
         timer_wheel.insert(Duration::from_secs(60), TimerTarget::Session(7, 3));
-        let mut told = Vec::new();
+        let mut fired = Vec::new();
         for _ in 0..4 {
             match poll_fn(|context| timer_wheel.poll(context)).await {
-                TimerTarget::Session(serial, token) => told.push((serial, token)),
+                TimerTarget::Session(serial, token) => fired.push((serial, token)),
                 other => panic!("{other:?}"),
             }
         }
-        assert_eq!(told, [(0, 1), (0, 0), (7, 3), (0, 2)]);
+        assert_eq!(fired, [(0, 1), (0, 0), (7, 3), (0, 2)]);
         timer_wheel.remove_session(0);
         timer_wheel.remove_session(7);
         assert_eq!(timer_wheel.by_session.len(), 0);

@@ -1,4 +1,4 @@
-//! Orders of the cluster's thread to the arbiters, and their reports.
+//! Commands from the cluster thread to the arbiters, and their reports.
 
 use super::core::ClusterCore;
 use crate::start::RuntimeShared;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stentor_cluster::arbiter::{HandoverProgress, ToMember};
 use stentor_engine::{MemberId, RoutingTable, Slot};
 
-/// An order to all arbiters. It waits until they have started.
+/// A command to all arbiters. It is queued until they have started.
 pub(super) enum ArbiterCommand {
     Install(Arc<RoutingTable>),
     Gathered(Vec<Slot>),
@@ -30,7 +30,10 @@ impl ClusterCore {
     }
 
     pub(super) fn send_command(&mut self, command: ArbiterCommand) {
-        let Some(shared) = &self.shared else { return self.waiting.push(command) };
+        let Some(shared) = &self.shared else {
+            self.waiting.push(command);
+            return;
+        };
         match command {
             ArbiterCommand::Install(table) => {
                 shared.install_table(&table);
@@ -45,7 +48,7 @@ impl ClusterCore {
         }
     }
 
-    /// An arbiter has handed over everything for this version. Once all arbiters have, the steward is notified.
+    /// Records that an arbiter has handed over everything for this version. Once all have, the coordinator is notified.
     pub(super) fn on_handed_over(&mut self, now: u64, arbiter: u16, version: u64) {
         self.handovers.record(arbiter, version, version);
         if let Some(version) = self.handovers.take_completed(self.table.version()) {

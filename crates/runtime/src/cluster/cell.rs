@@ -24,7 +24,7 @@ impl ClusterCell {
         Self { core: Rc::new(RefCell::new(core)), changed: Rc::default() }
     }
 
-    /// Runs `f` on the state, then carries out the actions that follow.
+    /// Runs `f` on the state, then executes the resulting actions.
     pub(super) fn with<R>(&self, f: impl FnOnce(&mut ClusterCore, u64) -> R) -> R {
         let (result, is_changed) = {
             let mut core = self.core.borrow_mut();
@@ -43,12 +43,12 @@ impl ClusterCell {
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         let panic_guard = PanicGuard(Arc::clone(&self.core.borrow().published));
         tokio::task::spawn_local(async move {
-            let _watch = panic_guard;
+            let _guard = panic_guard;
             task.await;
         });
     }
 
-    /// Does everything that is due, as long as the thread runs.
+    /// Runs the timers of the state, as long as the thread runs.
     pub(super) async fn run_timers(self) {
         let mut deadline_timer = DeadlineTimer::new();
         loop {

@@ -16,7 +16,7 @@ pub(super) fn now() -> Duration {
     Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or(0))
 }
 
-/// The same in milliseconds, for stewards and links.
+/// The time since the system started, in milliseconds, for the slot coordinator and links.
 pub(super) fn now_ms() -> u64 {
     u64::try_from(now().as_millis()).unwrap_or(u64::MAX)
 }

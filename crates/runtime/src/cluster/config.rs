@@ -15,7 +15,7 @@ pub struct ClusterEndpoint {
 }
 
 impl ClusterEndpoint {
-    /// The same address for both.
+    /// An endpoint that advertises the address to which it binds.
     pub fn at(address: SocketAddr) -> Self {
         Self { bind: address, advertised: address }
     }
@@ -46,13 +46,13 @@ pub struct ClusterConfig {
     pub settings: u64,
     /// The certificates and the key.
     pub tls: ClusterCertificates,
-    /// The cluster's keys of gossip.
+    /// The cluster's gossip keys.
     pub keys: GossipKeys,
     /// The versions of the format between members, normally [`ClusterConfig::WIRE`].
     pub wire: (u16, u16),
 }
 
 impl ClusterConfig {
-    /// The versions that this program has.
+    /// The range of wire versions that this program supports.
     pub const WIRE: (u16, u16) = WireVersion::RANGE;
 }

@@ -1,5 +1,5 @@
-//! The state of the cluster's thread: the steward, gossip and the other members. It also carries out the steward's
-//! actions.
+//! The state of the cluster thread: the slot coordinator, gossip and the other members. It also executes the
+//! coordinator's actions.
 
 use super::arbiters::ArbiterCommand;
 use super::cell::PanicGuard;
@@ -36,7 +36,7 @@ pub(super) struct ClusterCore {
     pub(super) me: Option<MemberId>,
     pub(super) info: MemberInfo,
     cluster: Box<str>,
-    /// The number that stands for the cluster in greetings.
+    /// The number that identifies the cluster in the hello frames of links.
     pub(super) cluster_number: u64,
     pub(super) coordinator: SlotCoordinator,
     pub(super) gossip: Option<Gossip>,
@@ -68,7 +68,7 @@ pub(super) struct ClusterCore {
     warned: BTreeMap<&'static str, u64>,
 }
 
-/// The parts of a core.
+/// The arguments for creating a `ClusterCore`.
 pub(super) struct ClusterCoreParts {
     pub(super) info: MemberInfo,
     pub(super) cluster: Box<str>,
@@ -137,7 +137,7 @@ impl ClusterCore {
             ClusterInput::Version(caller) => {
                 self.versions.wait(caller);
                 if let Some(me) = self.me {
-                    // The steward reads the leases at once.
+                    // The hint makes the coordinator read the leases at once.
                     self.coordinator.on_hint(now, GossipHint::Suspected(me));
                 }
             }
@@ -145,7 +145,7 @@ impl ClusterCore {
             ClusterInput::Report(ArbiterReport::HandedOver { arbiter, version }) => {
                 self.on_handed_over(now, arbiter, version);
             }
-            ClusterInput::LinkEvents(member, happened) => self.handle_link_events(now, member, happened),
+            ClusterInput::LinkEvents(member, events) => self.handle_link_events(now, member, events),
             ClusterInput::ConnectFailed(member, error) => self.on_connect_failed(now, member, &error),
             ClusterInput::Message(member, message, weight) => {
                 self.handle_peer_message(now, member, &message);
@@ -166,8 +166,8 @@ impl ClusterCore {
                 None => self.keys = Some(keys),
             },
             ClusterInput::Tls(tls) => self.links_state.set_tls(*tls),
-            ClusterInput::Status(answer) => {
-                let _ = answer.send(self.status());
+            ClusterInput::Status(sender) => {
+                let _ = sender.send(self.status());
             }
         }
     }
@@ -201,7 +201,7 @@ impl ClusterCore {
         next.map_or(Duration::from_secs(1), |next| next.saturating_sub(now()))
     }
 
-    /// Carries out the steward's actions.
+    /// Executes the slot coordinator's actions.
     pub(super) fn run_actions(&mut self) {
         self.leave_if_ready(now_ms());
         while let Some(action) = self.coordinator.poll() {
@@ -265,7 +265,8 @@ impl ClusterCore {
         self.me = Some(me);
         let mut seed = [0; 32];
         let is_seeded = getrandom::fill(&mut seed).is_ok();
-        if let Some(keys) = self.keys.take().filter(|_| is_seeded) {
+        let keys = self.keys.take();
+        if is_seeded && let Some(keys) = keys {
             let address = self.info.gossip;
             let cluster = self.cluster.clone();
             let config = GossipConfig { member: me, address, cluster, keys };
@@ -304,7 +305,7 @@ impl ClusterCore {
             let ours = Arc::clone(shared);
             shared.spawn_on(member.0, move || {
                 tokio::task::spawn_local(async move {
-                    let _watch = panic_guard;
+                    let _guard = panic_guard;
                     links::run(ours, links_state, member, channel, target).await;
                 });
             });
@@ -361,7 +362,7 @@ impl ClusterCore {
         self.published.end(membership_end);
     }
 
-    /// Runs `f` on gossip, and carries out its outputs.
+    /// Calls `f` with the gossip state, and executes its outputs.
     pub(super) fn gossip(&mut self, f: impl FnOnce(&mut Gossip, Duration, &mut Vec<GossipOutput>)) {
         let Some(gossip) = &mut self.gossip else { return };
         let mut outputs = Vec::new();

@@ -1,4 +1,4 @@
-//! A timer that is set often and rarely goes off.
+//! A timer that is set often and rarely fires.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -8,8 +8,8 @@ use tokio::time::{Instant, Sleep, sleep};
 /// The timer is not moved for less than this.
 const TOLERANCE: Duration = Duration::from_millis(1);
 
-/// A timer that can only be set to an earlier time. To move a timer costs tokio a system call and an additional
-/// wake-up, and its work is mostly done before it goes off. So it may go off too early.
+/// A timer that can only be set to an earlier time. Moving a timer costs tokio a system call and an additional
+/// wake-up, and the work is mostly done before the timer fires. So it may fire too early.
 pub(super) struct DeadlineTimer {
     sleep: Pin<Box<Sleep>>,
     at: Instant,
@@ -20,7 +20,7 @@ impl DeadlineTimer {
         Self { sleep: Box::pin(sleep(Duration::ZERO)), at: Instant::now() }
     }
 
-    /// Makes the timer go off after this time at the latest.
+    /// Makes the timer fire after this time at the latest.
     pub(super) fn fire_within(&mut self, wait: Duration) {
         let at = Instant::now() + wait;
         if at + TOLERANCE < self.at || self.sleep.is_elapsed() {
@@ -29,7 +29,7 @@ impl DeadlineTimer {
         }
     }
 
-    /// Ready once the timer has gone off. Then it must be set again.
+    /// Ready once the timer has fired. Then it must be set again.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         self.sleep.as_mut().poll(context)
     }

@@ -1,4 +1,4 @@
-//! The cluster's thread as the rest of the process sees it: orders to it, and news from it.
+//! The interface of the cluster thread to the rest of the process: commands to it, and the state that it publishes.
 
 use super::links::{ClusterCertificates, ClusterTls, ClusterTlsError, LinkEvents};
 use super::status::ClusterStatus;
@@ -32,11 +32,11 @@ pub(super) enum ClusterInput {
     Keys(GossipKeys),
     Tls(Box<ClusterTls>),
     Status(oneshot::Sender<ClusterStatus>),
-    /// Asks the store for the version of its table.
+    /// Queries the store for the version of its table.
     Version(oneshot::Sender<u64>),
 }
 
-/// The news from the cluster's thread, for all that subscribe.
+/// The state that the cluster thread publishes to subscribers.
 #[derive(Debug)]
 pub(super) struct ClusterWatches {
     pub(super) table: watch::Sender<Arc<RoutingTable>>,
@@ -76,7 +76,7 @@ impl ClusterWatches {
     }
 }
 
-/// A handle to the cluster's thread. All clones are equal.
+/// A handle to the cluster thread. All clones refer to the same thread.
 #[derive(Clone, Debug)]
 pub struct ClusterHandle {
     pub(super) name: Box<str>,
@@ -98,10 +98,10 @@ impl ClusterHandle {
     /// A table that has every member that joined before this call. It waits for the store. `None` after the end of the
     /// membership.
     pub async fn fresh_table(&self) -> Option<Arc<RoutingTable>> {
-        let (answer, answered) = oneshot::channel();
-        self.inputs.send(ClusterInput::Version(answer)).ok()?;
+        let (sender, receiver) = oneshot::channel();
+        self.inputs.send(ClusterInput::Version(sender)).ok()?;
         let table = async {
-            let version = answered.await.ok()?;
+            let version = receiver.await.ok()?;
             let mut tables = self.watch_table();
             tables.wait_for(|table| table.version() >= version).await.ok().map(|table| Arc::clone(&table))
         };
@@ -118,15 +118,15 @@ impl ClusterHandle {
 
     /// The cluster as this member sees it. `None` after the end of the membership.
     pub async fn status(&self) -> Option<ClusterStatus> {
-        let (answer, answered) = oneshot::channel();
-        self.inputs.send(ClusterInput::Status(answer)).ok()?;
+        let (sender, receiver) = oneshot::channel();
+        self.inputs.send(ClusterInput::Status(sender)).ok()?;
         tokio::select! {
-            status = answered => status.ok(),
+            status = receiver => status.ok(),
             _ = self.published.ended() => None,
         }
     }
 
-    /// Starts to give all slots away. [`ClusterHandle::drained`] resolves when none is left.
+    /// Starts to hand over all slots. [`ClusterHandle::drained`] resolves when none is left.
     pub fn drain(&self) {
         let _ = self.inputs.send(ClusterInput::Drain);
     }
@@ -142,7 +142,7 @@ impl ClusterHandle {
     }
 
     /// Removes this member from the cluster, and gives its remaining slots to others at once. First it waits a short
-    /// time for the others to acknowledge all frames. After that no effect leaves any more. [`ClusterHandle::ended`]
+    /// time for the others to acknowledge all frames. After that no effect is released. [`ClusterHandle::ended`]
     /// resolves once the store has recorded it.
     pub fn leave(&self) {
         let _ = self.inputs.send(ClusterInput::Leave);
@@ -154,14 +154,14 @@ impl ClusterHandle {
         let _ = self.inputs.send(ClusterInput::Abandon);
     }
 
-    /// Resolves when this process is no longer a member of the cluster. After [`MembershipEnd::Fenced`] it must restart, and
-    /// none of its effects may leave.
+    /// Resolves when this process is no longer a member of the cluster. After [`MembershipEnd::Fenced`] it must
+    /// restart, and none of its effects may be released.
     pub async fn ended(&self) -> MembershipEnd {
         self.published.ended().await
     }
 
     /// Resolves when the cluster's threads have ended and its ports are free, after [`ClusterHandle::ended`]. This
-    /// can last until the store has answered the last question.
+    /// can last until the store has responded to the last request.
     pub async fn stopped(&self) {
         let waited = self.published.stopped.subscribe().wait_for(|is_stopped| *is_stopped).await.map(|_| ());
         if waited.is_err() {
@@ -169,7 +169,7 @@ impl ClusterHandle {
         }
     }
 
-    /// Replaces the keys of gossip.
+    /// Replaces the gossip keys.
     pub fn set_gossip_keys(&self, keys: GossipKeys) {
         let _ = self.inputs.send(ClusterInput::Keys(keys));
     }
@@ -185,8 +185,8 @@ impl ClusterHandle {
     }
 }
 
-/// A member that has joined. Continue in this order: open the store's lane for [`JoinedMember::member`], start the runtime
-/// with [`JoinedMember::membership`], then call [`JoinedMember::run`]. Until then, events wait.
+/// A member that has joined. Continue in this order: open the store's lane for [`JoinedMember::member`], start the
+/// runtime with [`JoinedMember::membership`], then call [`JoinedMember::run`]. Until then, events wait.
 pub struct JoinedMember {
     pub(super) member: MemberId,
     pub(super) table: Arc<RoutingTable>,
@@ -216,7 +216,7 @@ impl JoinedMember {
         self.handle.clone()
     }
 
-    /// The runtime has started. It gets the table, and all events that have waited.
+    /// Connects the started runtime to the cluster. It gets the table, and all events that have waited.
     pub fn run(self, shared: Arc<RuntimeShared>) -> ClusterHandle {
         let _ = self.handle.inputs.send(ClusterInput::Run(shared));
         self.handle

@@ -1,4 +1,4 @@
-//! News about other members, from their links and from gossip.
+//! Handles events about other members, from their links and from gossip.
 
 use super::core::ClusterCore;
 use super::links::{LinkAcceptError, LinkChannel, LinkEvents};
@@ -87,7 +87,7 @@ impl ClusterCore {
         }
     }
 
-    /// The channel of the member that sent this greeting, if the greeting is right.
+    /// The channel of the member that sent this hello frame, if the frame is valid.
     pub(super) fn channel_for_hello(&self, hello: &LinkHello) -> Result<Arc<LinkChannel>, HandshakeError> {
         if hello.cluster != self.cluster_number {
             return Err(HandshakeError::OtherCluster);
@@ -122,7 +122,7 @@ impl ClusterCore {
         self.gossip(|gossip, now, out| gossip.handle_datagram(now, datagram, out));
     }
 
-    /// Handles news from gossip.
+    /// Handles an event from gossip.
     pub(super) fn handle_gossip_event(&mut self, event: GossipEvent) {
         match event {
             GossipEvent::Suspected(member) => {

@@ -1,14 +1,14 @@
 //! This process as a member of a cluster. This module runs the pure state machines of `stentor_cluster` with real
 //! sockets.
 //!
-//! One thread, `stentor-cluster`, runs the steward and gossip, and accepts connections. It has its own tokio runtime.
-//! There is a link for each other member ([`links`]), and an arbiter serves it. So most events wake only the thread
-//! of their entity. Each arbiter encodes its own messages and puts them on the link, if the link has room. The
+//! One thread, `stentor-cluster`, runs the slot coordinator and gossip, and accepts connections. It has its own tokio
+//! runtime. There is a link for each other member ([`links`]), and an arbiter serves it. So most events wake only the
+//! thread of their entity. Each arbiter encodes its own messages and puts them on the link, if the link has room. The
 //! arbiter that serves a link decodes incoming frames, lets them wait for the table that their sender used, and
-//! passes them to the other arbiters. Other threads ask the register, because that can block on the store.
+//! passes them to the other arbiters. Other threads send requests to the register, because that can block on the store.
 //!
-//! A connection is trusted only after it has shown a certificate of the cluster's authority, for the name in its
-//! greeting.
+//! A connection is trusted only after it has presented a certificate from the cluster's CA, for the name in its hello
+//! frame.
 
 mod arbiters;
 mod cell;
@@ -68,7 +68,7 @@ pub enum ClusterJoinError {
     Ended(#[from] MembershipEndedError),
 }
 
-/// An [`MembershipEnd`] as an error.
+/// A [`MembershipEnd`] as an error.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct MembershipEndedError(pub MembershipEnd);
@@ -94,7 +94,7 @@ impl ClusterJoiner {
         let (inputs, input) = unbounded_channel();
         let links_state = Arc::new(ClusterLinks::new(tls, inputs.clone()));
         let watches = Arc::new(ClusterWatches::new());
-        let (ask, register_threads) =
+        let (register_client, register_threads) =
             register::start(register, inputs.clone()).map_err(ClusterJoinError::ClusterThread)?;
         let (joining, joined) = oneshot::channel();
         let info = MemberInfo {
@@ -115,7 +115,7 @@ impl ClusterJoiner {
             input,
             links_state: Arc::clone(&links_state),
             published: Arc::clone(&watches),
-            register: ask,
+            register: register_client,
             register_threads,
             joining,
         };
@@ -130,7 +130,7 @@ impl ClusterJoiner {
     }
 }
 
-/// Opens the port for links. Returns also the address for other members.
+/// Binds the TCP listener for links. Also returns the address to advertise.
 fn listener(endpoint: ClusterEndpoint) -> Result<(TcpListener, SocketAddr), ClusterJoinError> {
     let failed = |error| ClusterJoinError::Bind(endpoint.bind, error);
     let listener = TcpListener::bind(endpoint.bind).map_err(failed)?;
@@ -139,7 +139,7 @@ fn listener(endpoint: ClusterEndpoint) -> Result<(TcpListener, SocketAddr), Clus
     Ok((listener, endpoint.advertised(bound)))
 }
 
-/// The same for gossip.
+/// Binds the UDP socket for gossip. Also returns the address to advertise.
 fn socket(endpoint: ClusterEndpoint) -> Result<(UdpSocket, SocketAddr), ClusterJoinError> {
     let failed = |error| ClusterJoinError::Bind(endpoint.bind, error);
     let socket = UdpSocket::bind(endpoint.bind).map_err(failed)?;
@@ -167,9 +167,9 @@ impl ClusterThread {
     fn run(self) {
         let published = Arc::clone(&self.published);
         let links_state = Arc::clone(&self.links_state);
-        let _watch = PanicGuard(Arc::clone(&published));
+        let _guard = PanicGuard(Arc::clone(&published));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let registering = match runtime {
+        let register_threads = match runtime {
             Ok(runtime) => runtime.block_on(LocalSet::new().run_until(self.drive())),
             Err(error) => {
                 tracing::error!(%error, "could not start the cluster thread");
@@ -178,9 +178,9 @@ impl ClusterThread {
             }
         };
         links_state.end();
-        // The senders of questions were dropped, so the register's threads end.
-        for thread in registering {
-            // The threads have no result. They only send their answers.
+        // The request senders were dropped, so the register's threads end.
+        for thread in register_threads {
+            // The threads have no result. They only send their responses.
             let _ = thread.join();
         }
         published.stopped.send_replace(true);
@@ -220,7 +220,11 @@ impl ClusterThread {
 async fn receive_inputs(core: ClusterCell, mut input: UnboundedReceiver<ClusterInput>) {
     let mut inputs = Vec::new();
     while input.recv_many(&mut inputs, INPUT_BATCH_MAX).await > 0 {
-        core.with(|core, now| inputs.drain(..).for_each(|input| core.handle_input(now, input)));
+        core.with(|core, now| {
+            for input in inputs.drain(..) {
+                core.handle_input(now, input);
+            }
+        });
     }
 }
 

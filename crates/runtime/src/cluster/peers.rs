@@ -16,7 +16,7 @@ use tokio::sync::mpsc::UnboundedSender;
 /// State that the cluster's thread changes and the arbiters read.
 pub(super) struct ClusterLinks {
     channels: RwLock<BTreeMap<MemberId, Arc<LinkChannel>>>,
-    /// Effects may leave until this time.
+    /// Effects may be released until this time.
     lease: AtomicU64,
     /// The version of the installed table.
     version: AtomicU64,
@@ -62,7 +62,7 @@ impl ClusterLinks {
         now_ms() >= before
     }
 
-    /// Ends the lease. No effect may leave any more.
+    /// Ends the lease. No effect may be released any more.
     pub(super) fn end_lease(&self) {
         self.lease.store(0, Ordering::SeqCst);
     }
@@ -92,7 +92,7 @@ impl ClusterLinks {
         *self.tls.lock() = tls;
     }
 
-    /// The cluster's thread has ended. No effect leaves, and all links are closed.
+    /// Handles the end of the cluster thread: no more effects are released, and all links are closed.
     pub(super) fn end(&self) {
         self.end_lease();
         for channel in self.channels.write().values() {
@@ -135,7 +135,7 @@ impl MemberTransport for ClusterLinks {
     }
 
     fn may_release(&self) -> bool {
-        // The order matters: see `extend`.
+        // The order matters: see `extend_lease`.
         let now = now_ms();
         now < self.lease.load(Ordering::SeqCst)
     }

@@ -1,4 +1,4 @@
-//! The threads that ask the register. Only these threads wait for the store.
+//! The threads that send requests to the register. Only these threads wait for the store.
 
 use super::ClusterInput;
 use crate::LogThrottle;
@@ -13,29 +13,29 @@ use stentor_engine::{RegistryRequest, RegistryResponse};
 use stentor_store::ClusterRegister;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// The senders of questions to the register's threads.
+/// The senders of requests to the register's threads.
 pub(super) struct RegisterClient {
     renew: mpsc::Sender<RegistryRequest>,
     others: mpsc::Sender<RegistryRequest>,
 }
 
 impl RegisterClient {
-    /// One thread gets all questions.
+    /// Creates a client that sends all requests to one thread.
     pub(super) fn new(all: mpsc::Sender<RegistryRequest>) -> Self {
         Self { renew: all.clone(), others: all }
     }
 
-    /// The sender for this question.
+    /// The sender for this request.
     pub(super) fn sender_for(&self, request: &RegistryRequest) -> &mpsc::Sender<RegistryRequest> {
         if matches!(request, RegistryRequest::Renew(_)) { &self.renew } else { &self.others }
     }
 }
 
-/// Starts the threads that send questions to the register. Each question gets one answer. The threads end when the
-/// senders are dropped. A steward has at most one open question of each kind, so few wait.
+/// Starts the threads that send requests to the register. Each request gets one response. The threads end when the
+/// senders are dropped. A slot coordinator has at most one pending request of each kind, so few wait.
 ///
 /// The lease is renewed on a thread of its own. A change of the table may have to wait for a long batch. With a slow
-/// store, each question takes a part of the time for which the lease is valid.
+/// store, each request takes a part of the time for which the lease is valid.
 pub(super) fn start(
     register: Box<dyn ClusterRegister>,
     inputs: UnboundedSender<ClusterInput>,
@@ -53,7 +53,7 @@ pub(super) fn start(
     Ok((client, threads))
 }
 
-/// Starts a thread that sends the questions to the register one after another. The threads share `warnings`, because
+/// Starts a thread that sends the requests to the register one after another. The threads share `warnings`, because
 /// they fail together.
 fn spawn_worker(
     name: &str,
@@ -61,12 +61,12 @@ fn spawn_worker(
     inputs: UnboundedSender<ClusterInput>,
     warnings: Arc<Mutex<LogThrottle>>,
 ) -> io::Result<(mpsc::Sender<RegistryRequest>, JoinHandle<()>)> {
-    let (ask, asked) = mpsc::channel::<RegistryRequest>();
+    let (sender, requests) = mpsc::channel::<RegistryRequest>();
     let run = move || {
-        for request in asked {
-            let spawn_worker = catch_unwind(AssertUnwindSafe(|| register.request(&request)));
+        for request in requests {
+            let result = catch_unwind(AssertUnwindSafe(|| register.request(&request)));
             let reply =
-                spawn_worker.unwrap_or_else(|_| RegistryResponse::Failed("the register panicked".to_owned()));
+                result.unwrap_or_else(|_| RegistryResponse::Failed("the register panicked".to_owned()));
             if let RegistryResponse::Failed(why) = &reply
                 && let Some(suppressed) = warnings.lock().check(Instant::now())
             {
@@ -82,7 +82,7 @@ fn spawn_worker(
         }
     };
     let thread = Builder::new().name(name.to_owned()).spawn(run)?;
-    Ok((ask, thread))
+    Ok((sender, thread))
 }
 
 #[cfg(test)]
@@ -112,14 +112,14 @@ mod tests {
     fn a_lease_is_renewed_while_another_question_waits() {
         let (unlock, unlocked) = mpsc::channel();
         let (inputs, mut input) = tokio::sync::mpsc::unbounded_channel();
-        let (asking, threads) = start(Box::new(LockedRegister(Some(unlocked))), inputs).expect("threads");
+        let (client, threads) = start(Box::new(LockedRegister(Some(unlocked))), inputs).expect("threads");
         for request in [RegistryRequest::Table, RegistryRequest::Renew(MemberId(1))] {
-            asking.sender_for(&request).send(request).expect("it runs");
+            client.sender_for(&request).send(request).expect("it runs");
         }
         assert!(matches!(input.blocking_recv(), Some(ClusterInput::Reply(RegisterRequestKind::Renew, _))));
         unlock.send(()).expect("it waits");
         assert!(matches!(input.blocking_recv(), Some(ClusterInput::Reply(RegisterRequestKind::Table, _))));
-        drop(asking);
+        drop(client);
         for thread in threads {
             thread.join().expect("it ends");
         }

@@ -13,7 +13,7 @@ pub struct ClusterStatus {
     pub member: Option<u64>,
     /// Its name.
     pub name: Box<str>,
-    /// The remaining time of its lease, in milliseconds. At 0 no effect leaves.
+    /// The remaining time of its lease, in milliseconds. At 0 no effect is released.
     pub lease_ms: u64,
     /// The version of its table.
     pub version: u64,
@@ -33,9 +33,9 @@ pub struct ClusterStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberLiveness {
-    /// It answers.
+    /// The member responds.
     Alive,
-    /// It did not answer recently.
+    /// The member has not responded recently.
     Suspected,
     /// Gossip has no sign of it.
     Unknown,
@@ -54,7 +54,7 @@ pub struct MemberStatus {
     pub gossip: SocketAddr,
     /// Its share of the slots, relative to the weights of others.
     pub weight: u16,
-    /// It gives its slots away, to leave.
+    /// True if it is handing over its slots in order to leave.
     pub is_draining: bool,
     /// Slots that it owns.
     pub slots: usize,

@@ -1,14 +1,15 @@
-//! Callers that wait for the version of the store's table. Only a question that is put after a call can answer it.
+//! Callers that wait for the version of the store's table. Only a request that is sent after a call can serve it.
 
 use stentor_engine::{RegistryRequest, RegistryResponse};
 use tokio::sync::oneshot;
 
-/// See the module. The answers come with the leases, which the steward reads one question at a time.
+/// The callers that wait for the version. It arrives with the leases, which the slot coordinator reads one request at
+/// a time.
 #[derive(Default)]
 pub(super) struct VersionWaiters {
-    /// Those that wait for the next question.
+    /// The callers that wait for the next request.
     waiting: Vec<oneshot::Sender<u64>>,
-    /// Those that wait for the question under way. If that fails, the next one answers them.
+    /// The callers that wait for the request in flight. If that fails, the next one serves them.
     in_flight: Vec<oneshot::Sender<u64>>,
 }
 
@@ -19,14 +20,14 @@ impl VersionWaiters {
         self.waiting.push(caller);
     }
 
-    /// The steward puts a question.
+    /// Notes a request that the slot coordinator sends.
     pub(super) fn on_request(&mut self, request: &RegistryRequest) {
         if *request == RegistryRequest::Leases {
             self.in_flight.append(&mut self.waiting);
         }
     }
 
-    /// The store has answered a question.
+    /// Handles a response from the store.
     pub(super) fn on_reply(&mut self, reply: &RegistryResponse) {
         if let RegistryResponse::Leases { version, .. } = reply {
             for caller in self.in_flight.drain(..) {
@@ -45,15 +46,15 @@ mod tests {
     fn earlier_question_answers_no_caller() {
         let leases = |version| RegistryResponse::Leases { version, counters: Vec::new() };
         let mut waiters = VersionWaiters::default();
-        let (caller, mut answer) = oneshot::channel();
+        let (caller, mut receiver) = oneshot::channel();
         waiters.on_request(&RegistryRequest::Leases);
         waiters.wait(caller);
         waiters.on_reply(&leases(1));
         waiters.on_request(&RegistryRequest::Leases);
         waiters.on_reply(&RegistryResponse::Failed(String::new()));
-        assert!(answer.try_recv().is_err());
+        assert!(receiver.try_recv().is_err());
         waiters.on_request(&RegistryRequest::Leases);
         waiters.on_reply(&leases(2));
-        assert_eq!(answer.try_recv(), Ok(2));
+        assert_eq!(receiver.try_recv(), Ok(2));
     }
 }

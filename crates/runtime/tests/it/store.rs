@@ -73,32 +73,23 @@ fn create() -> EntityCommand {
 #[actix_rt::test]
 async fn account_exists_once_it_is_stored() {
     let runtime = runtime(u32::MAX).await;
-    let administration = runtime.handle();
-    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Done));
-    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Exists));
-    assert_eq!(
-        administration.request(user("bob"), EntityCommand::ListSessions).await,
-        Some(CommandReply::NotFound)
-    );
-    assert_eq!(
-        administration.request(user("alice"), EntityCommand::RemoveAccount).await,
-        Some(CommandReply::Done)
-    );
-    assert_eq!(
-        administration.request(user("alice"), EntityCommand::Describe).await,
-        Some(CommandReply::NotFound)
-    );
+    let handle = runtime.handle();
+    assert_eq!(handle.request(user("alice"), create()).await, Some(CommandReply::Done));
+    assert_eq!(handle.request(user("alice"), create()).await, Some(CommandReply::Exists));
+    assert_eq!(handle.request(user("bob"), EntityCommand::ListSessions).await, Some(CommandReply::NotFound));
+    assert_eq!(handle.request(user("alice"), EntityCommand::RemoveAccount).await, Some(CommandReply::Done));
+    assert_eq!(handle.request(user("alice"), EntityCommand::Describe).await, Some(CommandReply::NotFound));
     runtime.stop().await;
 }
 
 #[actix_rt::test]
 async fn failed_store_confirms_nothing_and_is_reported() {
     let runtime = runtime(2).await;
-    let administration = runtime.handle();
-    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Done));
-    let refused = administration.request(user("bob"), create());
+    let handle = runtime.handle();
+    assert_eq!(handle.request(user("alice"), create()).await, Some(CommandReply::Done));
+    let refused = handle.request(user("bob"), create());
     tokio::pin!(refused);
-    // The answer may be that the command failed, but never that it succeeded. The failure of the store is reported in
+    // The reply may be that the command failed, but never that it succeeded. The failure of the store is reported in
     // any case.
     let why = tokio::select! {
         reply = &mut refused => {
@@ -128,10 +119,10 @@ async fn unsent_message_leaves_after_a_restart() {
         vec![account("alice"), row("alice", entry), row("alice", StoredRow::Tail(LogId(7))), account("bob")];
     backend.restore(rows).expect("an empty store takes rows");
     let runtime = runtime_with(Box::new(backend), ArchiveRetention::Off).await;
-    let administration = runtime.handle();
-    // A user answers after it has handled earlier events. Bob's message may still be under way to him.
+    let handle = runtime.handle();
+    // A user replies after it has handled earlier events. Bob's message may still be in flight to him.
     let delivered = Some(CommandReply::Account { contacts: 0, waiting: 1 });
-    while administration.request(user("bob"), EntityCommand::Describe).await != delivered {
+    while handle.request(user("bob"), EntityCommand::Describe).await != delivered {
         tokio::task::yield_now().await;
     }
     runtime.stop().await;
@@ -167,16 +158,16 @@ async fn only_accounts_with_old_messages_are_loaded() {
     for others in [10, 1_000] {
         let mut backend = MemoryBackend::new();
         let others = (0..others).flat_map(|number| idle(&format!("user{number}"), days_ago(2)));
-        let query_result = others.chain(idle("alice", days_ago(40))).chain(idle("bob", days_ago(20)));
-        backend.restore(query_result.collect()).expect("an empty store takes rows");
+        let rows = others.chain(idle("alice", days_ago(40))).chain(idle("bob", days_ago(20)));
+        backend.restore(rows.collect()).expect("an empty store takes rows");
         let reader = backend.reader();
         for (days, due) in [(30, "alice"), (10, "bob")] {
             let runtime = runtime_with(Box::new(backend.clone()), ArchiveRetention::Days(days)).await;
             // The steps of the job `retention`.
             let day = (now / 86_400_000) as u32 - days;
             let list = stentor_store::OwnerList::Before { domain: "a.example".into(), day };
-            for mark in runtime.handle().index_entries(list, None, 9).await.expect("the list") {
-                let key = EntityKey::from_parts(mark.owner.kind, &mark.owner.address).expect("a key");
+            for entry in runtime.handle().index_entries(list, None, 9).await.expect("the list") {
+                let key = EntityKey::from_parts(entry.owner.kind, &entry.owner.address).expect("a key");
                 runtime.handle().request(key, EntityCommand::Expire).await;
             }
             let all = [StoreQuery::LogAfter { after: LogId(0), limit: 9 }];
@@ -190,18 +181,18 @@ async fn only_accounts_with_old_messages_are_loaded() {
 #[actix_rt::test]
 async fn loaded_users_are_listed_in_order() {
     let runtime = runtime(u32::MAX).await;
-    let administration = runtime.handle();
+    let handle = runtime.handle();
     let mut expected = Vec::new();
     for n in 0..30 {
         let user = user(&format!("user{n}"));
-        assert_eq!(administration.request(user.clone(), create()).await, Some(CommandReply::Done));
+        assert_eq!(handle.request(user.clone(), create()).await, Some(CommandReply::Done));
         expected.push(user.jid().clone());
     }
     expected.sort();
     let mut found = Vec::new();
     let mut after = None;
     loop {
-        let page = administration.loaded_users(after, 7).await;
+        let page = handle.loaded_users(after, 7).await;
         let is_last = page.len() < 7;
         after = page.last().cloned();
         found.extend(page);
@@ -210,7 +201,7 @@ async fn loaded_users_are_listed_in_order() {
         }
     }
     assert_eq!(found, expected);
-    assert_eq!(administration.request_all_members(Bytes::new()).await, [], "there are no others");
+    assert_eq!(handle.request_all_members(Bytes::new()).await, [], "there are no others");
     runtime.stop().await;
 }
 
@@ -218,18 +209,18 @@ async fn loaded_users_are_listed_in_order() {
 #[actix_rt::test]
 async fn missing_users_do_not_stay_loaded() {
     let runtime = runtime(u32::MAX).await;
-    let administration = runtime.handle();
-    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Done));
+    let handle = runtime.handle();
+    assert_eq!(handle.request(user("alice"), create()).await, Some(CommandReply::Done));
     for n in 0..4 * VACANT_MAX {
-        let asked = administration.request(user(&n.to_string()), EntityCommand::ListSessions).await;
-        assert_eq!(asked, Some(CommandReply::NotFound));
+        let reply = handle.request(user(&n.to_string()), EntityCommand::ListSessions).await;
+        assert_eq!(reply, Some(CommandReply::NotFound));
     }
-    let (entities, ..) = administration.count().await;
+    let (entities, ..) = handle.count().await;
     assert!(entities <= 1 + 3 * VACANT_MAX, "{entities} users are loaded");
     // A user that was unloaded at once can be loaded again.
-    assert_eq!(administration.request(user("0"), create()).await, Some(CommandReply::Done));
+    assert_eq!(handle.request(user("0"), create()).await, Some(CommandReply::Done));
     let begun = Instant::now();
-    while administration.count().await.0 > 2 {
+    while handle.count().await.0 > 2 {
         assert!(begun.elapsed() < ENTITY_IDLE_TIMEOUT / 2, "they stay");
         tokio::task::yield_now().await;
     }

@@ -41,7 +41,7 @@ async fn core() -> ClusterCore {
     })
 }
 
-/// A member may answer datagrams and have no link for hours. Gossip has a message for it every few seconds.
+/// A member may respond to datagrams and have no link for hours. Gossip has a message for it every few seconds.
 #[actix_rt::test]
 async fn gossip_does_not_queue_for_unlinked_members() {
     let mut core = core().await;

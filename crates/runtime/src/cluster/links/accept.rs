@@ -1,4 +1,4 @@
-//! Accepts connections from other members. Anybody can connect, but must show a certificate and greet.
+//! Accepts connections from other members. Anybody can connect, but must present a certificate and send a hello frame.
 
 use super::{ClusterTls, tls};
 use crate::cluster::cell::ClusterCell;
@@ -60,7 +60,7 @@ impl LinkAcceptError {
 pub(crate) struct LinkAcceptor {
     core: ClusterCell,
     unknown_permits: Arc<Semaphore>,
-    /// Places for connections from members' addresses. Connections from other addresses cannot use them up.
+    /// Permits for connections from members' addresses. Connections from other addresses cannot use them up.
     member_permits: Arc<Semaphore>,
 }
 
@@ -86,11 +86,10 @@ impl LinkAcceptor {
 
     fn accept(&self, stream: TcpStream, from: SocketAddr) {
         let is_known = self.core.with(|core, _| core.is_member_at(from.ip()));
-        let places = if is_known { &self.member_permits } else { &self.unknown_permits };
-        let Ok(place) = Arc::clone(places).try_acquire_owned() else {
-            return self
-                .core
-                .with(|core, now| core.record_refused_connection(now, from, &LinkAcceptError::TooMany));
+        let permits = if is_known { &self.member_permits } else { &self.unknown_permits };
+        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
+            self.core.with(|core, now| core.record_refused_connection(now, from, &LinkAcceptError::TooMany));
+            return;
         };
         let core = self.core.clone();
         self.core.spawn(async move {
@@ -101,7 +100,7 @@ impl LinkAcceptor {
             if let Err(error) = result {
                 core.with(|core, now| core.record_refused_connection(now, from, &error));
             }
-            drop(place);
+            drop(permit);
         });
     }
 }
@@ -122,8 +121,8 @@ async fn handshake(core: &ClusterCell, tls: ClusterTls, stream: TcpStream) -> Re
     if !tls::is_issued_to(certificate, &hello.name) {
         return Err(LinkAcceptError::Name(hello.name));
     }
-    let greeted = core.with(|core, _| core.channel_for_hello(&hello));
-    let refused = match greeted {
+    let channel = core.with(|core, _| core.channel_for_hello(&hello));
+    let refused = match channel {
         Err(refusal) => Err((refusal, Box::new(TlsStream::from(stream)))),
         Ok(channel) => {
             let stream = Box::new(TlsStream::from(stream));

@@ -1,4 +1,4 @@
-//! Frames that arrived over a link. Each waits for the table that its sender used, and is then handed on.
+//! Frames that arrived over a link. Each waits for the table that its sender used, and is then dispatched.
 
 use super::super::ClusterInput;
 use super::super::limits::WARNING_INTERVAL_MS;
@@ -17,7 +17,7 @@ pub(super) struct FrameDispatcher {
     shared: Arc<RuntimeShared>,
     links_state: Arc<ClusterLinks>,
     /// Frames that wait for a newer table. The link's credit limits them, because it is returned only when they are
-    /// handed on.
+    /// dispatched.
     held: VecDeque<ReceivedFrame>,
     /// The newest version of the table that this member was reported to use.
     reported_version: u64,
@@ -45,8 +45,8 @@ impl FrameDispatcher {
         (self.held.len(), self.malformed)
     }
 
-    /// Accepts frames, in order. Each is handed on once its sender's table is installed here. Returns the credit of
-    /// the frames that were handed on in this call.
+    /// Accepts frames, in order. Each is dispatched once its sender's table is installed here. Returns the credit of
+    /// the frames that were dispatched in this call.
     pub(super) fn receive(&mut self, now: u64, frames: Vec<ReceivedFrame>) -> Vec<CreditCost> {
         self.held.extend(frames);
         // A sender never returns to an older table.
@@ -69,8 +69,8 @@ impl FrameDispatcher {
         weights
     }
 
-    /// Hands a frame to the arbiters or to the steward. A message for the steward keeps its place behind earlier
-    /// frames. Its credit returns only after the steward has handled it.
+    /// Dispatches a frame to the arbiters or to the slot coordinator. A message for the coordinator stays ordered
+    /// behind earlier frames. Its credit is returned only after the coordinator has handled it.
     fn dispatch(
         &mut self,
         now: u64,
@@ -81,11 +81,12 @@ impl FrameDispatcher {
         match received_frame.frame.decode() {
             Ok(FramePayload::Peer(message)) => {
                 self.send_to_arbiters(items);
-                return self.links_state.send_input(ClusterInput::Message(
+                self.links_state.send_input(ClusterInput::Message(
                     self.member,
                     message,
                     received_frame.weight,
                 ));
+                return;
             }
             Ok(frame_payload) => unpack(frame_payload, items),
             Err(error) => self.malformed(now, error),

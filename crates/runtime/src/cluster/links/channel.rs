@@ -25,7 +25,7 @@ pub(crate) type LinkEvents = Vec<LinkEvent>;
 pub(crate) struct LinkChannel {
     /// The version of the format for all frames.
     version: WireVersion,
-    /// Exists while an arbiter serves the link. Must be locked before `wired`. Frames are read and handed on under
+    /// Exists while an arbiter serves the link. Must be locked before `state`. Frames are read and dispatched under
     /// this lock, so that no frame of a member follows its removal.
     arrivals: Mutex<Option<FrameDispatcher>>,
     state: Mutex<LinkChannelState>,
@@ -86,17 +86,19 @@ impl LinkChannel {
         if let Some(link) = &mut state.link {
             link.set_table(table);
         }
-        let back = frame_batch.send_on(state.link.as_mut());
+        let unsent = frame_batch.send_on(state.link.as_mut());
         let is_gone = state.link.is_none();
         drop(state);
         self.wake.notify_one();
-        if is_gone { Err(back) } else { Ok(back) }
+        if is_gone { Err(unsent) } else { Ok(unsent) }
     }
 
     /// Puts a message about the cluster on the link. It is dropped if there is no room or the member was removed.
     pub(crate) fn send_peer_message(&self, message: PeerMessage) {
         if let Ok(frame) = encode(self.version, &FramePayload::Peer(message)).map_err(log_encode_error) {
-            let _ = self.state.lock().link.as_mut().map(|link| link.send(frame));
+            if let Some(link) = &mut self.state.lock().link {
+                let _ = link.send(frame);
+            }
             self.wake.notify_one();
         }
     }
@@ -109,7 +111,7 @@ impl LinkChannel {
         self.wake.notify_one();
     }
 
-    /// Returns the credit of frames that had to wait and were handed on.
+    /// Returns the credit of frames that had to wait and were dispatched.
     pub(crate) fn release_credit(&self, weights: Vec<CreditCost>) {
         if let Some(link) = &mut self.state.lock().link {
             for credit_cost in weights {
@@ -119,7 +121,7 @@ impl LinkChannel {
         self.wake.notify_one();
     }
 
-    /// The number and the bytes of waiting events and answers.
+    /// The number and the bytes of waiting events and responses.
     pub(crate) fn waiting(&self) -> (usize, usize) {
         self.state.lock().link.as_ref().map_or((0, 0), Link::waiting)
     }
@@ -138,8 +140,8 @@ impl LinkChannel {
         self.arrivals.lock().as_ref().map_or((0, 0), FrameDispatcher::count)
     }
 
-    /// The member was removed. Returns the messages that it may not have received. Its own frames are handed on first
-    /// if their table is installed, and dropped otherwise.
+    /// Closes the link to a removed member, and returns the messages that it may not have received. Its own frames are
+    /// dispatched first if their table is installed, and dropped otherwise.
     pub(crate) fn close(&self) -> Vec<ToMember> {
         let link = {
             let mut arrivals = self.arrivals.lock();
@@ -166,7 +168,7 @@ impl LinkChannel {
         self.wake.notified().await;
     }
 
-    /// Does what is due while there is no connection. `None` after the member was removed.
+    /// Handles timeouts while there is no connection. `None` after the member was removed.
     pub(super) fn poll_disconnected(&self, now: u64) -> Option<LinkStep> {
         let mut state = self.state.lock();
         state.link.as_mut()?.handle_timeout(now);
@@ -182,7 +184,7 @@ impl LinkChannel {
         Some(state.connection)
     }
 
-    /// A connection came in, with this greeting. It is passed to the arbiter that serves the link.
+    /// Accepts an incoming connection with its hello frame, and passes it to the arbiter that serves the link.
     pub(super) fn accept(
         &self,
         now: u64,
@@ -218,7 +220,7 @@ impl LinkChannel {
         self.state.lock().accepted.take()
     }
 
-    /// A connection has ended. Without a number, none could be opened.
+    /// Records that a connection has ended. `None` means that none could be opened.
     pub(super) fn on_disconnected(&self, now: u64, connection: Option<u64>) -> LinkEvents {
         let mut state = self.state.lock();
         if connection.is_none_or(|connection| state.connection == connection)
@@ -230,14 +232,14 @@ impl LinkChannel {
     }
 
     /// An arbiter begins to serve the link.
-    pub(super) fn set_dispatcher(&self, of_member: FrameDispatcher) {
+    pub(super) fn set_dispatcher(&self, new_dispatcher: FrameDispatcher) {
         let mut dispatcher = self.arrivals.lock();
         if self.state.lock().link.is_some() {
-            *dispatcher = Some(of_member);
+            *dispatcher = Some(new_dispatcher);
         }
     }
 
-    /// Hands on the frames whose table is installed now.
+    /// Dispatches the held frames whose table is installed now.
     pub(super) fn dispatch_held(&self) {
         let weights = self.arrivals.lock().as_mut().map(|arrivals| arrivals.receive(now_ms(), Vec::new()));
         if let Some(weights) = weights.filter(|weights| !weights.is_empty()) {
@@ -245,7 +247,7 @@ impl LinkChannel {
         }
     }
 
-    /// Does what is due, and hands on the frames that were read. Returns their credit. `None` if the link uses
+    /// Handles timeouts, and dispatches the frames that were read. Returns their credit. `None` if the link uses
     /// another connection.
     pub(super) fn handle_input(
         &self,
@@ -281,18 +283,18 @@ impl LinkChannel {
         Some((state.take_events(), frames))
     }
 
-    /// Returns the credit of frames that were handed on, and appends bytes to write, if there is room.
+    /// Returns the credit of frames that were dispatched, and appends bytes to write, if there is room.
     pub(super) fn poll_transmit(
         &self,
         now: u64,
         connection: u64,
-        handed_on: Vec<CreditCost>,
+        dispatched: Vec<CreditCost>,
         out: Option<(usize, &mut Vec<Bytes>)>,
     ) -> Option<u64> {
         let mut state = self.state.lock();
         let is_current = state.connection == connection;
         let link = state.link.as_mut()?;
-        for credit_cost in handed_on {
+        for credit_cost in dispatched {
             link.release_credit(credit_cost);
         }
         if !is_current {
@@ -343,7 +345,7 @@ mod tests {
         to_session(serial, ToSession::Outbound { attachment: serial, stanza, entry: None, waiting })
     }
 
-    /// Answers and ends are accepted even if the link is full. Messages that were joined into one frame are returned
+    /// Replies and session ends are accepted even if the link is full. Messages joined into one frame are returned
     /// one by one.
     #[test]
     fn full_link_returns_refused_messages() {
@@ -359,8 +361,8 @@ mod tests {
         let reply = ToMember::Reply(RequestId(9), CommandReply::Done);
         let items = vec![request(7), stanza(1), stanza(2), to_session(3, end), returned, reply];
         let back = channel.send(1, items).unwrap();
-        let [question, one, other] = back.as_slice() else { panic!("{back:?}") };
-        let is_asked = |item: &ToMember| match item {
+        let [refused_request, one, other] = back.as_slice() else { panic!("{back:?}") };
+        let is_request = |item: &ToMember| match item {
             ToMember::Event {
                 source: EventSource::Member,
                 key,
@@ -369,7 +371,7 @@ mod tests {
             } => *key == user(),
             _ => false,
         };
-        assert!(is_asked(question), "{question:?}");
+        assert!(is_request(refused_request), "{refused_request:?}");
         for (item, expected) in [(one, 1), (other, 2)] {
             let ToMember::Session { owner, session, message, .. } = item else { panic!("{item:?}") };
             assert_eq!((owner, session.serial), (&Some(user()), expected));
@@ -395,11 +397,11 @@ mod tests {
             channel.poll_transmit(0, connection, Vec::new(), Some((4_096, &mut out)));
             BytesMut::from(&out.concat()[..])
         };
-        let mut greeting = written();
-        peer.on_accepted(0, &LinkHello::read(&mut greeting).unwrap().unwrap(), greeting).unwrap();
-        let mut answer = Vec::new();
-        peer.poll_transmit(0, 4_096, &mut answer);
-        channel.read_frames(0, connection, &mut BytesMut::from(&answer.concat()[..])).unwrap();
+        let mut hello = written();
+        peer.on_accepted(0, &LinkHello::read(&mut hello).unwrap().unwrap(), hello).unwrap();
+        let mut response = Vec::new();
+        peer.poll_transmit(0, 4_096, &mut response);
+        channel.read_frames(0, connection, &mut BytesMut::from(&response.concat()[..])).unwrap();
 
         channel.send(3, vec![request(1)]).unwrap();
         channel.set_table(2);

@@ -1,4 +1,4 @@
-//! Serves a link: connects, reads, writes, and does what is due.
+//! Serves a link: connects, reads, writes, and handles timeouts.
 
 use super::arrivals::FrameDispatcher;
 use super::channel::{LinkChannel, LinkEvents};
@@ -24,7 +24,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsStream;
 
-/// Bytes that are taken from the link in one go. Urgent frames cannot overtake these, so more would delay them.
+/// Bytes that are taken from the link in one batch. Urgent frames cannot overtake these, so more would delay them.
 const WRITE_BYTES: usize = 256 * 1024;
 /// Bytes that are read before other tasks of the arbiter get their turn. So a flood from one member does not block
 /// it.
@@ -138,7 +138,8 @@ impl LinkDriver {
                 Ok(false) => return,
                 Err(error) => {
                     tracing::debug!(member = self.member.0, %error, "a link's connection is over");
-                    return self.on_disconnected(Some(connection));
+                    self.on_disconnected(Some(connection));
+                    return;
                 }
             }
         }
@@ -172,7 +173,7 @@ impl LinkDriver {
         }
     }
 
-    /// Handles the input, and writes the output. Returns the same as `turn`.
+    /// Handles the input, and writes the output. Returns when to continue, or `None` if the connection has ended.
     fn step(
         &self,
         context: &mut Context<'_>,
@@ -195,11 +196,11 @@ impl LinkDriver {
 
     /// Handles the input, and refills the output once it is empty.
     fn exchange(&self, connection: u64, stream: &mut BufferedLinkStream) -> Option<u64> {
-        let (events, handed_on) = self.channel.handle_input(connection, &mut stream.input)?;
+        let (events, dispatched) = self.channel.handle_input(connection, &mut stream.input)?;
         self.report_events(events);
         let mut frames: Vec<Bytes> = Vec::new();
         let room = stream.output.is_empty().then_some((WRITE_BYTES, &mut frames));
-        let deadline = self.channel.poll_transmit(now_ms(), connection, handed_on, room)?;
+        let deadline = self.channel.poll_transmit(now_ms(), connection, dispatched, room)?;
         // One piece, because TLS copies the bytes anyway. This gives full records and few calls.
         stream.output.reserve(frames.iter().map(Bytes::len).sum());
         for frame in frames.iter() {

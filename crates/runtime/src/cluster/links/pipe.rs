@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio_rustls::TlsStream;
 
-/// Bytes that are read in one go: several TLS records.
+/// The size of one read: several TLS records.
 const READ_BYTES: usize = 64 * 1024;
 
 /// A connection with its buffers.

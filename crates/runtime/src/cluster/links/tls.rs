@@ -1,7 +1,7 @@
-//! Mutual TLS between members. Only TLS 1.3 is allowed, and only the cluster's authority is trusted.
+//! Mutual TLS between members. Only TLS 1.3 is allowed, and only the cluster's CA is trusted.
 //!
 //! A member's certificate is for the DNS name `NAME.stentor-cluster`. The end that connects checks the certificate
-//! against the member's name in the table. The end that accepts checks it against the name in the greeting.
+//! against the member's name in the table. The end that accepts checks it against the name in the hello frame.
 
 use rustls::client::{Resumption, verify_server_name};
 use rustls::crypto::ring;
@@ -15,15 +15,15 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 /// The domain of all members' certificates.
 const SUFFIX: &str = "stentor-cluster";
 
-/// A member's certificate and key, and the authority that it trusts.
+/// A member's certificate and key, and the CA that it trusts.
 #[derive(Debug)]
 pub struct ClusterCertificates {
-    /// The cluster's authority, which issues the members' certificates.
+    /// The cluster's CA, which issues the members' certificates.
     pub ca: Vec<CertificateDer<'static>>,
-    /// The member's certificate, and those between it and the authority. If it has an extended key usage, it must
+    /// The member's certificate, and the intermediates up to the CA. If it has an extended key usage, it must
     /// allow both server and client authentication.
     pub chain: Vec<CertificateDer<'static>>,
-    /// Its key.
+    /// The private key of the member's certificate.
     pub key: PrivateKeyDer<'static>,
 }
 
@@ -36,13 +36,13 @@ impl Clone for ClusterCertificates {
 /// Why certificates cannot be used. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterTlsError {
-    /// The name is no label of a DNS name.
+    /// The name is not a valid DNS label.
     #[error("{0:?} cannot name a member: use letters, digits and hyphens, at most 63")]
     Name(String),
     /// The member's certificate is missing, or has another name.
     #[error("the member's certificate is not for {0}: issue one with this DNS name")]
     OtherName(String),
-    /// The authority, the certificate or the key cannot be used.
+    /// The CA, the certificate or the key cannot be used.
     #[error("the cluster's certificates cannot be used: {0}")]
     Unusable(String),
 }
@@ -70,7 +70,7 @@ pub(super) fn is_issued_to(certificate: Option<&CertificateDer<'_>>, member: &st
 }
 
 impl ClusterTls {
-    /// For the member of this name.
+    /// Builds the TLS settings for the member of this name.
     ///
     /// # Errors
     /// See [`ClusterTlsError`].

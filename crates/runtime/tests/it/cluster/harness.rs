@@ -20,7 +20,7 @@ use stentor_store::{ClusterRegister, LaneId, MemoryBackend, SharedStore, Store};
 use stentor_xmpp::BareJid;
 use zeroize::Zeroizing;
 
-/// Only a limit against hanging.
+/// The timeout that keeps a failing test from hanging.
 const TEST_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Waits until the condition holds.
@@ -40,7 +40,7 @@ pub(crate) struct FlakyRegister {
     pub(crate) is_unavailable: Arc<AtomicBool>,
     /// True if the store refuses to return the table.
     pub(crate) hides_table: Arc<AtomicBool>,
-    /// Number of questions that were not answered.
+    /// The number of requests that have failed.
     pub(crate) failed: Arc<AtomicU64>,
     backend: MemoryBackend,
 }
@@ -166,7 +166,7 @@ pub(crate) async fn settled(members: &[&InProcessMember]) {
     .await;
 }
 
-/// The answer to a question from another member: the users that are loaded here. An empty question gets no answer.
+/// Responds to a request from another member with the users that are loaded here. An empty request gets no response.
 fn answer(runtime_handle: RuntimeHandle, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> {
     Box::pin(async move {
         if request.is_empty() {

@@ -1,4 +1,4 @@
-//! Members join, leave and answer for each other.
+//! Members join, leave, and forward requests to each other.
 
 use super::harness::{EMPTY, InProcessCluster, create, settled, until, users};
 use bytes::Bytes;
@@ -68,13 +68,13 @@ async fn users_are_served_while_a_member_drains() {
         assert_eq!(c.request(&user, create()).await, Some(CommandReply::Done));
     }
     let is_over = Arc::new(AtomicBool::new(false));
-    let administration = a.runtime.handle();
-    let goes_on = Arc::clone(&is_over);
-    let asking = actix_rt::spawn(async move {
-        while !goes_on.load(Ordering::SeqCst) {
+    let runtime = a.runtime.handle();
+    let should_stop = Arc::clone(&is_over);
+    let requests = actix_rt::spawn(async move {
+        while !should_stop.load(Ordering::SeqCst) {
             for user in users() {
-                let answer = administration.request(user.clone(), EntityCommand::Describe).await;
-                assert_eq!(answer, Some(EMPTY), "{user:?}");
+                let reply = runtime.request(user.clone(), EntityCommand::Describe).await;
+                assert_eq!(reply, Some(EMPTY), "{user:?}");
             }
         }
     });
@@ -88,28 +88,24 @@ async fn users_are_served_while_a_member_drains() {
     b.handle.stopped().await;
     settled(&[a, c]).await;
     is_over.store(true, Ordering::SeqCst);
-    asking.await.expect("all were answered");
+    requests.await.expect("all were answered");
 }
 
 #[actix_rt::test]
 async fn messages_of_a_newer_table_wait_for_it() {
     let cluster = InProcessCluster::new();
-    let aside = cluster.with_separate_faults();
-    let a = aside.start("a").await.expect("it joins");
+    let faulty_cluster = cluster.with_separate_faults();
+    let a = faulty_cluster.start("a").await.expect("it joins");
     let b = cluster.start("b").await.expect("it joins");
     settled(&[&a, &b]).await;
     let ours: Vec<_> = users().into_iter().filter(|user| a.owns(user)).collect();
-    aside.store.hides_table.store(true, Ordering::SeqCst);
+    faulty_cluster.store.hides_table.store(true, Ordering::SeqCst);
     let c = cluster.start("c").await.expect("it joins");
     until("b knows", || async { b.handle.table().member(c.id).is_some() }).await;
-    let administration = b.runtime.handle();
-    let asking = actix_rt::spawn(async move {
+    let runtime = b.runtime.handle();
+    let requests = actix_rt::spawn(async move {
         for user in ours {
-            assert_eq!(
-                administration.request(user.clone(), create()).await,
-                Some(CommandReply::Done),
-                "{user:?}"
-            );
+            assert_eq!(runtime.request(user.clone(), create()).await, Some(CommandReply::Done), "{user:?}");
         }
     });
     until("a holds what b says", || async {
@@ -117,8 +113,8 @@ async fn messages_of_a_newer_table_wait_for_it() {
     })
     .await;
     assert!(a.handle.table().member(c.id).is_none());
-    aside.store.hides_table.store(false, Ordering::SeqCst);
-    asking.await.expect("all were answered");
+    faulty_cluster.store.hides_table.store(false, Ordering::SeqCst);
+    requests.await.expect("all were answered");
     settled(&[&a, &b, &c]).await;
     assert!(a.status().await.members.iter().all(|member| member.held_frames == 0));
 }
@@ -135,13 +131,13 @@ async fn store_outage_moves_no_slots() {
     cluster.store.is_unavailable.store(true, Ordering::SeqCst);
     until("no lease holds", || async {
         let statuses = [a.status().await, b.status().await];
-        // The store stays away for the same time once more.
+        // The store stays unavailable for the same time once more.
         statuses.iter().all(|status| status.lease_ms == 0) && cluster.store.failed.load(Ordering::SeqCst) > 48
     })
     .await;
     let user = users().into_iter().find(|user| b.owns(user)).expect("there is one");
-    let administration = a.runtime.handle();
-    let waiting = actix_rt::spawn(async move { administration.request(user, EntityCommand::Describe).await });
+    let runtime = a.runtime.handle();
+    let waiting = actix_rt::spawn(async move { runtime.request(user, EntityCommand::Describe).await });
     cluster.store.is_unavailable.store(false, Ordering::SeqCst);
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY), "it waited for the lease");
     settled(&[a, b]).await;
@@ -156,25 +152,25 @@ async fn each_member_answers_a_question_to_all() {
     for user in users() {
         assert_eq!(a.request(&user, create()).await, Some(CommandReply::Done));
     }
-    let administration = a.runtime.handle();
-    let answers = administration.request_all_members(Bytes::from_static(b"who is there?")).await;
-    let mut found = administration.loaded_users(None, usize::MAX).await;
+    let runtime = a.runtime.handle();
+    let responses = runtime.request_all_members(Bytes::from_static(b"who is there?")).await;
+    let mut found = runtime.loaded_users(None, usize::MAX).await;
     assert!(!found.is_empty());
-    for (name, answer) in answers {
-        let answer = answer.unwrap_or_else(|| panic!("{name} does not answer"));
-        let there = std::str::from_utf8(&answer).expect("addresses").split(' ');
+    for (name, response) in responses {
+        let response = response.unwrap_or_else(|| panic!("{name} does not answer"));
+        let there = std::str::from_utf8(&response).expect("addresses").split(' ');
         found.extend(there.map(|user| BareJid::parse(user).expect("an address")));
     }
     found.sort();
     let mut all: Vec<_> = users().iter().map(|user| user.jid().clone()).collect();
     all.sort();
     assert_eq!(found, all);
-    // A member that does not answer, or that has died, does not delay the others.
+    // A member that does not respond, or that has died, does not delay the others.
     let nothing = |name: &str| (name.into(), None);
-    assert_eq!(administration.request_all_members(Bytes::new()).await, [nothing("b"), nothing("c")]);
+    assert_eq!(runtime.request_all_members(Bytes::new()).await, [nothing("b"), nothing("c")]);
     b.handle.leave();
     settled(&[a, c]).await;
-    assert_eq!(administration.request_all_members(Bytes::new()).await, [nothing("c")]);
+    assert_eq!(runtime.request_all_members(Bytes::new()).await, [nothing("c")]);
 }
 
 #[actix_rt::test]

@@ -45,7 +45,10 @@ impl LinkProxy {
 
     /// Ends all connections, and allows no new ones.
     pub(crate) fn close(&self) {
-        self.state.send_modify(|state| (state.cuts, state.is_closed) = (state.cuts + 1, true));
+        self.state.send_modify(|state| {
+            state.cuts += 1;
+            state.is_closed = true;
+        });
     }
 
     pub(crate) fn open(&self) {
@@ -55,7 +58,10 @@ impl LinkProxy {
 
 async fn forward(mut stream: TcpStream, mut watched: watch::Receiver<LinkProxyState>) {
     let state = *watched.borrow();
-    let Some(to) = state.to.filter(|_| !state.is_closed) else { return };
+    if state.is_closed {
+        return;
+    }
+    let Some(to) = state.to else { return };
     let Ok(mut other) = TcpStream::connect(to).await else { return };
     tokio::select! {
         _ = tokio::io::copy_bidirectional(&mut stream, &mut other) => {}

@@ -38,18 +38,16 @@ async fn broken_connection_loses_no_message() {
     let mut waiting = Vec::new();
     for round in 0..400 {
         let user = theirs.get(round % theirs.len()).expect("some").clone();
-        let administration = a.runtime.handle();
-        waiting.push(actix_rt::spawn(
-            async move { administration.request(user, EntityCommand::Describe).await },
-        ));
+        let runtime = a.runtime.handle();
+        waiting.push(actix_rt::spawn(async move { runtime.request(user, EntityCommand::Describe).await }));
         if round % 40 == 39 {
-            // Some messages are under way in each direction.
+            // Some messages are in flight in each direction.
             waiting.remove(0).await.expect("it ran");
             proxy.cut();
         }
     }
-    for asked in waiting {
-        assert_eq!(asked.await.expect("it ran"), Some(EMPTY));
+    for request in waiting {
+        assert_eq!(request.await.expect("it ran"), Some(EMPTY));
     }
     let before = a.handle.table();
     settled(&[&a, &b]).await;
@@ -88,8 +86,8 @@ async fn sessions_of_unreachable_users_end() {
     }
     proxy.close();
     let [ours, theirs] = clients.as_mut_slice() else { panic!("two") };
-    let told = theirs.recv().await.expect("it is there");
-    assert!(matches!(told, SessionMessage::Lost), "{told:?}");
+    let message = theirs.recv().await.expect("it is there");
+    assert!(matches!(message, SessionMessage::Lost), "{message:?}");
     assert!(ours.try_recv().is_err(), "its user is here");
     proxy.open();
     settled(&[&a, &b]).await;

@@ -1,4 +1,4 @@
-//! Connections to a member's ports from programs that are no members.
+//! Connections to a member's ports from programs that are not members.
 
 use super::ca::ClusterTestCa;
 use super::harness::{EMPTY, InProcessCluster, InProcessMember, create, settled, until, users};
@@ -21,7 +21,7 @@ fn cluster(name: &str) -> u64 {
     u64::from_be_bytes(digest[..8].try_into().expect("eight"))
 }
 
-/// The greeting that a connecting member sends.
+/// The hello frame that a connecting member sends.
 fn hello(from: MemberId, name: &str, to: &InProcessMember) -> LinkHello {
     LinkHello {
         wire: stentor_cluster::wire::WireVersion::RANGE,
@@ -58,12 +58,12 @@ async fn connect(
 }
 
 /// Sends these bytes, and reads until the connection ends.
-async fn send_and_read(mut stream: TlsStream<TcpStream>, what: &[u8]) -> Vec<u8> {
-    let mut answer = Vec::new();
+async fn send_and_read(mut stream: TlsStream<TcpStream>, bytes: &[u8]) -> Vec<u8> {
+    let mut response = Vec::new();
     // The member may close before it has read everything.
-    let _ = stream.write_all(what).await;
-    let _ = stream.read_to_end(&mut answer).await;
-    answer
+    let _ = stream.write_all(bytes).await;
+    let _ = stream.read_to_end(&mut response).await;
+    response
 }
 
 async fn wait_for_refusal(by: &InProcessMember, kind: &'static str) {
@@ -77,29 +77,29 @@ async fn stranger_is_refused_with_the_right_reason() {
     let members = world.start_members(&["a", "b"]).await;
     let [a, b] = members.as_slice() else { panic!("two") };
 
-    // The certificate is from another authority. The stranger does not accept ours either.
-    let stranger = ClusterTestCa::new();
-    assert!(connect(stranger.issue("a"), b, "b").await.is_err());
+    // The certificate is from another CA. The peer does not accept ours either.
+    let other_ca = ClusterTestCa::new();
+    assert!(connect(other_ca.issue("a"), b, "b").await.is_err());
     wait_for_refusal(b, "tls").await;
-    // The certificate is from another authority, but the stranger accepts ours.
-    let mut other = stranger.issue("a");
+    // The certificate is from another CA, but the peer accepts ours.
+    let mut other = other_ca.issue("a");
     other.ca = world.ca.issue("a").ca;
     if let Ok(stream) = connect(other, b, "b").await {
         assert_eq!(send_and_read(stream, b"").await, b"");
     }
     until("twice", || async { b.status().await.refused_connections.get("tls") == Some(&2) }).await;
 
-    let said = [
+    let cases = [
         ("other-cluster", "a", LinkHello { cluster: cluster("c2"), ..hello(a.id, "a", b) }),
         ("other-member", "a", LinkHello { to: MemberId(99), ..hello(a.id, "a", b) }),
         ("unknown-member", "x", hello(a.id, "x", b)),
         ("name", "x", hello(a.id, "a", b)),
         ("no-version", "a", LinkHello { wire: (8, 9), ..hello(a.id, "a", b) }),
     ];
-    for (kind, certificate, hello) in said {
+    for (kind, certificate, hello) in cases {
         let stream = connect(world.ca.issue(certificate), b, "b").await.expect("of this cluster");
-        let answer = send_and_read(stream, hello.encode().expect("short").bytes()).await;
-        assert_eq!(answer.is_empty(), kind == "name", "{kind} is told, but not to who lies");
+        let response = send_and_read(stream, hello.encode().expect("short").bytes()).await;
+        assert_eq!(response.is_empty(), kind == "name", "{kind} is told, but not to who lies");
         wait_for_refusal(b, kind).await;
     }
     let stream = connect(world.ca.issue("a"), b, "b").await.expect("of this cluster");
@@ -113,18 +113,12 @@ async fn member_accepts_only_its_own_certificate() {
     let cluster = InProcessCluster::new();
     let mut config = cluster.config("a");
     config.tls = cluster.ca.issue("b");
-    let wait_for_refusal = cluster.start_with(config).await.err();
-    assert!(
-        matches!(wait_for_refusal, Some(ClusterJoinError::Tls(ClusterTlsError::OtherName(_)))),
-        "{wait_for_refusal:?}"
-    );
+    let error = cluster.start_with(config).await.err();
+    assert!(matches!(error, Some(ClusterJoinError::Tls(ClusterTlsError::OtherName(_)))), "{error:?}");
     let mut config = cluster.config("a");
     config.name = "a.b".into();
-    let wait_for_refusal = cluster.start_with(config).await.err();
-    assert!(
-        matches!(wait_for_refusal, Some(ClusterJoinError::Tls(ClusterTlsError::Name(_)))),
-        "{wait_for_refusal:?}"
-    );
+    let error = cluster.start_with(config).await.err();
+    assert!(matches!(error, Some(ClusterJoinError::Tls(ClusterTlsError::Name(_)))), "{error:?}");
 
     let a = cluster.start("a").await.expect("it joins");
     assert!(a.handle.set_tls(cluster.ca.issue("b")).is_err());
@@ -183,21 +177,21 @@ async fn random_bytes_do_not_harm_a_member() {
     let gossip = b.handle.table().member(b.id).expect("a member").info.gossip;
     let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a port");
     let material = cluster.ca.issue("z");
-    let greeting = hello(z, "z", &b).encode().expect("short").bytes().to_vec();
+    let hello_frame = hello(z, "z", &b).encode().expect("short").bytes().to_vec();
     for round in 0..64 {
         register.request(&RegistryRequest::Renew(z));
         socket.send_to(&generator.bytes(), gossip).await.expect("sent");
         let mut clear = TcpStream::connect(link(&b)).await.expect("taken");
         let _ = clear.write_all(&generator.bytes()).await;
         drop(clear);
-        let what = match round % 4 {
+        let bytes = match round % 4 {
             0 => generator.bytes(),
             1 => generator.frames(),
-            2 => [greeting.as_slice(), &generator.bytes()].concat(),
-            _ => [greeting.as_slice(), &generator.frames()].concat(),
+            2 => [hello_frame.as_slice(), &generator.bytes()].concat(),
+            _ => [hello_frame.as_slice(), &generator.frames()].concat(),
         };
         let mut stream = connect(material.clone(), &b, "b").await.expect("of this cluster");
-        let _ = stream.write_all(&what).await;
+        let _ = stream.write_all(&bytes).await;
         let _ = stream.shutdown().await;
     }
     until("they were taken for what they are", || async {

@@ -119,8 +119,14 @@ impl SessionStubActor {
                 let resend = resumed.resend.iter().map(|copy| String::from_utf8_lossy(&copy.stanza));
                 resend.fold("resumed".to_owned(), |received, stanza| received + &stanza)
             }
-            (ToSession::Confirmed { inbound, .. }, Some(own)) => return own.confirmed(inbound),
-            (ToSession::Snapshot { snapshot, .. }, Some(own)) => return own.set_snapshot(snapshot),
+            (ToSession::Confirmed { inbound, .. }, Some(own)) => {
+                own.confirmed(inbound);
+                return;
+            }
+            (ToSession::Snapshot { snapshot, .. }, Some(own)) => {
+                own.set_snapshot(snapshot);
+                return;
+            }
             (ToSession::Attached { attachment, inbound }, Some(own)) => {
                 own.on_attached(attachment, inbound);
                 "attached".to_owned()
@@ -128,7 +134,9 @@ impl SessionStubActor {
             (ToSession::Reattach, own) => {
                 let resend = own.as_ref().map(|own| own.attach(None).expect("no message is under way"));
                 self.send_to_user(resend.unwrap_or_else(|| self.asking.to_event(None)));
-                self.key.into_iter().for_each(stentor_runtime::on_reattached);
+                if let Some(key) = self.key {
+                    stentor_runtime::on_reattached(key);
+                }
                 "reattach".to_owned()
             }
             (message, _) => format!("{message:?}"),
@@ -186,7 +194,7 @@ impl Handler<DropConnection> for SessionStubActor {
         let attachment = self.attachment.as_ref().expect("it has a resource");
         let session = self.key.expect("it has started");
         stentor_runtime::on_session_end(session, &self.user, attachment, None, SessionEndReason::Lost);
-        self.key.into_iter().for_each(stentor_runtime::remove_session);
+        stentor_runtime::remove_session(session);
         context.stop();
     }
 }

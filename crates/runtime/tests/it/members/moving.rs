@@ -1,4 +1,4 @@
-//! Slots that move, and the messages that are under way to them.
+//! Slots that move, and the messages that are in flight to them.
 
 use super::client::SocketlessClient;
 use super::pair::{A, ARBITERS, B, MemberPair, PairedMember, change, pair};
@@ -43,10 +43,9 @@ async fn waiting_question_follows_a_moved_slot() {
     while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(slot)) {}
     assert_eq!(pair.a.runtime.handle().count().await.0, 0, "its entity has ended");
 
-    // At this moment no member answers for the slot. The question waits for the next table.
-    let administration = pair.a.runtime.handle();
-    let waiting =
-        actix_rt::spawn(async move { administration.request(user(), EntityCommand::Describe).await });
+    // At this moment no member serves the slot. The request waits for the next table.
+    let runtime = pair.a.runtime.handle();
+    let waiting = actix_rt::spawn(async move { runtime.request(user(), EntityCommand::Describe).await });
     let table = change(&pair.table, vec![(slot, B)]);
     pair.b.runtime.shared().install_table(&table);
     pair.a.runtime.shared().install_table(&table);
@@ -62,7 +61,7 @@ async fn waiting_question_follows_a_moved_slot() {
     assert_eq!(pair.a.runtime.handle().count().await.0, 0);
 }
 
-/// If the question were passed on, its answer would come through a member that may have left by then.
+/// If the request were forwarded, its reply would pass through a member that may have left by then.
 #[actix_rt::test]
 async fn waiting_question_returns_to_the_asking_member() {
     let mut pair = pair().await;
@@ -70,9 +69,8 @@ async fn waiting_question_returns_to_the_asking_member() {
     let slot = user().slot();
     pair.a.runtime.shared().quiesce(&Arc::from([slot]));
     while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(slot)) {}
-    let administration = pair.b.runtime.handle();
-    let waiting =
-        actix_rt::spawn(async move { administration.request(user(), EntityCommand::Describe).await });
+    let runtime = pair.b.runtime.handle();
+    let waiting = actix_rt::spawn(async move { runtime.request(user(), EntityCommand::Describe).await });
     while pair.log.lock().expect("unharmed").is_empty() {
         tokio::task::yield_now().await;
     }
@@ -83,7 +81,7 @@ async fn waiting_question_returns_to_the_asking_member() {
     pair.b.runtime.shared().on_gathered(&Arc::from([slot]));
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY));
     let mut log = pair.log.lock().expect("unharmed").clone();
-    log.retain(|what| *what != "handed over");
+    log.retain(|kind| *kind != "handed over");
     assert_eq!(log, ["event", "returned"]);
 }
 
@@ -95,9 +93,8 @@ async fn slot_that_stays_answers_and_keeps_its_sessions() {
     let slots: Arc<[Slot]> = Arc::from([user().slot()]);
     pair.a.runtime.shared().quiesce(&slots);
     while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(user().slot())) {}
-    let administration = pair.a.runtime.handle();
-    let waiting =
-        actix_rt::spawn(async move { administration.request(user(), EntityCommand::ListSessions).await });
+    let runtime = pair.a.runtime.handle();
+    let waiting = actix_rt::spawn(async move { runtime.request(user(), EntityCommand::ListSessions).await });
     let table = change(&pair.table, vec![(user().slot(), A)]);
     pair.a.runtime.shared().install_table(&table);
     pair.b.runtime.shared().install_table(&table);
@@ -118,8 +115,8 @@ async fn slot_that_stays_answers_and_keeps_its_sessions() {
 /// Waits until the user has a stream that can be resumed.
 async fn somebody_is_away(member: &PairedMember) {
     loop {
-        let answer = ask(member, EntityCommand::ListSessions).await;
-        let Some(CommandReply::Sessions(sessions)) = answer else { panic!("no sessions: {answer:?}") };
+        let reply = ask(member, EntityCommand::ListSessions).await;
+        let Some(CommandReply::Sessions(sessions)) = reply else { panic!("no sessions: {reply:?}") };
         if sessions.iter().any(|session| !session.is_connected) {
             return;
         }
@@ -157,13 +154,13 @@ async fn resumable_streams_move_with_their_slot() {
     }
     pair.b.runtime.shared().on_gathered(&slots);
     let received = romeo.receive_until("Farewell").await;
-    assert!(received.iter().any(|told| told.starts_with("resumed")), "{received:?}");
+    assert!(received.iter().any(|message| message.starts_with("resumed")), "{received:?}");
 }
 
 /// The moment at which a client loses its connection.
 #[derive(Clone, Copy, PartialEq)]
 enum DisconnectTiming {
-    /// When the slot of its user is quiet.
+    /// When the slot of its user is quiesced.
     Before,
     /// When only the previous owner knows that the slot has moved.
     Between,
@@ -190,7 +187,7 @@ async fn is_cut_off_while_its_slot_moves(of: fn(&MemberPair) -> &PairedMember, w
     }
     romeo.drop_connection().await;
     for member in [&pair.b, &pair.a] {
-        // The answer comes after everything that the session has sent.
+        // The count is handled after everything that the session has sent.
         member.runtime.handle().count().await;
     }
     pair.b.runtime.shared().install_table(&table);
@@ -206,7 +203,7 @@ async fn is_cut_off_while_its_slot_moves(of: fn(&MemberPair) -> &PairedMember, w
     }
     pair.b.runtime.shared().on_gathered(&slots);
     let received = romeo.receive_until("esume").await;
-    let is_whole = |told: &String| told.starts_with("resumed") && told.contains("Farewell");
+    let is_whole = |message: &String| message.starts_with("resumed") && message.contains("Farewell");
     assert!(received.last().is_some_and(is_whole), "{received:?}");
 }
 
@@ -227,9 +224,8 @@ async fn message_of_an_older_table_is_sent_again() {
     pair.a.runtime.shared().install_table(&table);
     pair.a.runtime.shared().on_gathered(&Arc::from([slot]));
     assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
-    let administration = pair.b.runtime.handle();
-    let waiting =
-        actix_rt::spawn(async move { administration.request(user(), EntityCommand::Describe).await });
+    let runtime = pair.b.runtime.handle();
+    let waiting = actix_rt::spawn(async move { runtime.request(user(), EntityCommand::Describe).await });
     while !pair.log.lock().expect("unharmed").contains(&"returned") {
         tokio::task::yield_now().await;
     }
@@ -258,7 +254,7 @@ async fn remote_session_ends_when_its_link_is_full() {
     let event = EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None });
     let bind = ToMember::Event { source: EventSource::Member, key: user(), epoch: Epoch(1), event };
     pair.a.runtime.shared().dispatch_from_member(B, vec![bind]);
-    // Before the second answer, the returned messages have been handled.
+    // Before the second reply, the returned messages have been handled.
     for _ in 0..2 {
         assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
     }
@@ -282,9 +278,9 @@ async fn logged(pair: &MemberPair, kind: &str, count: usize) {
 async fn handover_waits_for_attachments_through_other_arbiters() {
     let pair = pair().await;
     // A session that was placed freely runs on the first arbiter. Juliet's user has to run on another one.
-    let (answer, is_here) = tokio::sync::oneshot::channel();
+    let (sender, is_here) = tokio::sync::oneshot::channel();
     pair.b.runtime.spawn_least_loaded(move |_load| {
-        let _ = answer.send(stentor_runtime::is_local(&juliet()));
+        let _ = sender.send(stentor_runtime::is_local(&juliet()));
     });
     assert!(!is_here.await.expect("it ran"), "another user is wanted here");
     let done = pair.a.runtime.handle().request(juliet(), create()).await;
@@ -312,9 +308,8 @@ async fn handover_waits_for_attachments_through_other_arbiters() {
     logged(&pair, "handed over", ARBITERS).await;
     pair.log.lock().expect("unharmed").clear();
     pair.b.runtime.shared().install_table(&table);
-    let administration = pair.b.runtime.handle();
-    let _asking =
-        actix_rt::spawn(async move { administration.request(juliet(), EntityCommand::Describe).await });
+    let runtime = pair.b.runtime.handle();
+    let _request = actix_rt::spawn(async move { runtime.request(juliet(), EntityCommand::Describe).await });
     logged(&pair, "event", 1).await;
     let _ = go.send(());
     session.receive_until("reattach").await;

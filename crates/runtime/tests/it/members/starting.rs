@@ -1,4 +1,4 @@
-//! Orders of remote domains while the server starts.
+//! Commands of remote domains while the server starts.
 
 use super::pair::pair;
 use std::sync::{Arc, mpsc};
@@ -10,21 +10,21 @@ use stentor_xmpp::{BareJid, Stanza};
 struct RecordingDialer(mpsc::Sender<BareJid>);
 
 impl PeerDialer for RecordingDialer {
-    fn execute(&self, handle: RemoteDomainHandle, order: PeerCommand) {
-        if matches!(order, PeerCommand::Connect(..)) {
+    fn execute(&self, handle: RemoteDomainHandle, command: PeerCommand) {
+        if matches!(command, PeerCommand::Connect(..)) {
             let _ = self.0.send(handle.domain().clone());
         }
     }
 }
 
-/// An account with a waiting message can be loaded before the part that makes connections.
+/// An account with a pending message can be loaded before the dialer is set.
 #[actix_rt::test]
 async fn domain_that_was_called_too_early_is_called_again() {
     let pair = pair().await;
     let domain = BareJid::parse("b.example").expect("a JID");
     let presence = "<presence xmlns='jabber:client' from='romeo@a.example/x' to='juliet@b.example'/>";
     pair.a.runtime.handle().send_remote(Stanza::parse(presence).expect("a stanza"));
-    // The answer comes after the domain's first order.
+    // The reply arrives after the domain's first command.
     let _ = pair.a.runtime.handle().request(EntityKey::Domain(domain.clone()), EntityCommand::Describe).await;
     let (sender, called) = mpsc::channel();
     pair.a.runtime.shared().set_dialer(Arc::new(RecordingDialer(sender)));

@@ -60,7 +60,7 @@ fn unavailable(received: &[String]) -> Vec<&str> {
     let gone = received.iter().filter(|stanza| stanza.contains("type='unavailable'"));
     let mut from: Vec<&str> =
         gone.filter_map(|stanza| stanza.split("from='").nth(1)?.split('\'').next()).collect();
-    // A contact who is offline answers the probe of a login with the bare address. That answer can come at any time.
+    // An offline contact responds to the probe of a login from the bare address. That response can arrive at any time.
     from.retain(|from| from.contains('/'));
     from.sort_unstable();
     from
@@ -93,15 +93,15 @@ async fn contacts_learn_once_which_clients_were_lost() {
 async fn question_to_a_dead_member_fails_at_once() {
     let pair = pair_with_contacts().await;
     pair.dead.store(A.0, Ordering::Relaxed);
-    let administration = pair.b.runtime.handle();
+    let runtime = pair.b.runtime.handle();
     let key = EntityKey::User(BareJid::parse(ROMEO).expect("a JID"));
-    let waiting = actix_rt::spawn(async move { administration.request(key, EntityCommand::Describe).await });
-    // The question has left when the router has handled a later one.
+    let waiting = actix_rt::spawn(async move { runtime.request(key, EntityCommand::Describe).await });
+    // The request was sent once the router has handled a later one.
     tokio::task::yield_now().await;
     pair.b.runtime.handle().count().await;
     pair.b.runtime.shared().on_member_removed(A);
-    let answer = tokio::time::timeout(Duration::from_secs(20), waiting).await;
-    assert_eq!(answer.expect("not only when it has waited long enough").expect("it ran"), None);
+    let reply = tokio::time::timeout(Duration::from_secs(20), waiting).await;
+    assert_eq!(reply.expect("not only when it has waited long enough").expect("it ran"), None);
 }
 
 #[actix_rt::test]
