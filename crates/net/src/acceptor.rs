@@ -1,4 +1,4 @@
-//! The connections of a listening port: they are accepted, get their client's address, and move to an arbiter.
+//! Accepts the connections of a listening port, determines each client's address, and moves them to an arbiter.
 
 use crate::limits::{ACCEPT_RETRY_DELAY, PENDING_PROXY_HEADERS_MAX};
 use crate::proxy::TrustedProxy;
@@ -23,14 +23,14 @@ pub(crate) struct AcceptedConnection {
     pub(crate) socket: TcpStream,
     /// The other end of the socket.
     pub(crate) peer: IpAddr,
-    /// The address for limits and logs: the one that a load balancer has named, or else `peer`.
+    /// The address for limits and logs: the one from the load balancer's PROXY header, or else `peer`.
     pub(crate) address: IpAddr,
 }
 
 /// The address of a load balancer, and the result of reading its header.
 type ProxyHeaderResult = (IpAddr, Result<Option<AcceptedConnection>, ProxyHeaderError>);
 
-/// The connections of a port. A load balancer whose header is late delays no other connection.
+/// Accepts the connections of a port. A load balancer whose header is late delays no other connection.
 pub(crate) struct ConnectionAcceptor<'l> {
     listener: &'l TcpListener,
     balancers: &'l [TrustedProxy],
@@ -43,18 +43,17 @@ pub(crate) struct ConnectionAcceptor<'l> {
 impl<'l> ConnectionAcceptor<'l> {
     /// Connections from the addresses of `balancers` must begin with a PROXY header.
     pub(crate) fn new(listener: &'l TcpListener, balancers: &'l [TrustedProxy]) -> Self {
-        let (accept_error_log, bad_header_log, unexpected_header_log) = Default::default();
         Self {
             listener,
             balancers,
             headers: FuturesUnordered::new(),
-            accept_error_log,
-            bad_header_log,
-            unexpected_header_log,
+            accept_error_log: LogThrottle::default(),
+            bad_header_log: LogThrottle::default(),
+            unexpected_header_log: Arc::default(),
         }
     }
 
-    /// The next connection. Without free file descriptors it pauses, and open connections stay.
+    /// Waits for the next connection. Pauses while no file descriptor is free. Open connections are not affected.
     pub(crate) async fn accept(&mut self) -> AcceptedConnection {
         loop {
             let has_room = self.headers.len() < PENDING_PROXY_HEADERS_MAX;
@@ -120,11 +119,15 @@ impl<'l> ConnectionAcceptor<'l> {
             let _ = socket.set_nodelay(true);
             let socket = match TcpStream::from_std(socket) {
                 Ok(socket) => socket,
-                Err(error) => return tracing::warn!(target: LOG_TARGET, %error, "could not register a socket with the event loop"),
+                Err(error) => {
+                    tracing::warn!(target: LOG_TARGET, %error, "could not register a socket with the event loop");
+                    return;
+                }
             };
             actix_rt::spawn(async move {
                 if !proxy_protocol::starts_with_header(&socket).await {
-                    return serve(socket, load);
+                    serve(socket, load);
+                    return;
                 }
                 let suppressed = unexpected_header_log.lock().check(Instant::now());
                 if let Some(suppressed) = suppressed {

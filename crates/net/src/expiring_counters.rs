@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-/// Counts by key. Each expires `window` after its first event. There are at most `keys_max`. Beyond that, the older
-/// half is dropped. So a new count stays until half as many others have come, and no time is spent on a search for
-/// the oldest, which would help an attacker who fills the map.
+/// Counters by key. Each expires `window` after its first event. There are at most `keys_max`. Beyond that, the older
+/// half is dropped. So a new counter stays until `keys_max / 2` others have been added, and no time is spent on a
+/// search for the oldest, which would help an attacker who fills the map.
 #[derive(Debug)]
 pub(crate) struct ExpiringCounters<K> {
     newer: HashMap<K, (u32, Instant)>,
@@ -20,7 +20,7 @@ impl<K: Eq + Hash> ExpiringCounters<K> {
         Self { newer: HashMap::new(), older: HashMap::new(), window, keys_max }
     }
 
-    /// Replaces the limit. Present counts stay.
+    /// Replaces the limit. Existing counts are kept.
     pub(crate) fn set_keys_max(&mut self, keys_max: usize) {
         self.keys_max = keys_max;
     }
@@ -58,9 +58,9 @@ mod tests {
 
     #[test]
     fn counts_expire() {
-        let begun = Instant::now();
+        let start = Instant::now();
         let mut counters = ExpiringCounters::new(Duration::from_secs(60), 4);
-        let at = |seconds| begun + Duration::from_secs(seconds);
+        let at = |seconds| start + Duration::from_secs(seconds);
         for n in 1..=5 {
             counters.increment("a", at(n));
             assert_eq!(counters.count(&"a", at(n)), n as u32);

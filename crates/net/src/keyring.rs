@@ -11,12 +11,12 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use stentor_auth::tls_server_end_point;
 
-/// What TLS needs to know about the domains of this server.
+/// Provides the certificates of this server's domains to TLS.
 pub trait CertificateSource: fmt::Debug + Send + Sync {
-    /// The host whose certificate a domain shows to other servers: the domain itself, or the host of a service.
+    /// The host whose certificate a domain presents to other servers: the domain itself, or the host of a service.
     fn host_for_domain(&self, domain: &str) -> Option<Box<str>>;
 
-    /// The certificate of a host. It comes before one that was given to
+    /// The certificate of a host. It takes precedence over one that was given to
     /// [`TlsCertificates::new`](crate::TlsCertificates::new). It is called in each handshake, so it must be quick.
     fn certificate_for_host(&self, host: &str) -> Option<Arc<CertifiedKey>>;
 
@@ -41,7 +41,7 @@ impl CertificateKeyring {
         self.source.certificate_for_host(host).or_else(|| self.configured.get(host).cloned())
     }
 
-    /// The certificate that a host, or one of its services, shows to other servers.
+    /// The certificate that a host, or one of its services, presents to other servers.
     pub(crate) fn for_domain(&self, domain: &str) -> Option<Arc<CertifiedKey>> {
         self.for_host(&self.source.host_for_domain(domain)?)
     }
@@ -63,7 +63,7 @@ pub(crate) struct SniResolver {
     pub keyring: Arc<CertificateKeyring>,
     /// [`CertificateKeyring::for_host`] or [`CertificateKeyring::for_domain`].
     pub find: fn(&CertificateKeyring, &str) -> Option<Arc<CertifiedKey>>,
-    /// For peers that name no domain with a certificate. `None`: that of the first host.
+    /// The certificate for peers that name no domain with a certificate. `None` selects that of the first host.
     pub fallback: Option<Arc<CertifiedKey>>,
 }
 
@@ -87,22 +87,23 @@ pub(crate) struct HandshakeCertificate {
 }
 
 impl HandshakeCertificate {
-    /// Returns a copy of the settings for one handshake, and what that will show.
+    /// Returns a copy of the settings for one handshake, and the object that records the presented certificate.
     pub(crate) fn for_handshake(
         settings: &ServerConfig,
         resolver: SniResolver,
     ) -> (Arc<ServerConfig>, Arc<Self>) {
         let sessions = Arc::clone(&settings.session_storage);
-        let shown =
+        let handshake =
             Arc::new(Self { resolver, sessions, certificate: OnceLock::new(), has_tls13: OnceLock::new() });
         let mut settings = settings.clone();
-        settings.cert_resolver = shown.clone();
-        settings.session_storage = shown.clone();
-        settings.ticketer = shown.clone();
-        (Arc::new(settings), shown)
+        settings.cert_resolver = handshake.clone();
+        settings.session_storage = handshake.clone();
+        settings.ticketer = handshake.clone();
+        (Arc::new(settings), handshake)
     }
 
-    /// The channel binding `tls-server-end-point`. It needs the parsed certificate, so each thread keeps its last result.
+    /// The channel binding `tls-server-end-point`. It needs the parsed certificate, so each thread caches its last
+    /// result.
     pub(crate) fn end_point(&self) -> Option<Vec<u8>> {
         thread_local! {
             static LAST: RefCell<(Weak<CertifiedKey>, Option<Vec<u8>>)> = const { RefCell::new((Weak::new(), None)) };
@@ -126,13 +127,14 @@ impl HandshakeCertificate {
         self.leaf().and_then(<[u8]>::last_chunk::<32>).unwrap_or(&[0; 32])
     }
 
-    /// The name of a session in the cache.
+    /// The cache key of a TLS session.
     fn session_cache_key(&self, id: &[u8]) -> Vec<u8> {
         [id, self.signature()].concat()
     }
 
     fn ticket_secret(&self) -> Option<&TlsTicketSecret> {
-        self.resolver.keyring.source.ticket_secret().filter(|_| self.has_tls13.get() == Some(&true))
+        let secret = self.resolver.keyring.source.ticket_secret();
+        if self.has_tls13.get() == Some(&true) { secret } else { None }
     }
 }
 

@@ -10,20 +10,20 @@ pub const READS_MAX: usize = 8;
 pub const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// Sent stanzas after which the user entity gets a report.
 pub const UNREPORTED_MAX: u64 = 64;
-/// The bytes of sent stanzas after which it gets a report.
+/// Sent bytes after which the user entity gets a report.
 pub const UNREPORTED_BYTES_MAX: usize = 64 * 1024;
 /// Stanzas that wait for an inactive client (XEP-0352). Together with [`UNREPORTED_MAX`], this must be less than the
-/// user entity allows to be under way.
+/// user entity allows to be in flight.
 pub const IDLE_OUTPUT_MAX: usize = 64;
-/// The bytes of these stanzas.
+/// The maximum size in bytes of the stanzas that wait for an inactive client.
 pub const IDLE_OUTPUT_BYTES_MAX: usize = 32 * 1024;
-/// Sent stanzas without acknowledgement after which the client is asked at once (XEP-0198 4).
+/// Unacknowledged stanzas after which an acknowledgement is requested at once (XEP-0198 4).
 pub const UNREQUESTED_MAX: usize = 8;
-/// With fewer stanzas, the client is asked after this time, so that it acknowledges a burst once. A message is sent
-/// together with a request, unless there was one within this time.
+/// The delay of an acknowledgement request for fewer stanzas, so that the client acknowledges a burst once. A message
+/// is sent together with a request, unless there was one within this time.
 pub const ACK_REQUEST_DELAY: Duration = Duration::from_millis(1_500);
-/// Output bytes that a client has not read, at which its input is no longer read. So it cannot make the server keep
-/// the answers to many requests.
+/// Unread output bytes at which a client's input is no longer read. So the client cannot make the server buffer the
+/// responses to many requests.
 pub const OUTPUT_HIGH_WATER_BYTES: usize = 64 * 1024;
 /// The largest output buffer that an arbiter keeps for its next session.
 pub const SPARE_OUTPUT_BYTES_MAX: usize = 32 * 1024;
@@ -40,7 +40,7 @@ pub const PAIR_FAILURES_COUNTED: u32 = 3;
 /// Failures for one account from all addresses. Beyond that, attempts from unknown addresses are delayed by
 /// [`ACCOUNT_DELAY`].
 pub const ACCOUNT_FAILURES_MAX: u32 = 50;
-/// See [`ACCOUNT_FAILURES_MAX`].
+/// The delay of a login attempt from an unknown address once an account has reached [`ACCOUNT_FAILURES_MAX`].
 pub const ACCOUNT_DELAY: Duration = Duration::from_secs(2);
 /// Attempts of one address to register an existing name, within [`REGISTRATIONS_WINDOW`]. The limit is enough to look
 /// for a free name, and too little to find out which accounts exist.
@@ -53,8 +53,8 @@ pub const REGISTRATIONS_WINDOW: Duration = Duration::from_secs(3_600);
 pub const FAILURES_WINDOW: Duration = Duration::from_secs(60);
 /// How long an address from which an account authenticated stays known for it.
 pub const KNOWN_ADDRESS_TTL: Duration = Duration::from_secs(30 * 24 * 3_600);
-/// The time of its own after which a client is slow to log in. If all places of an address are held by such clients,
-/// its further connections are refused.
+/// The time, without waits for the server, after which a client counts as slow to log in. If all permits of an address
+/// are held by slow clients, its further connections are refused.
 pub const SLOW_LOGIN_THRESHOLD: Duration = Duration::from_secs(3);
 /// How long the server may keep a login waiting. Further time counts towards the client's time limits.
 pub const SERVER_WAIT_MAX: Duration = Duration::from_secs(300);
@@ -64,19 +64,19 @@ pub const SERVER_WAIT_EXEMPTION_MIN: Duration = Duration::from_secs(1);
 pub const RECHECK_DELAY_MIN: Duration = Duration::from_millis(100);
 /// Steps of logins in one round of an arbiter's tasks. A login has about 15, and takes about a millisecond in all.
 pub const LOGIN_PERMITS: usize = 32;
-/// A long round has a step for each such time.
+/// A long round allows one login step for each interval of this length.
 pub const LOGIN_PERMIT_INTERVAL: Duration = Duration::from_millis(2);
-/// The most steps in a long round.
+/// The maximum number of login steps in a long round.
 pub const LOGIN_PERMITS_MAX: usize = 128;
 /// Waiting sessions that hand over their stanzas in one round. Each may have a full window.
 pub const STANZA_PERMITS: usize = 32;
-/// The bytes of input that count as one stanza in the order of turns.
+/// The bytes of input that cost as much as one stanza in the fair queue.
 pub const PERMIT_COST_BYTES: usize = 256;
-/// The most stanzas that a turn counts, which is a session's window.
+/// The maximum cost of one permit, in stanzas. It is a session's window.
 pub const PERMIT_COST_MAX: usize = stentor_engine::limits::INBOUND_STANZAS_MAX;
 /// The pause until an arbiter that is behind checks again.
 pub const BACKLOG_POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// How long a session of a busy member waits for its user's next entity. To reconnect would only add to the work.
+/// How long a session of a busy member waits for its user's next entity. Reconnecting would only add to the load.
 pub const BUSY_ATTACH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Addresses that are remembered for each kind of count. Beyond that, the older half is forgotten. The addresses from
 /// which accounts have authenticated get room for two for each possible stream, if that is more.
@@ -91,8 +91,8 @@ pub const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(3);
 pub const PROXY_HEADER_BYTES_MAX: usize = 4 * 1024;
 /// Connections of one port that wait for their PROXY header. Further ones wait to be accepted.
 pub const PENDING_PROXY_HEADERS_MAX: usize = 4_096;
-/// How long the first bytes of a connection are awaited, to see whether they are an unexpected PROXY header. All peers
-/// speak first, so none is delayed.
+/// How long to wait for the first bytes of a connection, to see whether they are an unexpected PROXY header. All peers
+/// send first, so none is delayed.
 pub const FIRST_BYTES_TIMEOUT: Duration = Duration::from_millis(100);
 /// Bytes of the head of an HTTP request. Browsers stay below that with all their headers.
 pub const HTTP_HEAD_BYTES_MAX: usize = 8 * 1024;
@@ -105,7 +105,7 @@ pub const HTTP_ADDRESS_MAX: usize = 256;
 /// Connections for BOSH that each open stream adds to the limit for HTTP connections. A client has one request that
 /// waits, and one with its stanzas (XEP-0124 11).
 pub const BOSH_CONNECTIONS_PER_STREAM: usize = 2;
-/// Connections for BOSH of one address.
+/// The maximum number of BOSH connections of one address.
 pub const BOSH_ADDRESS_MAX: usize = 512;
 /// The silence after which a WebSocket client gets a ping. Proxies close connections that are silent for a minute.
 pub const WEBSOCKET_PING_INTERVAL: Duration = Duration::from_secs(30);

@@ -21,7 +21,7 @@ pub enum TlsMode {
     StartTls,
     /// With the first byte (XEP-0368).
     Direct,
-    /// At a load balancer, which also ends it. The port refuses everybody else.
+    /// At a load balancer, which terminates TLS. The port refuses all other peers.
     Proxied,
 }
 
@@ -88,51 +88,51 @@ impl PortListener {
     /// The listener's address.
     ///
     /// # Errors
-    /// Those of the system.
+    /// The system call failed.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
 
-    /// The security of the connections: if TLS begins with the first byte.
+    /// The TLS mode of this port's connections.
     pub(crate) fn security(&self) -> TlsMode {
         self.security
     }
 
-    /// The connections of this port.
+    /// Creates the acceptor for this port's connections.
     pub(crate) fn acceptor(&self) -> ConnectionAcceptor<'_> {
         ConnectionAcceptor::new(&self.socket, &self.balancers)
     }
 
     /// Accepts connections until the future is dropped. Each is served on the arbiter with the fewest connections. If
-    /// `enter` does not count it, the connection is refused, and `whose` names the kind of connection in the log.
+    /// `admit` returns `None`, the connection is refused, and `whose` names the kind of connection in the log.
     pub(crate) async fn serve(
         &self,
         runtime: &Runtime,
-        enter: impl Fn(IpAddr, Instant) -> Option<(ConnectionGuard, PreAuthGuard)>,
+        admit: impl Fn(IpAddr, Instant) -> Option<(ConnectionGuard, PreAuthGuard)>,
         whose: &str,
         serve: impl Fn(TcpStream, IpAddr, (ConnectionGuard, PreAuthGuard), Arc<AtomicUsize>)
         + Clone
         + Send
         + 'static,
     ) {
-        let mut arrivals = self.acceptor();
-        let mut refused = LogThrottle::default();
+        let mut acceptor = self.acceptor();
+        let mut refusal_log = LogThrottle::default();
         loop {
-            let AcceptedConnection { socket, peer, address } = arrivals.accept().await;
+            let AcceptedConnection { socket, peer, address } = acceptor.accept().await;
             if self.security == TlsMode::Proxied && !TrustedProxy::is_trusted(&self.balancers, peer) {
-                if let Some(suppressed) = refused.check(Instant::now()) {
+                if let Some(suppressed) = refusal_log.check(Instant::now()) {
                     tracing::warn!(%peer, unsaid = suppressed, "a port without TLS is only for load balancers; refused a connection");
                 }
                 continue;
             }
-            let Some(guard) = enter(address, Instant::now()) else {
-                if let Some(suppressed) = refused.check(Instant::now()) {
+            let Some(guard) = admit(address, Instant::now()) else {
+                if let Some(suppressed) = refusal_log.check(Instant::now()) {
                     tracing::warn!(whose, %address, unsaid = suppressed, "too many connections; refused one");
                 }
                 continue;
             };
             let serve = serve.clone();
-            arrivals
+            acceptor
                 .dispatch(runtime, socket, address, move |socket, load| serve(socket, address, guard, load));
         }
     }
@@ -141,10 +141,10 @@ impl PortListener {
     pub async fn run(&self, runtime: &Runtime, services: &Arc<SessionServices>) {
         let security = self.security;
         let shared = Arc::clone(services);
-        let start = move |socket, address, entered, load| {
-            Session::start(socket, address, security, entered, Arc::clone(&shared), load);
+        let start = move |socket, address, guards, load| {
+            Session::start(socket, address, security, guards, Arc::clone(&shared), load);
         };
-        let enter = |address, now| services.addresses.admit_or_wait(address, now);
-        self.serve(runtime, enter, "a client", start).await;
+        let admit = |address, now| services.addresses.admit_or_wait(address, now);
+        self.serve(runtime, admit, "a client", start).await;
     }
 }

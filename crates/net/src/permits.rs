@@ -1,6 +1,6 @@
-//! The places of one address for connections that have not authenticated. Many clients can share an address, and
-//! return at once. So further ones wait for a place, in order. They are only refused if all places are held by
-//! connections that are slow to log in.
+//! The permits of one address for connections that have not authenticated. Many clients can share an address, and
+//! reconnect at once. So further connections wait for a permit, in order. They are only refused if all permits are
+//! held by connections that are slow to log in.
 
 use std::collections::VecDeque;
 use tokio::sync::oneshot;
@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 #[derive(Debug, Default)]
 pub(crate) struct AddressPermits {
     held: usize,
-    /// The places whose holders are slow.
+    /// The number of permits whose holders are slow.
     slow: usize,
     waiting: VecDeque<oneshot::Sender<()>>,
     /// Counts the holders that have logged in, or that the server has kept waiting.
@@ -16,7 +16,7 @@ pub(crate) struct AddressPermits {
 }
 
 impl AddressPermits {
-    /// Takes a place, if fewer than `permits_max` are held and nobody waits.
+    /// Takes a permit, if fewer than `permits_max` are held and no connection waits.
     pub(crate) fn try_acquire(&mut self, permits_max: usize) -> bool {
         self.grant_waiting(permits_max);
         let is_free = self.held < permits_max;
@@ -24,13 +24,17 @@ impl AddressPermits {
         is_free
     }
 
-    /// Waits for a place. The receiver fails if the connection is refused later. `None` if it is refused now.
+    /// Queues for a permit. The receiver fails if the connection is refused later. `None` if it is refused now.
     pub(crate) fn wait(&mut self) -> Option<oneshot::Receiver<()>> {
-        let (given, place) = oneshot::channel();
-        (self.slow < self.held).then(|| self.waiting.push_back(given)).map(|()| place)
+        if self.slow >= self.held {
+            return None;
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.waiting.push_back(sender);
+        Some(receiver)
     }
 
-    /// A holder turns out to be slow.
+    /// Records that the holder of a permit is slow.
     pub(crate) fn record_slow(&mut self) {
         self.slow += 1;
         if self.slow >= self.held {
@@ -43,7 +47,7 @@ impl AddressPermits {
         self.waiting = VecDeque::new();
     }
 
-    /// Returns a place. The next connection gets it.
+    /// Releases a permit. The next waiting connection gets it.
     pub(crate) fn release(&mut self, was_slow: bool, permits_max: usize) {
         self.held = self.held.saturating_sub(1);
         self.slow = self.slow.saturating_sub(usize::from(was_slow));
@@ -55,11 +59,13 @@ impl AddressPermits {
             && let Some(next) = self.waiting.pop_front()
         {
             // The connection may have ended.
-            self.held += usize::from(next.send(()).is_ok());
+            if next.send(()).is_ok() {
+                self.held += 1;
+            }
         }
     }
 
-    /// True if no place is held. Then nobody waits either.
+    /// True if no permit is held. Then no connection waits either.
     pub(crate) fn is_unused(&self) -> bool {
         self.held == 0
     }

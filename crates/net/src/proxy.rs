@@ -9,19 +9,19 @@ use std::net::{IpAddr, SocketAddr};
 pub struct TrustedProxy(IpNet);
 
 impl TrustedProxy {
-    /// Reads `192.0.2.7` or `192.0.2.0/24`, or the same for IPv6.
+    /// Parses an IPv4 or IPv6 address or network, such as `192.0.2.7` or `192.0.2.0/24`.
     pub fn parse(text: &str) -> Option<Self> {
         let single = text.parse::<IpAddr>().map(|address| address.to_canonical().into());
         single.ok().or_else(|| text.parse().ok()).map(Self)
     }
 
-    /// True if the address is one of these proxies'.
+    /// True if the address belongs to one of these proxies.
     pub(crate) fn is_trusted(proxies: &[Self], address: IpAddr) -> bool {
         proxies.iter().any(|proxy| proxy.0.contains(&address.to_canonical()))
     }
 
     /// The client's address. Normally that is `peer`. If `peer` is one of the proxies, it is the last address in
-    /// `forwarded`, the values of `X-Forwarded-For`, that is no proxy's.
+    /// `forwarded`, the values of `X-Forwarded-For`, that does not belong to a proxy.
     pub fn client_address<'a>(
         proxies: &[Self],
         peer: IpAddr,
@@ -30,8 +30,9 @@ impl TrustedProxy {
         if !Self::is_trusted(proxies, peer) {
             return peer;
         }
-        let named: Vec<_> = forwarded.flat_map(|value| value.split(|byte| *byte == b',')).collect();
-        for address in named.into_iter().rev().map(|it| str::from_utf8(it).unwrap_or_default().trim()) {
+        let entries: Vec<_> = forwarded.flat_map(|value| value.split(|byte| *byte == b',')).collect();
+        for address in entries.into_iter().rev().map(|entry| str::from_utf8(entry).unwrap_or_default().trim())
+        {
             // Some load balancers add the client's port.
             match address.parse().or_else(|_| address.parse().map(|address: SocketAddr| address.ip())) {
                 Ok(address) if Self::is_trusted(proxies, address) => {}

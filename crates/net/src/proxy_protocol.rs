@@ -1,7 +1,7 @@
 //! The PROXY protocol of HAProxy, versions 1 and 2: a load balancer begins each connection with a header that names
 //! the client's address. The further fields of version 2 are skipped.
 //!
-//! The settings say who sends a header. Section 2 forbids to guess that from the bytes.
+//! The settings define which peers send a header. Section 2 forbids guessing that from the bytes.
 
 use crate::limits::{FIRST_BYTES_TIMEOUT, PROXY_HEADER_BYTES_MAX, PROXY_HEADER_TIMEOUT};
 use crate::proxy::TrustedProxy;
@@ -46,7 +46,7 @@ pub(crate) async fn client(
     Ok(matches!(more, Ok(Ok(1..))).then_some(address))
 }
 
-/// Skips the header of a connection from one of `balancers`, if it has one. This is only for a port that makes no use of
+/// Skips the header of a connection from one of `balancers`, if it has one. This is only for a port that does not use
 /// the client's address. Returns false if the connection is to be closed.
 pub async fn skip_proxy_header(socket: &mut TcpStream, balancers: &[TrustedProxy]) -> bool {
     let Ok(peer) = socket.peer_addr().map(|peer| peer.ip()) else { return false };
@@ -64,9 +64,9 @@ async fn read(socket: &mut TcpStream) -> Result<Option<Option<IpAddr>>, ProxyHea
         let before = header.len();
         header.extend(segment.iter().take(arrived));
         let parsed = parse(&header)?;
-        // As long as the header is not whole, all bytes belong to it.
-        let own = parsed.map_or(arrived, |(_, length)| length.saturating_sub(before));
-        if socket.read_exact(segment.get_mut(..own).unwrap_or_default()).await.is_err() {
+        // While the header is incomplete, all bytes belong to it.
+        let header_bytes = parsed.map_or(arrived, |(_, length)| length.saturating_sub(before));
+        if socket.read_exact(segment.get_mut(..header_bytes).unwrap_or_default()).await.is_err() {
             return Ok(None);
         }
         if let Some((address, _)) = parsed {
@@ -75,7 +75,7 @@ async fn read(socket: &mut TcpStream) -> Result<Option<Option<IpAddr>>, ProxyHea
     }
 }
 
-/// The address in the header at the beginning of these bytes, and the header's length. `None` if it is not whole.
+/// Returns the address in the header at the start of these bytes, and the header's length. `None` if it is incomplete.
 fn parse(bytes: &[u8]) -> Result<Option<(Option<IpAddr>, usize)>, ProxyHeaderError> {
     match ProxyHeader::parse(bytes, ParseConfig { include_tlvs: false, allow_v1: true, allow_v2: true }) {
         Ok((header, length @ ..=PROXY_HEADER_BYTES_MAX)) => {
@@ -112,7 +112,8 @@ mod tests {
 
     /// Sends the bytes at once, and one by one. `expected` has the client's address and the bytes that stay unread.
     fn check(sent: &[u8], expected: Result<Option<(&str, &str)>, ProxyHeaderError>) {
-        let expected = expected.map(|it| it.map(|(address, rest)| (address.to_owned(), rest.to_owned())));
+        let expected =
+            expected.map(|client| client.map(|(address, rest)| (address.to_owned(), rest.to_owned())));
         for part_bytes in [usize::MAX, 1] {
             let found = actix_rt::System::new().block_on(async {
                 let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -128,7 +129,9 @@ mod tests {
                 let (client, ()) = tokio::join!(client(&mut socket, BALANCER.parse().unwrap()), send);
                 let mut rest = Vec::new();
                 socket.read_to_end(&mut rest).await.unwrap();
-                client.map(|it| it.map(|address| (address.to_string(), String::from_utf8(rest).unwrap())))
+                client.map(|source| {
+                    source.map(|address| (address.to_string(), String::from_utf8(rest).unwrap()))
+                })
             });
             assert_eq!(found, expected, "{}", sent.escape_ascii());
         }

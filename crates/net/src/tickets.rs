@@ -1,13 +1,13 @@
 //! Tickets with which a client resumes its TLS session at any member of a cluster (RFC 8446 4.6.1).
 //!
-//! A ticket is `day (8) | random (16) | ChaCha20-Poly1305(session)`. Each has a key of its own, which also depends on the
-//! server's certificate. The members' secret lives long, so only TLS 1.3 gets tickets: it exchanges keys again when it
-//! resumes, and the secret cannot decrypt recorded traffic.
+//! A ticket is `day (8) | random (16) | ChaCha20-Poly1305(session)`. Each has a key of its own, which also depends on
+//! the server's certificate. The members' secret is long-lived, so only TLS 1.3 gets tickets: it exchanges keys again
+//! when it resumes, and the secret cannot decrypt recorded traffic.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::hmac::{self, HMAC_SHA256};
 
-/// A ticket lasts for at least so many seconds, and for less than twice as many.
+/// A ticket is valid for at least this many seconds, and for less than twice as many.
 pub(crate) const DAY: u32 = 86_400;
 
 /// The secret from which all members derive the keys of tickets.
@@ -15,10 +15,10 @@ pub(crate) const DAY: u32 = 86_400;
 pub struct TlsTicketSecret(hmac::Key);
 
 impl TlsTicketSecret {
-    /// Derives it from a secret that the members share for another purpose.
+    /// Derives the ticket secret from a secret that the members share for another purpose.
     pub fn new(shared: &[u8; 32]) -> Self {
-        let own = hmac::sign(&hmac::Key::new(HMAC_SHA256, shared), b"stentor TLS tickets");
-        Self(hmac::Key::new(HMAC_SHA256, own.as_ref()))
+        let derived = hmac::sign(&hmac::Key::new(HMAC_SHA256, shared), b"stentor TLS tickets");
+        Self(hmac::Key::new(HMAC_SHA256, derived.as_ref()))
     }
 
     /// The ticket for a session that began with this certificate. `now` is in seconds since 1970.
@@ -55,7 +55,7 @@ impl TlsTicketSecret {
     }
 }
 
-/// A key seals only once.
+/// The nonce of every ticket. It can be constant, because each key seals only once.
 fn only_nonce() -> Nonce {
     Nonce::assume_unique_for_key([0; 12])
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use stentor_auth::{ChannelBindings, ClientIdentities};
 use stentor_stream::TlsInfo;
 
-/// The certificate of a host, and the authorities for its clients' certificates.
+/// The certificate of a host, and the CAs for its clients' certificates.
 #[derive(Debug)]
 pub struct HostCertificate {
     /// The host's domain, prepared.
@@ -29,13 +29,13 @@ pub struct HostCertificate {
     pub chain: Vec<CertificateDer<'static>>,
     /// The private key of the host's certificate.
     pub key: PrivateKeyDer<'static>,
-    /// The authorities that may issue certificates for this host's users (EXTERNAL). Without any, clients are not
-    /// asked for a certificate.
+    /// The CAs that may issue certificates for this host's users (EXTERNAL). Without any, clients are not asked for a
+    /// certificate.
     pub client_cas: RootCertStore,
-    /// The revocation lists of these authorities (RFC 5280 5). Without a list, an authority has revoked no
-    /// certificate. With an outdated list, none of its certificates is accepted.
+    /// The revocation lists of the client CAs (RFC 5280 5). Without a list, a CA has revoked no certificate. With an
+    /// outdated list, none of its certificates is accepted.
     pub client_crls: Vec<CertificateRevocationListDer<'static>>,
-    /// True if a certificate of these authorities that names no XMPP address names an account by its common name.
+    /// True if a client certificate without an XMPP address names an account by its common name.
     pub client_common_names: bool,
 }
 
@@ -76,7 +76,7 @@ struct TlsConfigs {
     direct: Arc<ServerConfig>,
     /// For browsers, which are not asked for a certificate.
     web: Arc<ServerConfig>,
-    /// For STARTTLS with a host that was not given. It has no authorities for its clients.
+    /// For STARTTLS with a host that was not passed to `TlsCertificates::new`. It has no client CAs.
     default_starttls: Arc<ServerConfig>,
 }
 
@@ -92,7 +92,7 @@ struct HostTlsConfig {
     reads_common_names: bool,
 }
 
-/// A handshake, with the certificates at its beginning. Others may replace them meanwhile.
+/// A handshake, with the certificates from its start. They may be replaced while it runs.
 pub(crate) struct TlsHandshake {
     configs: Arc<TlsConfigs>,
     config: Arc<ServerConfig>,
@@ -124,12 +124,12 @@ impl TlsCertificates {
         hosts.filter_map(|(domain, key)| Some((domain.clone(), key.cert.first()?.clone()))).collect()
     }
 
-    /// For STARTTLS on a stream to this host.
+    /// Prepares a handshake for STARTTLS on a stream to this host.
     pub(crate) fn starttls(&self, host: &str) -> TlsHandshake {
         let configs = self.current.load_full();
         let key = configs.keyring.for_host(host);
         let settings = match configs.hosts.get(host) {
-            Some(given) => &given.starttls,
+            Some(host_config) => &host_config.starttls,
             None if key.is_some() => &configs.default_starttls,
             None => &configs.first.starttls,
         };
@@ -138,7 +138,7 @@ impl TlsCertificates {
         TlsHandshake { configs, config, certificate }
     }
 
-    /// For TLS from the first byte (XEP-0368).
+    /// Prepares a handshake for TLS from the first byte (XEP-0368).
     pub(crate) fn direct(&self) -> TlsHandshake {
         let configs = self.current.load_full();
         let (config, certificate) =
@@ -146,12 +146,12 @@ impl TlsCertificates {
         TlsHandshake { configs, config, certificate }
     }
 
-    /// For other servers.
+    /// The keyring, for connections with other servers.
     pub(crate) fn keyring(&self) -> Arc<CertificateKeyring> {
         Arc::clone(&self.current.load().keyring)
     }
 
-    /// For HTTP.
+    /// The TLS configuration for HTTP.
     pub fn web(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.load().web)
     }
@@ -169,8 +169,8 @@ impl TlsHandshake {
         TlsInfo { bindings: bindings(connection, &self.certificate), client, sni }
     }
 
-    /// The users in a client's certificate. An authority is only trusted for the users of the host that lists it. So
-    /// each host's result counts only for its own users.
+    /// The users in a client's certificate. A CA is only trusted for the users of the host that lists it. So each
+    /// host's result counts only for its own users.
     fn client_identities(&self, chain: &[CertificateDer<'_>]) -> Option<ClientIdentities> {
         let (leaf, intermediates) = chain.split_first()?;
         let readers = self.configs.hosts.values().filter(|host| host.reads_common_names);
@@ -209,12 +209,12 @@ fn configs(
     min_version: MinTlsVersion,
 ) -> Result<TlsConfigs, TlsError> {
     let provider = Arc::new(ring::default_provider());
-    let mut all_authorities = RootCertStore::empty();
+    let mut all_cas = RootCertStore::empty();
     let mut configured = Vec::new();
     for HostCertificate { domain, chain, key, client_cas, client_crls, client_common_names } in hosts {
         let key = CertifiedKey::from_der(chain, key, &provider);
         let key = Arc::new(key.map_err(|error| TlsError::Certificate(domain.clone(), error))?);
-        all_authorities.roots.extend(client_cas.roots.iter().cloned());
+        all_cas.roots.extend(client_cas.roots.iter().cloned());
         configured.push((domain, key, client_cas, client_crls, client_common_names));
     }
     let first = configured
@@ -224,13 +224,13 @@ fn configs(
     let keys = configured.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
     let keyring = Arc::new(CertificateKeyring { configured: keys.collect(), first, source });
     let mut hosts = Vec::new();
-    for (domain, _, authorities, crls, reads_common_names) in configured {
-        let client_verifier = verifier(authorities, crls, &provider)?;
+    for (domain, _, cas, crls, reads_common_names) in configured {
+        let client_verifier = verifier(cas, crls, &provider)?;
         let starttls = config(&keyring, client_verifier.clone(), &[], min_version, &provider)?;
         hosts.push(HostTlsConfig { domain, starttls, client_verifier, reads_common_names });
     }
     let first = hosts.first().cloned().ok_or(TlsError::None)?;
-    let client_verifier = verifier(all_authorities, Vec::new(), &provider)?;
+    let client_verifier = verifier(all_cas, Vec::new(), &provider)?;
     let direct = config(&keyring, client_verifier, &[b"xmpp-client"], min_version, &provider)?;
     let web = config(&keyring, None, &[b"http/1.1"], min_version, &provider)?;
     let hosts = hosts.into_iter().map(|host| (host.domain.clone(), host)).collect();
@@ -238,16 +238,16 @@ fn configs(
     Ok(TlsConfigs { keyring, hosts, first, direct, web, default_starttls })
 }
 
-/// Checks certificates of clients. `None` without authorities.
+/// Builds the verifier for client certificates. `None` if there are no CAs.
 fn verifier(
-    authorities: RootCertStore,
+    cas: RootCertStore,
     crls: Vec<CertificateRevocationListDer<'static>>,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
-    if authorities.is_empty() {
+    if cas.is_empty() {
         return Ok(None);
     }
-    let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), Arc::clone(provider))
+    let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(cas), Arc::clone(provider))
         .with_crls(crls)
         .allow_unknown_revocation_status()
         .enforce_revocation_expiration();
@@ -283,13 +283,13 @@ fn config(
     config.require_ems = true;
     // A ticket can be used twice, and early data must not carry SASL (XEP-0388 6.3).
     config.max_early_data_size = 0;
-    // RFC 8446 C.4: a client needs a ticket for each connection that it opens at once. Each takes a place in the cache.
+    // RFC 8446 C.4: a client needs a ticket for each connection that it opens at once. Each takes a cache entry.
     config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
 }
 
-/// Asks clients for a certificate, and accepts any whose key they have. `TlsHandshake::client_identities` finds its owner after the
-/// handshake. So a client with a foreign or expired certificate can still log in by password.
+/// Requests a client certificate, and accepts any whose key the client has. `TlsHandshake::client_identities` finds its
+/// owner after the handshake. So a client with an untrusted or expired certificate can still log in by password.
 #[derive(Debug)]
 struct OptionalClientVerifier(Arc<dyn ClientCertVerifier>);
 

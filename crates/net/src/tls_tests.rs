@@ -44,11 +44,11 @@ impl CertificateSource for ClusterCertificateSource {
 }
 
 fn host(domain: &str, name: &str) -> HostCertificate {
-    let made = generate_simple_self_signed([name.to_owned()]).unwrap();
+    let generated = generate_simple_self_signed([name.to_owned()]).unwrap();
     HostCertificate {
         domain: domain.to_owned(),
-        chain: vec![made.cert.der().clone()],
-        key: PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap(),
+        chain: vec![generated.cert.der().clone()],
+        key: PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap(),
         client_cas: RootCertStore::empty(),
         client_crls: Vec::new(),
         client_common_names: false,
@@ -65,8 +65,8 @@ fn client_with(
     known: &[CertificateDer<'static>],
 ) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    for one in known.iter() {
-        roots.add(one.clone()).unwrap();
+    for certificate in known {
+        roots.add(certificate.clone()).unwrap();
     }
     let mut provider = rustls::crypto::ring::default_provider();
     provider.cipher_suites.retain(|suite| versions.contains(&suite.version()));
@@ -136,7 +136,7 @@ fn only_tls_1_3_resumes_at_another_member() {
     use rustls::version::{TLS12, TLS13};
     let shared = host("a.example", "a.example");
     let other = host("a.example", "a.example");
-    let source = |secret: u8, HostCertificate { chain, key, .. }: &HostCertificate| {
+    let member = |secret: u8, HostCertificate { chain, key, .. }: &HostCertificate| {
         let host =
             HostCertificate { chain: chain.clone(), key: key.clone_key(), ..host("a.example", "a.example") };
         TlsCertificates::new(
@@ -147,13 +147,13 @@ fn only_tls_1_3_resumes_at_another_member() {
         .unwrap()
     };
     for (version, second, expected) in [
-        (&TLS13, source(1, &shared), Resumed),
-        (&TLS13, source(2, &shared), Full),
-        (&TLS13, source(1, &other), Full),
-        (&TLS12, source(1, &shared), Full),
+        (&TLS13, member(1, &shared), Resumed),
+        (&TLS13, member(2, &shared), Full),
+        (&TLS13, member(1, &other), Full),
+        (&TLS12, member(1, &shared), Full),
     ] {
         let client = client_with(&[version], &[shared.chain.clone(), other.chain.clone()].concat());
-        assert_eq!(connect(&source(1, &shared), &client, "a.example").1.handshake_kind(), Some(Full));
+        assert_eq!(connect(&member(1, &shared), &client, "a.example").1.handshake_kind(), Some(Full));
         assert_eq!(connect(&second, &client, "a.example").1.handshake_kind(), Some(expected), "{version:?}");
     }
 }

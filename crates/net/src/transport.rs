@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, TlsAcceptor};
 
-/// A transport on its way to another arbiter.
+/// A transport that is being moved to another arbiter.
 pub(crate) enum DetachedTransport {
     /// With TLS.
     Tls(std::net::TcpStream, Box<TlsStream<MovableSocket>>),
@@ -49,10 +49,10 @@ impl SessionTransport {
         Self::Clear(socket.into())
     }
 
-    /// Removes the connection from this arbiter's reactor, together with unread bytes of TLS. `Closed` stays behind.
+    /// Removes the connection from this arbiter's reactor, together with unread TLS bytes. Leaves `Closed` in `self`.
     ///
     /// # Errors
-    /// A handshake is under way, or the system refused. The connection is lost.
+    /// A handshake is in progress, or the system call failed. The connection is lost.
     pub(crate) fn detach(&mut self) -> io::Result<DetachedTransport> {
         match std::mem::replace(self, Self::Closed) {
             Self::Tls(mut tls) => Ok(DetachedTransport::Tls(tls.get_mut().0.detach()?, tls)),

@@ -13,9 +13,9 @@ use stentor_xmpp::BareJid;
 /// The decision about a connection that wants to authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LoginDecision {
-    /// Yes, after this time.
+    /// The attempt may proceed after this delay.
     AllowedAfter(Duration),
-    /// No, for a while.
+    /// Attempts are temporarily refused.
     Blocked,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct LoginFailureCounts {
 }
 
 impl AddressLimits {
-    /// The number of pairs of an account and an address that are remembered. Half of them survive a full table.
+    /// The maximum number of remembered (account, address) pairs. Half of them are kept when the table is full.
     fn known_max(self) -> usize {
         ADDRESSES_MAX.max(self.streams_max.saturating_mul(2))
     }
@@ -54,9 +54,9 @@ impl LoginFailureCounts {
 impl PreAuthGuard {
     /// Decides if this connection may try to authenticate as `account`.
     ///
-    /// A stranger can never lock an account. Only a pair of account and address can be barred, or an address for
-    /// accounts that have not authenticated from it before. If many addresses try one account, attempts from unknown
-    /// addresses are delayed, and those from known ones are not.
+    /// An unauthenticated peer can never lock an account. Only a pair of account and address can be blocked, or an
+    /// address for accounts that have not authenticated from it before. If many addresses try one account, attempts
+    /// from unknown addresses are delayed, and those from known ones are not.
     fn check_attempt(&self, account: &BareJid, now: Instant) -> LoginDecision {
         let counts = &self.addresses.counts().logins;
         let pair = (account.clone(), self.address);
@@ -77,19 +77,19 @@ impl PreAuthGuard {
         login_decision
     }
 
-    /// True if the attempt under way could not begin any more.
+    /// True if the attempt in progress would be blocked if it began now.
     pub(crate) fn is_blocked(&self, now: Instant) -> bool {
         self.attempted_account
             .as_ref()
             .is_some_and(|account| self.check_attempt(account, now) == LoginDecision::Blocked)
     }
 
-    /// No password is being tried any more.
+    /// Ends the current password attempt.
     pub(crate) fn end_attempt(&mut self) {
         self.attempted_account = None;
     }
 
-    /// Counts a failed authentication with wrong credentials. Other failures, such as an attempt while barred, reveal
+    /// Counts a failed authentication with wrong credentials. Other failures, such as an attempt while blocked, reveal
     /// nothing and are not counted.
     pub(crate) fn record_failure(&self, account: Option<&BareJid>, now: Instant) {
         let counts = &mut self.addresses.counts().logins;
@@ -105,7 +105,7 @@ impl PreAuthGuard {
         }
     }
 
-    /// The authentication succeeded.
+    /// Records a successful authentication. The address becomes a known address of the account.
     pub(crate) fn record_success(mut self, account: &BareJid, now: Instant) {
         self.is_exempt = true;
         self.addresses.counts().logins.known.increment((account.clone(), self.address), now);
@@ -127,7 +127,7 @@ mod tests {
         let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
         home.record_success(&juliet, now);
         let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
-        // One stranger: after some failures, this account is barred from this address. Nothing else is.
+        // One attacker: after some failures, this account is blocked for this address. Nothing else is.
         let (_, stranger) = enter(&addresses, "198.51.100.1").unwrap();
         for _ in 0..PAIR_FAILURES_MAX {
             assert_eq!(stranger.check_attempt(&juliet, now), now_allowed);
@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(stranger.check_attempt(&juliet, now), LoginDecision::Blocked);
         assert_eq!(stranger.check_attempt(&account("romeo"), now), now_allowed);
         assert_eq!(home.check_attempt(&juliet, now), now_allowed);
-        // Many strangers: an unknown address is delayed, a known one is not.
+        // Many attackers: an unknown address is delayed, a known one is not.
         for n in 0..ACCOUNT_FAILURES_MAX {
             let (_, stranger) = enter(&addresses, &format!("203.0.113.{n}")).unwrap();
             stranger.record_failure(Some(&juliet), now);

@@ -54,7 +54,7 @@ struct AddressCounts {
     limits: AddressLimits,
     streams: usize,
     unauthenticated: HashMap<IpAddr, AddressPermits>,
-    /// The connections of all addresses that wait for a place.
+    /// The number of connections, of all addresses, that wait for a permit.
     waiting: usize,
     /// Connections that have ended without authentication.
     unauthenticated_closes: ExpiringCounters<IpAddr>,
@@ -62,30 +62,30 @@ struct AddressCounts {
     registrations: RegistrationCounts,
 }
 
-/// A connection. It counts until this is dropped.
+/// Counts a connection until it is dropped.
 #[derive(Debug)]
 pub(crate) struct ConnectionGuard(Arc<AddressLimiter>);
 
-/// A connection without authentication. It counts until this is dropped.
+/// Counts an unauthenticated connection until it is dropped.
 #[derive(Debug)]
 pub(crate) struct PreAuthGuard {
     addresses: Arc<AddressLimiter>,
     address: IpAddr,
     /// The account whose password is being tried.
     attempted_account: Option<Box<BareJid>>,
-    /// True if it has succeeded, or if the server has kept it waiting.
+    /// True if the connection has authenticated, or if the server has kept it waiting.
     is_exempt: bool,
     permit: PermitState,
-    /// If it had to wait for its place: [`AddressPermits::served`] when it began to.
+    /// The value of [`AddressPermits::served`] when the connection began to wait for a permit, if it had to wait.
     served_before: Option<u64>,
 }
 
-/// A connection's place among those of its address.
+/// The state of a connection's permit from its address.
 #[derive(Debug)]
 enum PermitState {
     Waiting(oneshot::Receiver<()>),
     Refused,
-    /// Given back while the connection waited for a provider.
+    /// Released while the connection waited for a provider.
     Released,
     Held,
     /// Held by a connection that is slow to log in.
@@ -99,7 +99,7 @@ impl Default for AddressLimiter {
 }
 
 impl AddressLimiter {
-    /// No connections yet, and these limits.
+    /// Creates a limiter with these limits and no connections.
     pub fn new(limits: AddressLimits) -> Self {
         Self(Mutex::new(AddressCounts {
             limits,
@@ -128,7 +128,7 @@ impl AddressLimiter {
         self.0.lock()
     }
 
-    /// Adds a connection. `None` if a limit is reached, of the address or of all together.
+    /// Adds a connection. Returns `None` if the limit of the address or the global limit is reached.
     pub(crate) fn admit(
         self: &Arc<Self>,
         address: IpAddr,
@@ -137,7 +137,7 @@ impl AddressLimiter {
         self.add(address, false, now)
     }
 
-    /// The same for a connection that can [wait for a place](PreAuthGuard::poll_permit) of its address.
+    /// Adds a connection that can [wait for a permit](PreAuthGuard::poll_permit) of its address. `None` if refused.
     pub(crate) fn admit_or_wait(
         self: &Arc<Self>,
         address: IpAddr,
@@ -158,12 +158,12 @@ impl AddressLimiter {
         if counts.streams >= limits.streams_max || counts.is_rate_limited(address, now) {
             return None;
         }
-        // Half of all streams stay free for those who need not wait.
+        // Half of all streams stay free for connections that need not wait.
         let may_wait = can_wait && counts.waiting < limits.streams_max / 2;
-        let places = counts.unauthenticated.entry(address).or_default();
-        let (permit, served_before) = match places.try_acquire(limits.unauthenticated_max) {
+        let permits = counts.unauthenticated.entry(address).or_default();
+        let (permit, served_before) = match permits.try_acquire(limits.unauthenticated_max) {
             true => (PermitState::Held, None),
-            false if may_wait => (PermitState::Waiting(places.wait()?), Some(places.served)),
+            false if may_wait => (PermitState::Waiting(permits.wait()?), Some(permits.served)),
             false => return None,
         };
         counts.streams += 1;
@@ -186,9 +186,9 @@ impl AddressLimiter {
 
 impl AddressCounts {
     fn release_permit(&mut self, address: IpAddr, was_slow: bool) {
-        let Some(places) = self.unauthenticated.get_mut(&address) else { return };
-        places.release(was_slow, self.limits.unauthenticated_max);
-        if places.is_unused() {
+        let Some(permits) = self.unauthenticated.get_mut(&address) else { return };
+        permits.release(was_slow, self.limits.unauthenticated_max);
+        if permits.is_unused() {
             self.unauthenticated.remove(&address);
         }
     }
@@ -200,26 +200,28 @@ impl AddressCounts {
 }
 
 impl PreAuthGuard {
-    /// Resolves to true when the connection has a place, and to false if it is refused.
+    /// Resolves to true when the connection has a permit, and to false if it is refused.
     pub(crate) fn poll_permit(&mut self, context: &mut Context<'_>) -> Poll<bool> {
-        if let PermitState::Waiting(given) = &mut self.permit {
+        if let PermitState::Waiting(receiver) = &mut self.permit {
             self.permit =
-                ready!(Pin::new(given).poll(context)).map_or(PermitState::Refused, |()| PermitState::Held);
+                ready!(Pin::new(receiver).poll(context)).map_or(PermitState::Refused, |()| PermitState::Held);
             self.addresses.counts().waiting -= 1;
         }
         Poll::Ready(!matches!(self.permit, PermitState::Refused))
     }
 
-    /// The connection holds its place for long, by its own fault.
+    /// Records that the connection has held its permit for a long time because the client is slow.
     pub(crate) fn record_slow(&mut self) {
         if let PermitState::Held = self.permit {
             self.permit = PermitState::Slow;
             let mut counts = self.addresses.counts();
-            counts.unauthenticated.get_mut(&self.address).into_iter().for_each(AddressPermits::record_slow);
+            if let Some(permits) = counts.unauthenticated.get_mut(&self.address) {
+                permits.record_slow();
+            }
         }
     }
 
-    /// Passes the connection's place to the next one of its address. The connection continues without one.
+    /// Passes the connection's permit to the next connection of its address. This one continues without a permit.
     pub(crate) fn release_permit(&mut self) {
         if matches!(self.permit, PermitState::Held | PermitState::Slow) {
             let was_slow =
@@ -245,30 +247,29 @@ impl Drop for PreAuthGuard {
     fn drop(&mut self) {
         let mut counts = self.addresses.counts();
         let now = Instant::now();
-        // Under the lock, so that no place is passed to this connection after it has looked.
+        // Done under the lock, so that no permit is granted to this connection after the check.
         let permit = match std::mem::replace(&mut self.permit, PermitState::Refused) {
-            PermitState::Waiting(mut given) => {
+            PermitState::Waiting(mut receiver) => {
                 counts.waiting -= 1;
-                given.try_recv().map_or(PermitState::Refused, |()| PermitState::Held)
+                receiver.try_recv().map_or(PermitState::Refused, |()| PermitState::Held)
             }
             permit => permit,
         };
         // A client that logs in may connect as often as it likes. Many clients can share an address. One that has
         // waited behind such clients may give up.
-        let served = counts.unauthenticated.get(&self.address).map(|places| places.served);
+        let served = counts.unauthenticated.get(&self.address).map(|permits| permits.served);
         let has_waited = self.served_before.zip(served).is_some_and(|(before, served)| served > before);
         if !self.is_exempt && !has_waited {
             counts.unauthenticated_closes.increment(self.address, now);
         }
         let is_rate_limited = counts.is_rate_limited(self.address, now);
-        let places = counts.unauthenticated.get_mut(&self.address);
-        let Some(places) = places.filter(|_| !matches!(permit, PermitState::Refused | PermitState::Released))
-        else {
+        if matches!(permit, PermitState::Refused | PermitState::Released) {
             return;
-        };
-        places.served += u64::from(self.is_exempt);
+        }
+        let Some(permits) = counts.unauthenticated.get_mut(&self.address) else { return };
+        permits.served += u64::from(self.is_exempt);
         if is_rate_limited {
-            places.refuse_waiting();
+            permits.refuse_waiting();
         }
         counts.release_permit(self.address, matches!(permit, PermitState::Slow));
     }
@@ -319,15 +320,15 @@ mod tests {
         let juliet = BareJid::parse("juliet@example.org").unwrap();
         for has_logged_in in [true, false] {
             let limiter = Arc::new(AddressLimiter::new(limits));
-            let come = || limiter.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
-            let first = come().unwrap();
-            let crowd = [(); 10].map(|()| come().unwrap());
+            let connect = || limiter.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
+            let first = connect().unwrap();
+            let crowd = [(); 10].map(|()| connect().unwrap());
             match has_logged_in {
                 true => first.1.record_success(&juliet, Instant::now()),
                 false => drop(first.1),
             }
             drop(crowd);
-            assert_eq!(come().is_some(), has_logged_in);
+            assert_eq!(connect().is_some(), has_logged_in);
             let counts = limiter.counts();
             assert_eq!((counts.waiting, counts.unauthenticated.len()), (0, 0));
         }
@@ -336,8 +337,8 @@ mod tests {
     #[test]
     fn waiting_connections_leave_room_for_others() {
         let addresses = addresses(1, 10);
-        let come = || addresses.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
-        let crowd: Vec<_> = std::iter::from_fn(come).collect();
+        let connect = || addresses.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
+        let crowd: Vec<_> = std::iter::from_fn(connect).collect();
         assert_eq!(crowd.len(), 1 + 5);
         assert!(enter(&addresses, "192.0.2.2").is_some());
     }

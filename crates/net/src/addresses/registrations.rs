@@ -35,8 +35,8 @@ impl PreAuthGuard {
         true
     }
 
-    /// The name existed already. So the registration does not count against that limit, but against the one for such
-    /// names.
+    /// Records that the name already exists. The attempt then counts against the limit for name conflicts instead of
+    /// the limit for registrations.
     pub(crate) fn record_name_conflict(&self, now: Instant) {
         let mut counts = self.addresses.counts();
         counts.registrations.created.decrement(&self.address);
@@ -52,16 +52,16 @@ mod tests {
     #[test]
     fn registrations_of_an_address_are_limited() {
         let addresses = addresses(10, 10);
-        let (_, entered) = enter(&addresses, "192.0.2.1").unwrap();
+        let (_, guard) = enter(&addresses, "192.0.2.1").unwrap();
         let now = Instant::now();
-        assert_eq!([0; 4].map(|_| entered.try_register(now)), [true, true, true, false]);
+        assert_eq!([0; 4].map(|_| guard.try_register(now)), [true, true, true, false]);
         let later = now + REGISTRATIONS_WINDOW;
-        assert!(entered.try_register(later));
+        assert!(guard.try_register(later));
         // Names that exist do not use up the limit for registrations, until there are many.
         for _ in 0..TAKEN_NAMES_MAX {
-            assert!(entered.try_register(later));
-            entered.record_name_conflict(later);
+            assert!(guard.try_register(later));
+            guard.record_name_conflict(later);
         }
-        assert!(!entered.try_register(later));
+        assert!(!guard.try_register(later));
     }
 }

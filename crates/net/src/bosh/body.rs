@@ -15,7 +15,7 @@ pub(super) struct BoshBody {
     pub(super) sid: Option<String>,
     pub(super) to: Option<String>,
     pub(super) lang: Option<String>,
-    /// The client's longest wait for an answer, in seconds.
+    /// The longest time that the client waits for a response, in seconds.
     pub(super) wait: Option<u64>,
     /// How many requests the server may keep open.
     pub(super) hold: Option<usize>,
@@ -79,7 +79,9 @@ impl BoshBody {
             lang: root.attribute_in(ns::XML, "lang").map(str::to_owned),
             wait: number("wait"),
             hold: number("hold").and_then(|hold| usize::try_from(hold).ok()),
-            is_restart: root.attribute_in(ns::XBOSH, "restart").is_some_and(|is| matches!(is, "true" | "1")),
+            is_restart: root
+                .attribute_in(ns::XBOSH, "restart")
+                .is_some_and(|value| matches!(value, "true" | "1")),
             is_terminate: root.attribute("type") == Some("terminate"),
             pause: number("pause"),
             payloads: root.children().map(payload).collect(),
@@ -111,17 +113,17 @@ fn without_declaration(document: &str) -> Option<&str> {
     }
 }
 
-/// An answer with these attributes and payloads.
+/// Builds a response with these attributes and payloads.
 pub(super) fn write(attributes: &str, payloads: &str) -> String {
     format!("<body xmlns='{}'{attributes}>{payloads}</body>", ns::HTTP_BIND)
 }
 
-/// The answer that ends a session, or reports an unknown one.
+/// Builds the response that ends a session, or reports an unknown one.
 pub(super) fn terminate(condition: BoshCondition) -> String {
     write(&format!(" type='terminate' condition='{}'", condition.name()), "")
 }
 
-/// The last answer of a session, with the remaining payloads.
+/// Builds the last response of a session, with the remaining payloads.
 pub(super) fn final_response(condition: Option<BoshCondition>, payloads: &str) -> String {
     let condition =
         condition.map(|condition| format!(" condition='{}'", condition.name())).unwrap_or_default();

@@ -6,7 +6,7 @@
 //!
 //! Acknowledgements (9), key sequences (15) and several streams in a session (16) are not implemented. They are for
 //! connections without TLS, or for a connection manager with several servers. In a cluster, a session stays at the
-//! member where it began. The session's name contains that member, and other members send requests on to it.
+//! member where it began. The session id contains that member, and other members relay requests to it.
 
 mod body;
 mod pipe;
@@ -28,10 +28,10 @@ use stentor_runtime::{RelayError, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use window::BoshRequestWindow;
 
-/// Requests that wait for the task of their session, which are more than a client may have at a time.
+/// The capacity of the request queue of a session's task. It is more than a client may have open at a time.
 const QUEUED_REQUESTS_MAX: usize = 8;
 
-/// A request, and the channel for its answer.
+/// A request, and the channel for its response.
 type PendingBoshRequest = (BoshBody, oneshot::Sender<String>);
 
 /// The sessions of clients that use BOSH.
@@ -43,13 +43,13 @@ pub struct BoshManager {
 }
 
 impl BoshManager {
-    /// No sessions yet. Beyond `sessions_max`, new ones are refused.
+    /// Creates a manager without sessions. Sessions beyond `sessions_max` are refused.
     pub fn new(services: Arc<SessionServices>, runtime: Arc<Runtime>, sessions_max: usize) -> Self {
         Self { services, runtime, sessions: Mutex::default(), sessions_max }
     }
 
-    /// Answers a request of the client at this address. Must run in tokio. It can take as long as the client is
-    /// willing to wait.
+    /// Handles a request of the client at this address, and returns the response. Must run in tokio. It can take as
+    /// long as the client is willing to wait.
     pub async fn handle_request(self: &Arc<Self>, address: IpAddr, text: &[u8]) -> String {
         let Some(body) = BoshBody::parse(text) else { return body::terminate(BoshCondition::BadRequest) };
         let session = match &body.sid {
@@ -68,7 +68,7 @@ impl BoshManager {
         Self::send_to_session(session, body).await
     }
 
-    /// Answers a request that another member has sent on.
+    /// Handles a request that another member has relayed, and returns the response.
     pub async fn handle_relayed(&self, text: &[u8]) -> String {
         let body = BoshBody::parse(text);
         let sid = body.as_ref().and_then(|body| body.sid.as_deref());
@@ -79,13 +79,13 @@ impl BoshManager {
         }
     }
 
-    /// Sends a request on to the member where its session began.
+    /// Relays a request to the member where its session began.
     async fn relay(&self, sid: &str, text: &[u8]) -> String {
-        let administration = &self.services.administration;
+        let runtime = &self.services.administration;
         let member = sid.split_once('.').and_then(|(member, _)| u64::from_str_radix(member, 16).ok());
-        let member = member.map(MemberId).filter(|member| *member != administration.member());
+        let member = member.map(MemberId).filter(|member| *member != runtime.member());
         let response = match member {
-            Some(member) => administration.relay(member, text).await,
+            Some(member) => runtime.relay(member, text).await,
             None => Err(RelayError::MemberRemoved),
         };
         match response {
@@ -98,12 +98,12 @@ impl BoshManager {
 
     async fn send_to_session(session: Option<mpsc::Sender<PendingBoshRequest>>, body: BoshBody) -> String {
         let Some(session) = session else { return body::terminate(BoshCondition::ItemNotFound) };
-        let (response, answered) = oneshot::channel();
-        if let Err(mpsc::error::TrySendError::Full(_)) = session.try_send((body, response)) {
+        let (sender, receiver) = oneshot::channel();
+        if let Err(mpsc::error::TrySendError::Full(_)) = session.try_send((body, sender)) {
             // XEP-0124 17.3: the session is busy, and the client sends it again.
             return body::write(" type='error'", "");
         }
-        answered.await.unwrap_or_else(|_| body::terminate(BoshCondition::ItemNotFound))
+        receiver.await.unwrap_or_else(|_| body::terminate(BoshCondition::ItemNotFound))
     }
 
     fn session(&self, sid: &str) -> Option<mpsc::Sender<PendingBoshRequest>> {
@@ -120,7 +120,7 @@ impl BoshManager {
         getrandom::fill(&mut random).map_err(|_| BoshCondition::InternalServerError)?;
         let member = self.services.administration.member().0;
         let sid = format!("{member:x}.{}", URL_SAFE_NO_PAD.encode(random));
-        let entered =
+        let guards =
             self.services.addresses.admit(address, Instant::now()).ok_or(BoshCondition::PolicyViolation)?;
         let (session, requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
         let mut sessions = self.sessions.lock();
@@ -133,7 +133,7 @@ impl BoshManager {
         let services = Arc::clone(&self.services);
         self.runtime.spawn_least_loaded(move |load| {
             let transport = SessionTransport::Pipe(theirs);
-            Session::start_websocket(transport, (Vec::new(), Vec::new()), address, entered, services, load);
+            Session::start_websocket(transport, (Vec::new(), Vec::new()), address, guards, services, load);
         });
         let window = BoshRequestWindow::new(sid.clone(), body);
         let bosh = Arc::clone(self);

@@ -1,4 +1,4 @@
-//! Moves a client's requests to its session, and the session's output into answers.
+//! Moves a client's requests to its session, and the session's output into responses.
 
 use super::PendingBoshRequest;
 use super::body::{BoshBody, BoshCondition};
@@ -35,9 +35,9 @@ pub(super) async fn run(
         tokio::select! {
             request = requests.recv(), if accepts_requests => {
                 let Some((body, response)) = request else { return };
-                let step = window.on_request(body, response, start.elapsed());
-                send_responses(step.responses);
-                for body in step.bodies {
+                let actions = window.on_request(body, response, start.elapsed());
+                send_responses(actions.responses);
+                for body in actions.bodies {
                     write_to_session(&body, first.as_ref(), &mut said);
                     first.get_or_insert(BoshBody { payloads: Vec::new(), ..body });
                 }
@@ -63,9 +63,9 @@ pub(super) async fn run(
 }
 
 fn send_responses(responses: Vec<(oneshot::Sender<String>, String)>) {
-    for (response, text) in responses {
-        // A client that has disconnected asks again.
-        let _ = response.send(text);
+    for (sender, text) in responses {
+        // A client that has disconnected retransmits its request.
+        let _ = sender.send(text);
     }
 }
 

@@ -1,5 +1,5 @@
-//! The requests of a session: their order, those without an answer, and the last answers, which the client may
-//! request again.
+//! The request window of a session: the order of requests, the held requests, and the last responses, which the
+//! client may request again.
 
 use super::body::{self, BoshBody, BoshCondition};
 use std::collections::{BTreeMap, VecDeque};
@@ -9,11 +9,11 @@ use std::time::Duration;
 const INACTIVITY_SECONDS: u64 = 60;
 /// The longest pause that a client may request.
 const PAUSE_MAX: u64 = 120;
-/// Seconds after which each request is answered, unless the client wants it sooner. Proxies close a request after a
+/// The longest time that a request is held, in seconds. The client may request less. Proxies close a request after a
 /// minute.
 const WAIT_MAX: u64 = 50;
 
-/// The requests of a session. `A` identifies the receiver of an answer.
+/// The requests of a session. `A` identifies the receiver of a response.
 #[derive(Debug)]
 pub(super) struct BoshRequestWindow<A> {
     sid: String,
@@ -22,18 +22,18 @@ pub(super) struct BoshRequestWindow<A> {
     hold: usize,
     /// The number of the next request.
     next_rid: u64,
-    /// Requests that arrived before their turn.
+    /// Requests that arrived out of order.
     early: BTreeMap<u64, (BoshBody, A)>,
-    /// Requests without an answer, the oldest first, with the time of their arrival.
+    /// Requests without a response, the oldest first, with the time of their arrival.
     held: VecDeque<(u64, A, Duration)>,
-    /// XEP-0124 14.3: the last answers.
+    /// XEP-0124 14.3: the last responses.
     sent_responses: VecDeque<(u64, String)>,
     /// Payloads for the client.
     waiting: String,
-    /// True if no answer was given yet. The first answer has additional attributes.
+    /// True if no response was sent yet. The first response has additional attributes.
     is_new: bool,
     inactivity: Duration,
-    /// The time of the last answer.
+    /// The time of the last response.
     last_response_at: Duration,
     ended: Option<Option<BoshCondition>>,
 }
@@ -41,9 +41,9 @@ pub(super) struct BoshRequestWindow<A> {
 /// The results of a request.
 #[derive(Debug)]
 pub(super) struct BoshActions<A> {
-    /// Requests to carry out, in order.
+    /// Requests to process, in order.
     pub(super) bodies: Vec<BoshBody>,
-    /// Answers to give.
+    /// Responses to send.
     pub(super) responses: Vec<(A, String)>,
 }
 
@@ -75,43 +75,43 @@ impl<A> BoshRequestWindow<A> {
 
     /// Handles a request.
     pub(super) fn on_request(&mut self, body: BoshBody, response: A, now: Duration) -> BoshActions<A> {
-        let mut bosh_actions = BoshActions { bodies: Vec::new(), responses: Vec::new() };
+        let mut actions = BoshActions { bodies: Vec::new(), responses: Vec::new() };
         let rid = body.rid;
         if rid < self.next_rid {
-            self.on_duplicate(rid, response, &mut bosh_actions);
+            self.on_duplicate(rid, response, &mut actions);
         } else if rid > self.next_rid + self.requests_max() {
             // XEP-0124 14.2
             self.ended = Some(Some(BoshCondition::ItemNotFound));
             self.held.push_back((rid, response, now));
         } else {
-            // XEP-0124 14.3: a repeated request replaces the open one.
+            // XEP-0124 14.3: a retransmitted request replaces the open one.
             let older = self.early.insert(rid, (body, response));
-            bosh_actions.responses.extend(older.map(|(_, older)| (older, body::write(" type='error'", ""))));
+            actions.responses.extend(older.map(|(_, older)| (older, body::write(" type='error'", ""))));
             while let Some((body, response)) = self.early.remove(&self.next_rid) {
                 self.held.push_back((self.next_rid, response, now));
                 self.next_rid += 1;
                 let pause = body.pause.map(|pause| pause.min(PAUSE_MAX));
                 self.inactivity = Duration::from_secs(pause.unwrap_or(INACTIVITY_SECONDS));
                 if pause.is_some() {
-                    // XEP-0124 10: all requests are answered at once, without payloads.
-                    while self.respond(String::new(), now, &mut bosh_actions) {}
+                    // XEP-0124 10: all requests get a response at once, without payloads.
+                    while self.respond(String::new(), now, &mut actions) {}
                 }
-                bosh_actions.bodies.push(body);
+                actions.bodies.push(body);
             }
         }
-        self.respond_due(now, &mut bosh_actions);
-        bosh_actions
+        self.respond_due(now, &mut actions);
+        actions
     }
 
-    /// XEP-0124 14.3: handles a repeated request.
-    fn on_duplicate(&mut self, rid: u64, response: A, bosh_actions: &mut BoshActions<A>) {
-        if let Some((_, given)) = self.sent_responses.iter().find(|(other, _)| *other == rid) {
-            bosh_actions.responses.push((response, given.clone()));
+    /// XEP-0124 14.3: handles a retransmitted request.
+    fn on_duplicate(&mut self, rid: u64, response: A, actions: &mut BoshActions<A>) {
+        if let Some((_, sent)) = self.sent_responses.iter().find(|(other, _)| *other == rid) {
+            actions.responses.push((response, sent.clone()));
         } else if let Some((_, held, _)) = self.held.iter_mut().find(|(other, ..)| *other == rid) {
             let older = std::mem::replace(held, response);
-            bosh_actions.responses.push((older, body::write(" type='error'", "")));
+            actions.responses.push((older, body::write(" type='error'", "")));
         } else {
-            bosh_actions.responses.push((response, body::terminate(BoshCondition::ItemNotFound)));
+            actions.responses.push((response, body::terminate(BoshCondition::ItemNotFound)));
         }
     }
 
@@ -125,23 +125,23 @@ impl<A> BoshRequestWindow<A> {
         self.waiting.len()
     }
 
-    /// The session has no more output.
+    /// Records that the session has no more output.
     pub(super) fn end(&mut self, condition: Option<BoshCondition>) {
         self.ended.get_or_insert(condition);
     }
 
-    /// True if nothing more will come.
+    /// True if the session produces no more output.
     pub(super) fn has_ended(&self) -> bool {
         self.ended.is_some()
     }
 
-    /// True if the session has ended, and its client knows that or will not ask again.
+    /// True if the session has ended, and its client knows that or will send no more requests.
     pub(super) fn is_over(&self, now: Duration) -> bool {
         let is_silent = self.held.is_empty() && now.saturating_sub(self.last_response_at) >= self.inactivity;
         is_silent || (self.ended.is_some() && self.held.is_empty() && self.waiting.is_empty())
     }
 
-    /// When something is due without another event.
+    /// The time at which the oldest held request or the inactivity period expires.
     pub(super) fn deadline(&self) -> Duration {
         match self.held.front() {
             Some((_, _, since)) => *since + self.wait,
@@ -149,44 +149,44 @@ impl<A> BoshRequestWindow<A> {
         }
     }
 
-    /// The answers that are due.
+    /// Takes the responses that are due.
     pub(super) fn take_due_responses(&mut self, now: Duration) -> Vec<(A, String)> {
-        let mut bosh_actions = BoshActions { bodies: Vec::new(), responses: Vec::new() };
-        self.respond_due(now, &mut bosh_actions);
-        bosh_actions.responses
+        let mut actions = BoshActions { bodies: Vec::new(), responses: Vec::new() };
+        self.respond_due(now, &mut actions);
+        actions.responses
     }
 
-    fn respond_due(&mut self, now: Duration, bosh_actions: &mut BoshActions<A>) {
+    fn respond_due(&mut self, now: Duration, actions: &mut BoshActions<A>) {
         if let Some(condition) = self.ended {
             // Without an open request, the rest waits for the next one.
             let Some((_, response, _)) = self.held.pop_front() else { return };
             let payloads = std::mem::take(&mut self.waiting);
-            bosh_actions.responses.push((response, body::final_response(condition, &payloads)));
-            // XEP-0124 13: all other requests get an empty answer.
-            bosh_actions
+            actions.responses.push((response, body::final_response(condition, &payloads)));
+            // XEP-0124 13: all other requests get an empty response.
+            actions
                 .responses
                 .extend(self.held.drain(..).map(|(_, response, _)| (response, body::write("", ""))));
             return;
         }
         if !self.waiting.is_empty() && !self.held.is_empty() {
             let payloads = std::mem::take(&mut self.waiting);
-            self.respond(payloads, now, bosh_actions);
+            self.respond(payloads, now, actions);
         }
         let wait = self.wait;
         let is_late = move |(_, _, since): &(u64, A, Duration)| now >= *since + wait;
         while self.held.len() > self.hold || self.held.front().is_some_and(is_late) {
-            // The first answer must contain the stream features, which arrive in a moment.
+            // The first response must contain the stream features, which arrive in a moment.
             if self.is_new && !self.held.front().is_some_and(is_late) {
                 break;
             }
-            if !self.respond(String::new(), now, bosh_actions) {
+            if !self.respond(String::new(), now, actions) {
                 break;
             }
         }
     }
 
-    /// Answers the oldest request. Returns false if there is none.
-    fn respond(&mut self, payloads: String, now: Duration, bosh_actions: &mut BoshActions<A>) -> bool {
+    /// Responds to the oldest request. Returns false if there is none.
+    fn respond(&mut self, payloads: String, now: Duration, actions: &mut BoshActions<A>) -> bool {
         let Some((rid, response, _)) = self.held.pop_front() else { return false };
         let attributes =
             if std::mem::take(&mut self.is_new) { self.creation_attributes() } else { String::new() };
@@ -196,11 +196,11 @@ impl<A> BoshRequestWindow<A> {
             self.sent_responses.pop_front();
         }
         self.last_response_at = now;
-        bosh_actions.responses.push((response, text));
+        actions.responses.push((response, text));
         true
     }
 
-    /// The attributes of the first answer (XEP-0124 7.2, XEP-0206 4).
+    /// The attributes of the first response (XEP-0124 7.2, XEP-0206 4).
     fn creation_attributes(&self) -> String {
         let mut from = String::new();
         if let Some(to) = &self.to {
@@ -247,10 +247,10 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    /// Sends a request with this number. Returns the numbers of the requests that were answered.
+    /// Sends a request with this number. Returns the numbers of the requests that got a response.
     fn send_request(window: &mut BoshRequestWindow<u32>, rid: u32, now: u64) -> Vec<u32> {
-        let step = window.on_request(BoshBody { rid: rid.into(), ..BoshBody::default() }, rid, at(now));
-        step.responses.into_iter().map(|(to, _)| to).collect()
+        let actions = window.on_request(BoshBody { rid: rid.into(), ..BoshBody::default() }, rid, at(now));
+        actions.responses.into_iter().map(|(to, _)| to).collect()
     }
 
     #[test]
@@ -277,8 +277,8 @@ mod tests {
         assert!(window.on_request(body(12), 12, at(1)).bodies.is_empty());
         let again = window.on_request(body(12), 99, at(1));
         assert!(matches!(&*again.responses, [(12, text)] if text.contains("type='error'")), "{again:?}");
-        let step = window.on_request(body(11), 11, at(1));
-        assert_eq!(step.bodies.iter().map(|body| body.rid).collect::<Vec<_>>(), [11, 12]);
+        let actions = window.on_request(body(11), 11, at(1));
+        assert_eq!(actions.bodies.iter().map(|body| body.rid).collect::<Vec<_>>(), [11, 12]);
     }
 
     #[test]
@@ -286,11 +286,11 @@ mod tests {
         let mut window = window();
         send_request(&mut window, 11, 1);
         window.push_element("<a/>");
-        let given = window.take_due_responses(at(1));
+        let sent = window.take_due_responses(at(1));
         let again = window.on_request(BoshBody { rid: 11, ..BoshBody::default() }, 99, at(2));
         assert!(again.bodies.is_empty(), "it is not carried out again");
-        assert_eq!(again.responses, [(99, given[0].1.clone())]);
-        // The repeated request replaces the open one, which gets an answer.
+        assert_eq!(again.responses, [(99, sent[0].1.clone())]);
+        // The retransmitted request replaces the open one, which gets a response.
         assert!(send_request(&mut window, 12, 3).is_empty());
         assert_eq!(send_request(&mut window, 12, 4), [12]);
     }
@@ -298,8 +298,8 @@ mod tests {
     #[test]
     fn request_beyond_the_window_ends_the_session() {
         let mut window = window();
-        let step = window.on_request(BoshBody { rid: 14, ..BoshBody::default() }, 14, at(1));
-        assert!(step.responses[0].1.contains("condition='item-not-found'"));
+        let actions = window.on_request(BoshBody { rid: 14, ..BoshBody::default() }, 14, at(1));
+        assert!(actions.responses[0].1.contains("condition='item-not-found'"));
         assert!(window.is_over(at(1)));
     }
 
@@ -309,10 +309,10 @@ mod tests {
         window.push_element("<stream:error/>");
         window.end(Some(BoshCondition::RemoteStreamError));
         assert!(window.take_due_responses(at(1)).is_empty() && !window.is_over(at(1)));
-        let step = window.on_request(BoshBody { rid: 11, ..BoshBody::default() }, 11, at(2));
+        let actions = window.on_request(BoshBody { rid: 11, ..BoshBody::default() }, 11, at(2));
         assert!(
-            matches!(&*step.responses, [(11, text)] if text.contains("<stream:error/></body>")),
-            "{step:?}"
+            matches!(&*actions.responses, [(11, text)] if text.contains("<stream:error/></body>")),
+            "{actions:?}"
         );
         assert!(window.is_over(at(2)));
     }
@@ -321,9 +321,9 @@ mod tests {
     fn pause_answers_all_open_requests() {
         let mut window = window();
         assert!(send_request(&mut window, 11, 1).is_empty());
-        let step =
+        let actions =
             window.on_request(BoshBody { rid: 12, pause: Some(500), ..BoshBody::default() }, 12, at(2));
-        assert_eq!(step.responses.len(), 2);
+        assert_eq!(actions.responses.len(), 2);
         assert!(!window.is_over(at(121)));
         assert!(window.is_over(at(122)));
     }

@@ -1,7 +1,7 @@
 //! Checks whether a certificate proves a domain (RFC 6120 13.7.2, RFC 9525, XEP-0178 1.2).
 //!
-//! The certificate of another server must be valid for servers, whichever side connected, because public authorities
-//! issue no others for this purpose. A certificate for clients only proves no domain.
+//! The certificate of another server must be valid for servers, whichever side connected, because public CAs issue
+//! no others for this purpose. A client-only certificate proves no domain.
 
 use rustls::RootCertStore;
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
@@ -29,7 +29,7 @@ pub(super) fn domain_verifier(chain: Option<&[CertificateDer<'_>]>, roots: &Root
     })
 }
 
-/// Verifies the chain up to a trusted authority. Returns whether an issuer in it is restricted to some names.
+/// Verifies the chain up to a trusted CA. Returns whether an issuer in it has name constraints.
 pub(super) fn verify_chain(
     leaf: &CertificateDer<'_>,
     others: &[CertificateDer<'_>],
@@ -49,14 +49,15 @@ fn is_constrained(path: &VerifiedPath<'_>) -> bool {
     let has_constraints = |der: &[u8]| {
         X509Certificate::from_der(der).map_or(true, |(_, certificate)| {
             let mut extensions = certificate.extensions().iter();
-            extensions.any(|it| matches!(it.parsed_extension(), ParsedExtension::NameConstraints(_)))
+            extensions
+                .any(|extension| matches!(extension.parsed_extension(), ParsedExtension::NameConstraints(_)))
         })
     };
     path.anchor().name_constraints.is_some()
         || path.intermediate_certificates().any(|certificate| has_constraints(&certificate.der()))
 }
 
-/// The reason in plain English.
+/// Describes a verification error in plain English.
 fn describe_error(error: Error) -> String {
     match error {
         Error::CertExpired { .. } => "the certificate has expired".to_owned(),

@@ -34,8 +34,8 @@ impl ComponentPresenceTracker {
         }
     }
 
-    /// The connection is lost. Sends `unavailable` to all contacts, unless the component connects to any member
-    /// again.
+    /// Handles the loss of the connection. Sends `unavailable` to all contacts, unless the component reconnects to any
+    /// member.
     pub(super) async fn on_disconnect(self, runtime_handle: RuntimeHandle, component: EntityKey) {
         if self.0.is_empty() {
             return;
@@ -62,9 +62,10 @@ async fn is_connected(runtime_handle: &RuntimeHandle, component: EntityKey) -> b
     let mut request = Stanza::iq(IqType::Get, "departure");
     request.push(&ListRemoteLinks {}.to_element());
     let reply = runtime_handle.request(component, EntityCommand::Request(request)).await;
-    // Without an answer, no contact is notified.
-    let Some(CommandReply::Response(answer)) = reply else { return true };
-    RemoteLinkList::from_stanza(&answer).is_some_and(|list| list.all.iter().any(|link| link.state == "open"))
+    // Without a response, no contact is notified.
+    let Some(CommandReply::Response(response)) = reply else { return true };
+    RemoteLinkList::from_stanza(&response)
+        .is_some_and(|list| list.all.iter().any(|link| link.state == "open"))
 }
 
 #[cfg(test)]
@@ -74,15 +75,15 @@ mod tests {
     #[test]
     fn contacts_who_left_are_forgotten() {
         let mut tracker = ComponentPresenceTracker::default();
-        let mut learn = |kind: &str, from: &str| {
+        let mut record = |kind: &str, from: &str| {
             let text = format!("<presence{kind} from='{from}' to='juliet@example'/>");
             tracker.record(&Stanza::parse(&text).expect("valid"));
             tracker.0.len()
         };
-        assert_eq!(learn("", "a@irc.example/x"), 1);
-        assert_eq!(learn("", "a@irc.example/x"), 1);
-        assert_eq!(learn(" type='subscribed'", "b@irc.example"), 1);
-        assert_eq!(learn("", "b@irc.example/x"), 2);
-        assert_eq!(learn(" type='unavailable'", "a@irc.example/x"), 1);
+        assert_eq!(record("", "a@irc.example/x"), 1);
+        assert_eq!(record("", "a@irc.example/x"), 1);
+        assert_eq!(record(" type='subscribed'", "b@irc.example"), 1);
+        assert_eq!(record("", "b@irc.example/x"), 2);
+        assert_eq!(record(" type='unavailable'", "a@irc.example/x"), 1);
     }
 }

@@ -30,7 +30,7 @@ pub struct ComponentAcceptor {
     pub addresses: Arc<AddressLimiter>,
     /// For the certificates, on ports with TLS.
     pub services: Arc<SessionServices>,
-    /// Passes their stanzas on.
+    /// Routes the stanzas of components.
     pub administration: RuntimeHandle,
 }
 
@@ -39,10 +39,10 @@ impl ComponentAcceptor {
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let components = Arc::clone(self);
         let security = listener.security();
-        let serve = move |socket: TcpStream, address, entered, load| {
+        let serve = move |socket: TcpStream, address, guards, load| {
             let components = Arc::clone(&components);
             tokio::task::spawn_local(async move {
-                components.serve(socket, address, security, entered).await;
+                components.serve(socket, address, security, guards).await;
                 drop(load);
             });
         };
@@ -67,33 +67,34 @@ impl ComponentAcceptor {
             {
                 Ok(accepted) => peer_socket = accepted,
                 Err(error) => {
-                    return tracing::info!(%address, %error, "the TLS handshake of a component failed");
+                    tracing::info!(%address, %error, "the TLS handshake of a component failed");
+                    return;
                 }
             }
         }
         let mut stream = ComponentStream::new(Arc::clone(&self.known), entropy());
         let mut output = Vec::new();
-        let greeted =
+        let handshake =
             timeout(NEGOTIATION_TIMEOUT, run_handshake(&mut peer_socket, &mut stream, &mut output)).await;
-        if let Ok(Some((domains, input))) = greeted {
+        if let Ok(Some((domains, input))) = handshake {
             if let Some(domain) = domains.first() {
                 auth_guard.record_success(domain, Instant::now());
                 tracing::info!(component = %domain, %address, "a component connected");
             }
             let (sender, messages) = channel(COMPONENT_MESSAGES_MAX * domains.len().max(1));
-            // By this name, the entities of all its domains choose the same connection for a sender.
+            // The entities of all the component's domains use this id to choose the same connection for a sender.
             let mut random = [0; 8];
             entropy()(&mut random);
             let connection: Box<str> = format!("{:016x}", u64::from_be_bytes(random)).into();
-            let bindings = |(name, domain)| {
+            let new_binding = |(index, domain)| {
                 DomainBinding::new(
                     EntityKey::Domain(domain),
                     (connection.clone(), address),
-                    name,
+                    index,
                     sender.clone(),
                 )
             };
-            let bindings = domains.into_iter().enumerate().map(bindings).collect::<Option<Vec<_>>>();
+            let bindings = domains.into_iter().enumerate().map(new_binding).collect::<Option<Vec<_>>>();
             let Some(bindings) = bindings else { return };
             drop(sender);
             let link = ComponentConnection {
@@ -116,8 +117,8 @@ impl ComponentAcceptor {
     }
 }
 
-/// Runs the handshake, until the component has proved its domains. Returns these, and the input that came after the
-/// handshake.
+/// Runs the handshake until the component has proved its domains. Returns the domains, and the input that followed
+/// the handshake.
 async fn run_handshake(
     peer_socket: &mut PeerSocket,
     stream: &mut ComponentStream,
@@ -147,9 +148,9 @@ struct ComponentConnection<'a> {
     administration: &'a RuntimeHandle,
     stream: ComponentStream,
     output: Vec<u8>,
-    /// Stanzas to the component before all its domains are bound. The answer to its handshake must come first (3).
+    /// Stanzas for the component before all its domains are bound. The handshake response must be sent first (3).
     early: Vec<u8>,
-    /// Its stanzas that are not handled yet, in order.
+    /// The component's stanzas that are not handled yet, in order.
     inbound: InboundStanzas,
     presence: ComponentPresenceTracker,
 }
@@ -161,7 +162,9 @@ impl ComponentConnection<'_> {
         input: Vec<u8>,
         mut messages: Receiver<(usize, SessionMessage)>,
     ) {
-        self.bindings.iter().for_each(DomainBinding::bind);
+        for binding in &self.bindings {
+            binding.bind();
+        }
         let mut buffer = vec![0; 16 * 1024];
         let mut is_over = false;
         while !is_over {
@@ -188,9 +191,9 @@ impl ComponentConnection<'_> {
                 }
             }
         }
-        for bindings in &self.bindings {
-            bindings.unbind(true);
-            tracing::info!(component = %bindings.key.jid(), "a component disconnected");
+        for binding in &self.bindings {
+            binding.unbind(true);
+            tracing::info!(component = %binding.key.jid(), "a component disconnected");
         }
         let _ = peer_socket.write(&mut self.output).await;
         self.inbound.drain().await;
@@ -201,7 +204,7 @@ impl ComponentConnection<'_> {
 
     /// Handles a message of an entity. Returns whether the stream has ended.
     fn on_entity_message(&mut self, message: Option<(usize, SessionMessage)>) -> bool {
-        let (name, message) = message.unzip();
+        let (index, message) = message.unzip();
         let error: StreamError = match message {
             Some(SessionMessage::User(ToSession::Bound { .. })) => {
                 self.unbound = self.unbound.saturating_sub(1);
@@ -213,8 +216,8 @@ impl ComponentConnection<'_> {
                 return false;
             }
             Some(SessionMessage::User(ToSession::Reattach)) => {
-                if let Some(bindings) = name.and_then(|name| self.bindings.get(name)) {
-                    bindings.reattach();
+                if let Some(binding) = index.and_then(|index| self.bindings.get(index)) {
+                    binding.reattach();
                 }
                 return false;
             }
@@ -240,14 +243,14 @@ impl ComponentConnection<'_> {
                     return true;
                 }
                 PeerStreamProgress::Action(ComponentAction::Stanza(stanza)) => self.on_stanza(stanza),
-                PeerStreamProgress::Action(ComponentAction::ErrorResponse(answer)) => {
-                    answer.write_to(&mut self.output)
+                PeerStreamProgress::Action(ComponentAction::ErrorResponse(response)) => {
+                    response.write_to(&mut self.output)
                 }
                 PeerStreamProgress::Action(ComponentAction::Authenticated(_)) => {}
                 PeerStreamProgress::Action(ComponentAction::Failed(error)) => {
                     let condition = error.condition.name();
                     let text = error.text.as_deref();
-                    let component = self.bindings.first().map(|bindings| bindings.key.jid().to_string());
+                    let component = self.bindings.first().map(|binding| binding.key.jid().to_string());
                     tracing::warn!(component, condition, text, "a component's stream ended with an error");
                     return true;
                 }
@@ -257,8 +260,8 @@ impl ComponentConnection<'_> {
 
     fn on_stanza(&mut self, stanza: Stanza) {
         if !self.administration.has_route(&stanza) {
-            if let Some(answer) = stanza.error_reply(StanzaCondition::RemoteServerNotFound.into()) {
-                answer.write_to(&mut self.output);
+            if let Some(response) = stanza.error_reply(StanzaCondition::RemoteServerNotFound.into()) {
+                response.write_to(&mut self.output);
             }
             return;
         }

@@ -1,4 +1,4 @@
-//! Reaches a domain: tries its servers one after the other, until one accepts a stream.
+//! Connects to a domain: tries its servers one after the other, until one accepts a stream.
 
 use super::FederationManager;
 use super::certificate::{ascii, domain_verifier};
@@ -27,7 +27,7 @@ pub(super) struct EstablishedStream {
     pub(super) address: Option<IpAddr>,
     /// True if the server's certificate proves the domain. Otherwise DNS must be trusted.
     pub(super) by_certificate: bool,
-    /// The purpose that was reached: the stream is ready for stanzas, or has the answer to a question.
+    /// The outcome of the negotiation: the stream is ready for stanzas, or has received a dialback verdict.
     pub(super) outcome: InitiatingAction,
 }
 
@@ -42,15 +42,15 @@ impl FederationManager {
         self.connect_recording(from, to, purpose, &mut Vec::new()).await
     }
 
-    /// The same. Adds each tried server to `target_attempt`.
+    /// Opens a stream in the name of a domain of this server, and appends each tried server to `attempts`.
     pub(super) async fn connect_recording(
         &self,
         from: &str,
         to: &str,
         purpose: &StreamPurpose,
-        target_attempt: &mut Vec<TargetAttempt>,
+        attempts: &mut Vec<TargetAttempt>,
     ) -> Result<EstablishedStream, S2sError> {
-        timeout(DOMAIN_CONNECT_TIMEOUT, self.connect_any(from, to, purpose, target_attempt))
+        timeout(DOMAIN_CONNECT_TIMEOUT, self.connect_any(from, to, purpose, attempts))
             .await
             .unwrap_or(Err(S2sError::Silent))
     }
@@ -60,18 +60,18 @@ impl FederationManager {
         from: &str,
         to: &str,
         purpose: &StreamPurpose,
-        target_attempt: &mut Vec<TargetAttempt>,
+        attempts: &mut Vec<TargetAttempt>,
     ) -> Result<EstablishedStream, S2sError> {
         let settings = self.settings.load_full();
         if settings.streams.rules.for_domain(to) == PeerRule::Blocked {
             return Err(S2sError::Blocked);
         }
-        let named = settings.targets.get(to);
-        let (targets, mut s_error) = match named {
+        let configured = settings.targets.get(to);
+        let (targets, mut domain_error) = match configured {
             Some(targets) => (targets.clone(), S2sError::NoService),
             None => self.resolver.targets(to).await?,
         };
-        let is_private_allowed = settings.private_addresses || named.is_some();
+        let is_private_allowed = settings.private_addresses || configured.is_some();
         for target in targets {
             let stream = async {
                 let addresses = self.resolver.addresses(&target, is_private_allowed).await?;
@@ -83,17 +83,17 @@ impl FederationManager {
             };
             match stream.await {
                 Ok(stream) => {
-                    target_attempt.push(TargetAttempt { target, failure: None });
+                    attempts.push(TargetAttempt { target, failure: None });
                     return Ok(stream);
                 }
                 Err(error) => {
                     tracing::debug!(domain = to, host = %target.host, port = target.port, %error, "a server was not reached");
-                    target_attempt.push(TargetAttempt { target, failure: Some(error.to_string()) });
-                    s_error = s_error.combine(error);
+                    attempts.push(TargetAttempt { target, failure: Some(error.to_string()) });
+                    domain_error = domain_error.combine(error);
                 }
             }
         }
-        Err(s_error)
+        Err(domain_error)
     }
 
     async fn negotiate(
@@ -137,9 +137,9 @@ impl FederationManager {
                         stream.tls_established(&mut output);
                         break;
                     }
-                    PeerStreamProgress::Action(InitiatingAction::Rejected(refusal)) => {
+                    PeerStreamProgress::Action(InitiatingAction::Rejected(rejection)) => {
                         let _ = peer_socket.write(&mut output).await;
-                        return Err(S2sError::Refused(refusal));
+                        return Err(S2sError::Refused(rejection));
                     }
                     PeerStreamProgress::Action(InitiatingAction::Ack(_) | InitiatingAction::AckRequest) => {}
                     PeerStreamProgress::Action(outcome) => {
@@ -171,7 +171,7 @@ impl FederationManager {
         peer_socket.connect(config, &ascii(to).ok_or(S2sError::NoDomain)?).await
     }
 
-    /// RFC 6120 13.7.2: the receiver of stanzas must prove its domain. A question about a dialback key goes to the
+    /// RFC 6120 13.7.2: the receiver of stanzas must prove its domain. A request to verify a dialback key goes to the
     /// server that DNS names. Returns whether the certificate proves the domain.
     fn check_certificate(
         &self,
@@ -185,7 +185,7 @@ impl FederationManager {
             Err(_) if rule == PeerRule::Either || matches!(purpose, StreamPurpose::Verify { .. }) => {
                 Ok(false)
             }
-            Err(why) => Err(S2sError::Certificate(why)),
+            Err(reason) => Err(S2sError::Certificate(reason)),
         }
     }
 
@@ -209,15 +209,15 @@ impl FederationManager {
                     _ => DialbackVerdict::Invalid,
                 }
             }
-            Err(s_error) => {
-                let condition = match s_error {
+            Err(error) => {
+                let condition = match error {
                     S2sError::NoDomain | S2sError::NoService => StanzaCondition::RemoteServerNotFound,
                     S2sError::Refused(PeerRejection::Error(_)) | S2sError::Closed | S2sError::Silent => {
                         StanzaCondition::RemoteServerTimeout
                     }
                     _ => StanzaCondition::RemoteServerNotFound,
                 };
-                DialbackVerdict::Error(StanzaError::from(condition).with_text(s_error.to_string()))
+                DialbackVerdict::Error(StanzaError::from(condition).with_text(error.to_string()))
             }
         }
     }

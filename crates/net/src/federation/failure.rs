@@ -5,7 +5,7 @@ use stentor_engine::PeerDisconnect;
 use stentor_stream::server::PeerRejection;
 use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition};
 
-/// Why another server cannot be reached. The texts contain no IP addresses, because strangers read them.
+/// Why another server cannot be reached. The texts contain no IP addresses, because untrusted parties read them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum S2sError {
     #[error("this server is configured not to talk to that domain")]
@@ -33,8 +33,8 @@ pub(super) enum S2sError {
 }
 
 impl S2sError {
-    /// The failure of a domain, if this was the failure so far, and one more of its servers has failed. The servers
-    /// are alternatives (RFC 2782), so waiting is hopeless only if it is for each.
+    /// Combines the domain's error so far with the error of one more of its servers. The servers are alternatives
+    /// (RFC 2782), so the failure is permanent only if it is permanent for each of them.
     pub(super) fn combine(self, next: Self) -> Self {
         if next.is_permanent() && !self.is_permanent() { self } else { next }
     }
@@ -43,7 +43,7 @@ impl S2sError {
         matches!(self.lost(false), PeerDisconnect::PermanentFailure(_))
     }
 
-    /// The news for the remote domain: whether its messages wait, and the error for their senders if they do not.
+    /// The report for the remote domain's entity: whether its messages stay queued, or the error for their senders.
     pub(super) fn lost(&self, was_ready: bool) -> PeerDisconnect {
         let error = |condition| StanzaError::from(condition).with_text(format!("{self}."));
         match self {

@@ -1,4 +1,4 @@
-//! A value that is made from files of the system, and made again when they change.
+//! A value that is loaded from system files, and reloaded when they change.
 
 use parking_lot::Mutex;
 use std::os::unix::fs::MetadataExt;
@@ -14,8 +14,11 @@ pub(super) struct FileBackedCache<T> {
 }
 
 fn stamps(files: &[PathBuf]) -> FileStamps {
-    let stamp =
-        |file: &PathBuf| file.metadata().ok().map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec()));
+    let stamp = |file: &PathBuf| {
+        file.metadata()
+            .ok()
+            .map(|metadata| (metadata.ino(), metadata.len(), metadata.ctime(), metadata.ctime_nsec()))
+    };
     files.iter().map(stamp).collect()
 }
 
@@ -25,7 +28,7 @@ impl<T: Clone> FileBackedCache<T> {
         Self { files, load: Box::new(load), cached }
     }
 
-    /// The value for the files as they are now.
+    /// Returns the value. Reloads it first if a file has changed.
     pub(super) fn get(&self) -> T {
         let mut cached = self.cached.lock();
         let stamps = stamps(&self.files);

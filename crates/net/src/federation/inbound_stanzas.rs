@@ -1,5 +1,5 @@
-//! Stanzas that a peer or a component sends: they are passed on in order, and acknowledged when they are handled
-//! (XEP-0198 4). [`Incoming`] decides, and this module carries out.
+//! Stanzas that a peer or a component sends: they are routed in order, and acknowledged when they are handled
+//! (XEP-0198 4). [`InboundQueue`] makes the decisions, and this module executes them.
 
 use super::incoming::entropy;
 use futures_util::future::BoxFuture;
@@ -24,9 +24,9 @@ pub(super) struct InboundStanzas {
     counted_from: u64,
     /// True if the peer counts its stanzas.
     is_counted: bool,
-    /// True if the peer has asked for an acknowledgement, and the last one did not include all its stanzas.
+    /// True if the peer has requested an acknowledgement, and the last one did not include all its stanzas.
     is_ack_requested: bool,
-    /// Malformed stanzas that cannot be answered.
+    /// Throttles the log of malformed stanzas for which no error can be returned.
     dropped_log: LogThrottle,
 }
 
@@ -57,7 +57,7 @@ impl InboundStanzas {
 
     fn dispatch(&mut self) {
         if self.incoming.is_empty() {
-            // Earlier attempts may never get an answer.
+            // Earlier attempts may never get a reply.
             self.replies.clear();
         }
         for dispatch in self.incoming.dispatch(self.now()) {
@@ -84,21 +84,21 @@ impl InboundStanzas {
         self.is_counted = true;
     }
 
-    /// True if the peer counts its stanzas, and sends those again that are not acknowledged.
+    /// True if the peer counts its stanzas, and retransmits the unacknowledged ones.
     pub(super) fn is_counted(&self) -> bool {
         self.is_counted
     }
 
-    /// The peer asks for an acknowledgement. Returns the count at once, because some servers close a stream on which
-    /// they have to wait.
+    /// Handles the peer's request for an acknowledgement. Returns the count at once, because some servers close a
+    /// stream on which they have to wait.
     pub(super) fn on_ack_request(&mut self) -> u32 {
         self.is_ack_requested = !self.is_empty();
         self.handled().saturating_sub(self.counted_from) as u32
     }
 
-    /// Waits for the next answer of a recipient, or the next repeat. If the peer has asked for an acknowledgement,
-    /// returns the new count as soon as all stanzas are handled. So the peer need not ask again. Dropping the future
-    /// loses nothing.
+    /// Waits for the next reply of a recipient, or the next retry. If the peer has requested an acknowledgement,
+    /// returns the new count as soon as all stanzas are handled, so that the peer need not request it again. Dropping
+    /// the future loses nothing.
     pub(super) async fn next_ack(&mut self) -> Option<u32> {
         let Some(due) = self.incoming.next_deadline() else { return std::future::pending().await };
         tokio::select! {
@@ -119,7 +119,7 @@ impl InboundStanzas {
         }
     }
 
-    /// The connection has ended. Stanzas that arrived on it are still handled.
+    /// Handles the remaining stanzas in a background task, after the connection has ended.
     pub(super) fn drain_in_background(mut self) {
         if !self.is_empty() {
             tokio::task::spawn_local(async move { self.drain().await });

@@ -42,7 +42,10 @@ pub(super) async fn run(
         let accepted = timeout(NEGOTIATION_TIMEOUT, peer_socket.accept(config)).await;
         match accepted.unwrap_or(Err(S2sError::Silent)) {
             Ok(accepted) => peer_socket = accepted,
-            Err(error) => return tracing::debug!(%address, %error, "a server's TLS failed"),
+            Err(error) => {
+                tracing::debug!(%address, %error, "a server's TLS failed");
+                return;
+            }
         }
         tls = Some(domain_verifier(peer_socket.certificates(), &federation.tls.load().roots));
     }
@@ -92,7 +95,7 @@ struct IncomingS2sConnection {
     /// Exists until a domain is proved.
     unauthenticated: Option<PreAuthGuard>,
     output: Vec<u8>,
-    /// The time since when the peer has accepted no output. `None` if it is reading.
+    /// The time since which the peer has accepted no output. `None` if it is reading.
     write_blocked_since: Option<Instant>,
     inbound: InboundStanzas,
     /// Our own stanzas on this stream, if the peer accepts them.
@@ -122,7 +125,7 @@ enum IncomingS2sState {
 
 impl IncomingS2sConnection {
     async fn run(&mut self, mut peer_socket: PeerSocket, mut commands: Receiver<IncomingS2sCommand>) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut buffer = vec![0; 16 * 1024];
         let mut was_reading = false;
         loop {
@@ -140,7 +143,8 @@ impl IncomingS2sConnection {
                 }
                 IncomingS2sState::PeerClosed if self.inbound.is_empty() => {
                     self.acknowledge();
-                    return self.end(peer_socket).await;
+                    self.end(peer_socket).await;
+                    return;
                 }
                 _ => {}
             }
@@ -156,7 +160,7 @@ impl IncomingS2sConnection {
             self.write_blocked_since =
                 if self.output.is_empty() { None } else { self.write_blocked_since.or(Some(Instant::now())) };
             let until = match (self.state, self.write_blocked_since) {
-                _ if self.unauthenticated.is_some() => Some(begun + NEGOTIATION_TIMEOUT),
+                _ if self.unauthenticated.is_some() => Some(started_at + NEGOTIATION_TIMEOUT),
                 (IncomingS2sState::Closed(until), _) => Some(until),
                 (_, write_blocked_since) => {
                     write_blocked_since.map(|write_blocked_since| write_blocked_since + WRITE_TIMEOUT)
@@ -169,19 +173,22 @@ impl IncomingS2sConnection {
                     tracing::info!(domain = from, ?verdict, "asked another server about a dialback key");
                     self.stream.on_dialback_verdict(&from, &to, &verdict, &mut self.output);
                     if self.feed_stream(&[]) {
-                        return self.end(peer_socket).await;
+                        self.end(peer_socket).await;
+                        return;
                     }
                 }
-                wanted = next(&mut self.bidi), if has_room => {
-                    if self.send(wanted) {
-                        return self.end(peer_socket).await;
+                command = next(&mut self.bidi), if has_room => {
+                    if self.send(command) {
+                        self.end(peer_socket).await;
+                        return;
                     }
                 }
-                went = peer_socket.read_or_write(&mut self.output, is_reading.then_some(&mut *buffer)) => match went {
+                transferred = peer_socket.read_or_write(&mut self.output, is_reading.then_some(&mut *buffer)) => match transferred {
                     Ok(None) => self.write_blocked_since = None,
                     Ok(Some(read @ 1..)) => {
                         if self.read(buffer.get(..read).unwrap_or_default()) {
-                            return self.end(peer_socket).await;
+                            self.end(peer_socket).await;
+                            return;
                         }
                     }
                     Ok(Some(0)) | Err(_) => {
@@ -199,23 +206,24 @@ impl IncomingS2sConnection {
                     }
                 }
                 () = sleep_until(self.throttled_until), if self.throttled_until > Instant::now() => {}
-                Some(commands) = commands.recv() => match commands {
+                Some(command) = commands.recv() => match command {
                     IncomingS2sCommand::Close if self.state == IncomingS2sState::Open => self.state = IncomingS2sState::Closing,
                     IncomingS2sCommand::Close => {}
                     IncomingS2sCommand::Forbid => {
                         self.stream.fail(StreamCondition::PolicyViolation, &mut self.output);
-                        return self.end(peer_socket).await;
+                        self.end(peer_socket).await;
+                        return;
                     }
                     IncomingS2sCommand::Drain(newer) => {
                         self.last_read_at = Instant::now();
                         self.newer.push(newer);
                     }
                 },
-                () = sleep_until(until.unwrap_or(begun)), if until.is_some() => {
+                () = sleep_until(until.unwrap_or(started_at)), if until.is_some() => {
                     if self.unauthenticated.is_some() {
                         self.stream.fail(StreamCondition::ConnectionTimeout, &mut self.output);
-                        return self.end(peer_socket).await;
-                    }
+                            self.end(peer_socket).await;
+                        }
                     return;
                 }
             }
@@ -247,8 +255,8 @@ impl IncomingS2sConnection {
         Some(peer_socket)
     }
 
-    /// The stream is about to end. Acknowledges what was handled, even if the peer has not asked. Otherwise, the peer
-    /// would send it again on another stream.
+    /// Acknowledges the handled stanzas before the stream ends, even without a request. Otherwise, the peer would
+    /// retransmit them on another stream.
     fn acknowledge(&mut self) {
         if self.inbound.is_counted() {
             let count = self.inbound.on_ack_request();
@@ -302,11 +310,11 @@ impl IncomingS2sConnection {
                 self.bidi = BidiSender::offer(from, &to, self.address.to_canonical());
             }
             ReceivingAction::Both(..) => {}
-            // It can no longer be acknowledged, so the peer sends it again on another stream.
+            // The stanza can no longer be acknowledged, so the peer retransmits it on another stream.
             ReceivingAction::Stanza(_)
                 if matches!(self.state, IncomingS2sState::Closed(_)) && self.inbound.is_counted() => {}
             ReceivingAction::Stanza(stanza) => self.inbound.push(stanza),
-            ReceivingAction::Answered(answer) => self.inbound.on_malformed(answer),
+            ReceivingAction::Answered(response) => self.inbound.on_malformed(response),
             ReceivingAction::Enabled => self.inbound.on_sm_enabled(),
             ReceivingAction::AckRequest => {
                 let count = self.inbound.on_ack_request();
@@ -364,8 +372,10 @@ impl IncomingS2sConnection {
                     return true;
                 }
             }
-            let more = self.bidi.as_mut().filter(|_| self.output.len() < WRITE_BYTES);
-            next = more.and_then(BidiSender::try_recv);
+            if self.output.len() >= WRITE_BYTES {
+                break;
+            }
+            next = self.bidi.as_mut().and_then(BidiSender::try_recv);
         }
         false
     }

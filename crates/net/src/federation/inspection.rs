@@ -7,7 +7,7 @@ use super::registry::S2sProbeResult;
 /// The result of the checks.
 #[derive(Clone, Debug)]
 pub struct FederationDiagnostics {
-    /// Each SRV record that other servers ask for, and the servers in it. `None` if DNS does not answer.
+    /// Each SRV record that other servers query, and the servers in it. `None` if DNS does not respond.
     pub records: Vec<(&'static str, Option<Vec<String>>)>,
     /// Why the certificate does not prove the domain. `None` if it does.
     pub certificate: Option<String>,
@@ -16,8 +16,8 @@ pub struct FederationDiagnostics {
 }
 
 impl FederationManager {
-    /// Runs the checks, see [`FederationDiagnostics`]. The connection uses the domain `from`, which this server must serve as
-    /// well.
+    /// Runs the checks, see [`FederationDiagnostics`]. The test connection is opened from the domain `from`, which this
+    /// server must also serve.
     pub async fn inspect(&self, from: &str, domain: &str) -> FederationDiagnostics {
         let records = self.records(domain, ["_xmpp-server", "_xmpps-server"]).await;
         let tls = self.tls.load();
@@ -26,7 +26,7 @@ impl FederationManager {
         FederationDiagnostics { records, certificate, attempt: self.probe(from, domain).await }
     }
 
-    /// These SRV records of a domain, as in [`FederationDiagnostics::records`].
+    /// Looks up these SRV records of a domain, as in [`FederationDiagnostics::records`].
     pub async fn records(
         &self,
         domain: &str,

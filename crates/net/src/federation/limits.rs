@@ -24,15 +24,15 @@ pub(super) const ACK_REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// Bytes written together.
 pub(super) const WRITE_BYTES: usize = 64 * 1024;
 /// If this many bytes wait to be written, the server stops reading from the peer. This is more than one write and the
-/// largest stanza after it together, so only answers to the peer's own stanzas can reach it. With a smaller value,
+/// largest stanza after it together, so only responses to the peer's own stanzas can reach it. With a smaller value,
 /// two servers that send much to each other would both wait forever.
 pub(super) const PENDING_OUTPUT_BYTES_MAX: usize = 1024 * 1024;
-/// The number of stanzas that may wait on a stream that the other server opened (XEP-0288). With more, the stream
-/// ends. There is room for all that can have waited for the domain, since it is sent at once.
+/// The number of stanzas that may be queued on a stream that the other server opened (XEP-0288). With more, the stream
+/// ends. The queue can hold the domain's whole backlog, because that is sent at once.
 pub(super) const BIDI_QUEUE_MAX: usize = 20_000;
 /// The longest time for which a newer connection of a domain waits until an older one has been read to its end.
 pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// If nothing comes on the older connection for this time, it counts as read to its end.
+/// If nothing is received on the older connection for this time, it counts as read to its end.
 pub(super) const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 /// The number of commands that may wait for a connection.
 pub(super) const COMMAND_QUEUE_MAX: usize = 16;
@@ -53,7 +53,7 @@ pub(super) const TRACKED_PRESENCES_MAX: usize = 100_000;
 /// Stanzas that wait for a connection to another server. Beyond that, the connection ends, and messages use the next
 /// one.
 pub(super) const OUTGOING_QUEUE_MAX: usize = 20_000;
-/// Unreachable domains that are remembered for administrators. More would not tell them more.
+/// The maximum number of unreachable domains that are remembered for administrators. More would not help them.
 pub(super) const UNREACHABLE_MAX: usize = 100;
-/// How long such a domain is remembered after its last attempt.
+/// How long an unreachable domain is remembered after the last connection attempt.
 pub(super) const UNREACHABLE_TTL: Duration = Duration::from_secs(3_600);

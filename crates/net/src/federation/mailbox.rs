@@ -18,8 +18,8 @@ pub(super) struct DomainBinding {
 }
 
 impl DomainBinding {
-    /// Registers the connection. Messages of the entity come by `messages`, together with `name`, which tells several
-    /// domains apart.
+    /// Registers the connection. Messages from the entity are sent to `messages` together with `index`, which
+    /// identifies the domain.
     pub(super) fn new(
         key: EntityKey,
         (resource, peer): (Box<str>, IpAddr),
@@ -37,20 +37,20 @@ impl DomainBinding {
         stentor_runtime::send(self.key.clone(), EntityEvent::Session(self.session, bind));
     }
 
-    /// Asks again, because the domain has another entity. That entity answers only when all sessions have attached, so
-    /// this one counts as attached before the answer.
+    /// Binds again, because the domain has a new entity. That entity responds only when all sessions have attached, so
+    /// this one counts as attached before the response.
     pub(super) fn reattach(&self) {
         self.bind();
         stentor_runtime::on_reattached(self.session);
     }
 
-    /// The connection has ended. `was_closed` is false if it was lost without the end of the stream.
+    /// Reports that the connection has ended. `was_closed` is false if it was lost without the end of the stream.
     pub(super) fn unbind(&self, was_closed: bool) {
-        let gone = match was_closed {
+        let event = match was_closed {
             true => FromSession::Aborted,
             false => FromSession::Detached { attachment: 0, resumable: true },
         };
-        stentor_runtime::send(self.key.clone(), EntityEvent::Session(self.session, gone));
+        stentor_runtime::send(self.key.clone(), EntityEvent::Session(self.session, event));
         stentor_runtime::remove_session(self.session);
     }
 }
@@ -69,7 +69,9 @@ impl Handler<SessionMessage> for ConnectionMailbox {
     type Result = ();
 
     fn handle(&mut self, message: SessionMessage, _: &mut Self::Context) {
-        if self.messages.as_ref().is_some_and(|sender| sender.try_send((self.name, message)).is_err()) {
+        if let Some(sender) = &self.messages
+            && sender.try_send((self.name, message)).is_err()
+        {
             self.messages = None;
         }
     }

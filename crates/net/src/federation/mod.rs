@@ -1,7 +1,7 @@
 //! Connections with other servers. This server sends over the connections that it opens, and receives over those that
 //! others open.
 //!
-//! The entity of the remote domain decides what happens to a message. This module carries out its orders.
+//! The entity of the remote domain decides what happens to a message. This module executes its commands.
 
 mod certificate;
 mod component_presence;
@@ -55,7 +55,7 @@ use tokio::sync::mpsc::{Sender, channel};
 pub struct FederationSettings {
     /// The settings of incoming streams: the domains of this server, and the proofs that others must give.
     pub streams: Arc<ReceivingStreamSettings>,
-    /// The servers of some domains, which replace the answers of DNS.
+    /// The configured servers of some domains, which replace the results of DNS.
     pub targets: BTreeMap<Box<str>, Vec<S2sTarget>>,
     /// True if DNS may lead to addresses of this machine and its network.
     pub private_addresses: bool,
@@ -109,7 +109,7 @@ impl FederationManager {
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let federation = Arc::clone(self);
         let security = listener.security();
-        let serve = move |socket: TcpStream, address, entered, load| {
+        let serve = move |socket: TcpStream, address, guards, load| {
             // Another server may be silent for hours. This finds servers that disappeared without closing the
             // connection.
             let keepalive = TcpKeepalive::new().with_time(KEEPALIVE.0).with_interval(KEEPALIVE.1);
@@ -118,7 +118,7 @@ impl FederationManager {
             }
             let federation = Arc::clone(&federation);
             tokio::task::spawn_local(async move {
-                incoming::run(federation, socket, address, security, entered).await;
+                incoming::run(federation, socket, address, security, guards).await;
                 drop(load);
             });
         };
@@ -128,17 +128,17 @@ impl FederationManager {
     }
 }
 
-/// Receives the orders of remote domains. It is called on the domain's arbiter, and the connection stays there.
+/// Executes the commands of remote domains. It is called on the domain's arbiter, and the connection stays there.
 pub struct FederationDialer(pub Arc<FederationManager>);
 
 impl PeerDialer for FederationDialer {
     fn execute(&self, handle: RemoteDomainHandle, command: PeerCommand) {
         let (link, command) = match command {
             PeerCommand::Connect(link, from) => {
-                let (sender, orders) = channel(OUTGOING_QUEUE_MAX);
+                let (sender, commands) = channel(OUTGOING_QUEUE_MAX);
                 self.0.links.lock().insert((handle.domain().clone(), link), sender);
                 let federation = Arc::clone(&self.0);
-                tokio::task::spawn_local(outgoing::run(federation, handle, link, from, orders));
+                tokio::task::spawn_local(outgoing::run(federation, handle, link, from, commands));
                 return;
             }
             PeerCommand::Send(link, stanza) => (link, OutgoingS2sCommand::Send(stanza)),
@@ -148,7 +148,9 @@ impl PeerDialer for FederationDialer {
         let mut links = self.0.links.lock();
         // A connection that has ended has notified the domain. One that is too slow ends, and also notifies the
         // domain.
-        if links.get(&key).is_some_and(|sender| sender.try_send(command).is_err()) {
+        if let Some(sender) = links.get(&key)
+            && sender.try_send(command).is_err()
+        {
             links.remove(&key);
         }
     }

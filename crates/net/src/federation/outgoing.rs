@@ -17,7 +17,7 @@ use stentor_xmpp::{Stanza, StanzaCounter, StreamError, StreamManagementError};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// An order for an open connection.
+/// A command for an open connection.
 pub(super) enum OutgoingS2sCommand {
     Send(Stanza),
     Close,
@@ -25,7 +25,7 @@ pub(super) enum OutgoingS2sCommand {
     Forbid,
 }
 
-/// Connects in the name of `from`, carries out orders, and sends news to the domain's entity.
+/// Connects in the name of `from`, executes commands, and reports events to the domain's entity.
 pub(super) async fn run(
     federation: Arc<FederationManager>,
     handle: RemoteDomainHandle,
@@ -34,16 +34,16 @@ pub(super) async fn run(
     mut commands: Receiver<OutgoingS2sCommand>,
 ) {
     let to = handle.domain().as_str().to_owned();
-    let (registration, _told) = S2sRegistration::new(&federation, Some(&to), None);
-    let is_both = federation.settings.load().streams.is_bidirectional;
-    let purpose = if is_both { StreamPurpose::Bidirectional } else { StreamPurpose::Stanzas };
+    let (registration, _commands) = S2sRegistration::new(&federation, Some(&to), None);
+    let is_bidirectional = federation.settings.load().streams.is_bidirectional;
+    let purpose = if is_bidirectional { StreamPurpose::Bidirectional } else { StreamPurpose::Stanzas };
     let reached = tokio::select! {
         reached = federation.connect(&from, &to, &purpose) => reached,
-        // No stanza is sent before the stream is open, so an order means that the entity has given up.
+        // No stanza is sent before the stream is open, so a command means that the entity has given up.
         _ = commands.recv() => Err(S2sError::Closed),
     };
     federation.unreachable.record(&to, reached.as_ref().err(), Instant::now().into_std());
-    let lost = match reached {
+    let disconnect = match reached {
         Ok(reached) => {
             tracing::info!(domain = to, from, "connected to another server");
             registration.update(|connection| {
@@ -57,13 +57,13 @@ pub(super) async fn run(
             tracing::info!(domain = to, from, reason = %ended, "a connection to another server ended");
             ended.lost(true)
         }
-        Err(s_error) => {
-            tracing::info!(domain = to, from, reason = %s_error, "could not reach another server");
-            s_error.lost(false)
+        Err(error) => {
+            tracing::info!(domain = to, from, reason = %error, "could not reach another server");
+            error.lost(false)
         }
     };
     federation.remove_link(handle.domain(), link);
-    handle.notify(PeerEvent::Disconnected(link, lost));
+    handle.notify(PeerEvent::Disconnected(link, disconnect));
 }
 
 struct OutgoingS2sConnection<'a> {
@@ -75,10 +75,10 @@ struct OutgoingS2sConnection<'a> {
     /// The stanzas sent. `handled` is the number that the peer has acknowledged.
     sent: u64,
     handled: u64,
-    /// True if an `<r/>` has no answer yet.
+    /// True if an `<r/>` has no response yet.
     is_ack_pending: bool,
     /// The number of stanzas for which the last acknowledgement was requested, and the time when the request may be
-    /// repeated.
+    /// retried.
     ack_requested_for: u64,
     next_ack_request_at: Instant,
     /// The stanzas that the peer sends on this stream.
@@ -99,22 +99,17 @@ impl<'a> OutgoingS2sConnection<'a> {
         };
         handle.notify(PeerEvent::Ready { link, is_managed: is_sm_enabled, stanza_bytes_max });
         let inbound = InboundStanzas::new(runtime_handle);
-        let sent = 0;
-        let handled = 0;
-        let is_ack_pending = false;
-        let ack_requested_for = 0;
-        let next_ack_request_at = Instant::now();
         Self {
             established,
             home: handle,
             link,
             registration,
             is_sm_enabled,
-            sent,
-            handled,
-            is_ack_pending,
-            ack_requested_for,
-            next_ack_request_at,
+            sent: 0,
+            handled: 0,
+            is_ack_pending: false,
+            ack_requested_for: 0,
+            next_ack_request_at: Instant::now(),
             inbound,
         }
     }
@@ -132,11 +127,11 @@ impl<'a> OutgoingS2sConnection<'a> {
         if let Some(ended) = self.read(&input) {
             return ended;
         }
-        let mut stuck = None;
+        let mut write_blocked_since = None;
         loop {
             let mut needs_ack_request =
                 self.is_sm_enabled && !self.is_ack_pending && self.sent > self.handled;
-            // Some peers answer at once, even while they are still storing the stanzas.
+            // Some peers respond at once, even while they are still storing the stanzas.
             if needs_ack_request
                 && (self.sent > self.ack_requested_for || self.next_ack_request_at <= Instant::now())
             {
@@ -146,7 +141,11 @@ impl<'a> OutgoingS2sConnection<'a> {
                 self.next_ack_request_at = Instant::now() + ACK_REQUEST_INTERVAL;
                 self.established.stream.request_ack(&mut self.established.output);
             }
-            stuck = if self.established.output.is_empty() { None } else { stuck.or(Some(Instant::now())) };
+            write_blocked_since = if self.established.output.is_empty() {
+                None
+            } else {
+                write_blocked_since.or(Some(Instant::now()))
+            };
             let has_room = self.established.output.len() < WRITE_BYTES;
             let is_read = self.established.output.len() < PENDING_OUTPUT_BYTES_MAX && !self.inbound.is_full();
             let buffer_if_read = is_read.then_some(&mut *buffer);
@@ -165,17 +164,17 @@ impl<'a> OutgoingS2sConnection<'a> {
                 }
                 () = sleep_until(self.next_ack_request_at), if needs_ack_request => {}
                 count = self.inbound.next_ack() => self.send_ack(count),
-                went = self.established.wire.read_or_write(&mut self.established.output, buffer_if_read) => {
-                    let ended = match went {
+                transferred = self.established.wire.read_or_write(&mut self.established.output, buffer_if_read) => {
+                    let ended = match transferred {
                         Ok(None) => {
-                            stuck = None;
+                            write_blocked_since = None;
                             None
                         }
                         Ok(Some(0)) => Some(S2sError::Connection("it was cut".to_owned())),
                         Ok(Some(read)) => self.read(buffer.get(..read).unwrap_or_default()),
                         Err(error) => {
-                            let said = self.read_close_reason(&mut buffer).await;
-                            Some(said.unwrap_or_else(|| S2sError::Connection(error.kind().to_string())))
+                            let reason = self.read_close_reason(&mut buffer).await;
+                            Some(reason.unwrap_or_else(|| S2sError::Connection(error.kind().to_string())))
                         }
                     };
                     if let Some(S2sError::Closed) = ended {
@@ -187,21 +186,21 @@ impl<'a> OutgoingS2sConnection<'a> {
                         return ended;
                     }
                 }
-                () = sleep_until(stuck.unwrap_or_else(Instant::now) + WRITE_TIMEOUT), if stuck.is_some() => {
+                () = sleep_until(write_blocked_since.unwrap_or_else(Instant::now) + WRITE_TIMEOUT), if write_blocked_since.is_some() => {
                     return S2sError::Silent;
                 }
             }
         }
     }
 
-    /// Tells the peer how many of its stanzas have been handled.
+    /// Reports to the peer how many of its stanzas have been handled.
     fn send_ack(&mut self, count: Option<u32>) {
         if let Some(count) = count {
             self.established.stream.send_ack(count, &mut self.established.output);
         }
     }
 
-    /// Writes the ordered stanzas, including those that wait. Returns why the stream must be closed, if it must.
+    /// Executes `first` and further queued commands. Returns the reason if the stream must be closed.
     fn handle_commands(
         &mut self,
         first: Option<OutgoingS2sCommand>,
@@ -250,8 +249,8 @@ impl<'a> OutgoingS2sConnection<'a> {
                     self.home.notify(PeerEvent::Handled(self.link, self.handled));
                 }
                 PeerStreamProgress::Action(InitiatingAction::Stanza(stanza)) => self.inbound.push(stanza),
-                PeerStreamProgress::Action(InitiatingAction::Answered(answer)) => {
-                    self.inbound.on_malformed(answer)
+                PeerStreamProgress::Action(InitiatingAction::Answered(response)) => {
+                    self.inbound.on_malformed(response)
                 }
                 PeerStreamProgress::Action(InitiatingAction::AckRequest) => {
                     let count = self.inbound.on_ack_request();
@@ -262,7 +261,7 @@ impl<'a> OutgoingS2sConnection<'a> {
         }
     }
 
-    /// Nothing can be written any more. The peer may have sent the reason before it closed the connection.
+    /// Reads the close reason that the peer may have sent before it closed the connection. Called after an I/O error.
     async fn read_close_reason(&mut self, buffer: &mut [u8]) -> Option<S2sError> {
         let until = Instant::now() + CLOSE_TIMEOUT;
         while let Ok(Ok(read @ 1..)) = timeout_at(until, self.established.wire.read(buffer)).await {

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 pub struct S2sConnectionInfo {
     /// The other server's domains: those that it has proved, or the one to which this server connects.
     pub domains: Vec<Box<str>>,
-    /// True if this server opened the connection, to send over it. The other server sends over the rest.
+    /// True if this server opened the connection to send over it. False if the other server opened it.
     pub is_outgoing: bool,
     /// The other server's address, once it is reached.
     pub address: Option<IpAddr>,
@@ -33,7 +33,7 @@ pub struct S2sConnectionInfo {
     pub since: Instant,
 }
 
-/// A server of a domain, and why it was not reached, if so.
+/// A connection attempt to one server of a domain, with its error if it failed.
 #[derive(Clone, Debug)]
 pub struct TargetAttempt {
     /// The server.
@@ -53,11 +53,11 @@ pub struct S2sProbeResult {
 
 /// A command for a connection on which another server sends.
 pub(super) enum IncomingS2sCommand {
-    /// Close the connection: an operator wants it.
+    /// Close the connection at an operator's request.
     Close,
     /// End the stream at once: the settings do not allow it any more.
     Forbid,
-    /// Answer when nothing more is to be read here. A newer connection of the same domain waits for that.
+    /// Signal when nothing is left to read here. A newer connection of the same domain waits for that.
     Drain(oneshot::Sender<()>),
 }
 
@@ -77,7 +77,7 @@ pub(super) struct S2sRegistration {
 }
 
 impl S2sRegistration {
-    /// Registers a connection. Commands for it come by the receiver.
+    /// Registers a connection. Also returns the receiver of its commands.
     pub(super) fn new(
         federation: &Arc<FederationManager>,
         domain: Option<&str>,
@@ -93,23 +93,25 @@ impl S2sRegistration {
             stanzas: 0,
             since: Instant::now(),
         };
-        let (sender, command) = channel(COMMAND_QUEUE_MAX);
+        let (sender, commands) = channel(COMMAND_QUEUE_MAX);
         connections.entries.lock().insert(number, (connection, sender));
-        (Self { federation: Arc::clone(federation), number }, command)
+        (Self { federation: Arc::clone(federation), number }, commands)
     }
 
-    /// Asks the older connections of a domain to this process to be read to their ends. Each answers when nothing is
-    /// left to read, or when it ends. This keeps the order: stanzas on the new connection must not overtake those on
-    /// the old ones.
+    /// Requests that the older connections of a domain to this process are read to their ends. Each receiver resolves
+    /// when nothing is left to read, or when its connection ends. This keeps the order: stanzas on the new connection
+    /// must not overtake those on the old ones.
     pub(super) fn drain_older(&self, domain: &str) -> Vec<oneshot::Receiver<()>> {
-        let registration = self.federation.connections.entries.lock();
-        let older = registration.range(..self.number).map(|(_, older)| older);
-        let older = older.filter(|(it, _)| !it.is_outgoing && it.domains.iter().any(|of| **of == *domain));
-        let ask = |(_, sender): &(S2sConnectionInfo, Sender<IncomingS2sCommand>)| {
-            let (answer, answered) = oneshot::channel();
-            sender.try_send(IncomingS2sCommand::Drain(answer)).ok().map(|()| answered)
+        let entries = self.federation.connections.entries.lock();
+        let older = entries.range(..self.number).map(|(_, older)| older);
+        let older = older.filter(|(connection, _)| {
+            !connection.is_outgoing && connection.domains.iter().any(|proved| **proved == *domain)
+        });
+        let request_drain = |(_, sender): &(S2sConnectionInfo, Sender<IncomingS2sCommand>)| {
+            let (notify, drained) = oneshot::channel();
+            sender.try_send(IncomingS2sCommand::Drain(notify)).ok().map(|()| drained)
         };
-        older.filter_map(ask).collect()
+        older.filter_map(request_drain).collect()
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut S2sConnectionInfo)) {
@@ -131,7 +133,7 @@ impl FederationManager {
         self.connections.entries.lock().values().map(|(connection, _)| connection.clone()).collect()
     }
 
-    /// The domains whose last attempt from this process has failed, within an hour. Each has the reason.
+    /// The domains that this process failed to reach at its last attempt, within an hour, each with the reason.
     pub fn unreachable(&self) -> Vec<(String, String)> {
         self.unreachable.list(Instant::now())
     }
@@ -139,7 +141,7 @@ impl FederationManager {
     /// Closes the connections over which a domain sends to this process. The domain may open others.
     pub fn close(&self, domain: &str) {
         for (connection, sender) in self.connections.entries.lock().values() {
-            if !connection.is_outgoing && connection.domains.iter().any(|of| **of == *domain) {
+            if !connection.is_outgoing && connection.domains.iter().any(|proved| **proved == *domain) {
                 let _ = sender.try_send(IncomingS2sCommand::Close);
             }
         }
@@ -163,18 +165,18 @@ impl FederationManager {
             before.domains.keys().chain(rules.domains.keys()).cloned().collect();
         changed.retain(|domain| before.for_domain(domain) != rules.for_domain(domain));
         for (connection, sender) in
-            self.connections.entries.lock().values().filter(|(it, _)| is_forbidden(it))
+            self.connections.entries.lock().values().filter(|(connection, _)| is_forbidden(connection))
         {
             if !connection.is_outgoing {
                 let _ = sender.try_send(IncomingS2sCommand::Forbid);
             }
             changed.extend(connection.domains.iter().cloned());
         }
-        for ((domain, _), orders) in self.links.lock().iter() {
+        for ((domain, _), sender) in self.links.lock().iter() {
             if rules.for_domain(domain.as_str()) == PeerRule::Blocked {
-                let _ = orders.try_send(OutgoingS2sCommand::Forbid);
+                let _ = sender.try_send(OutgoingS2sCommand::Forbid);
             } else if changed.contains(domain.as_str()) {
-                let _ = orders.try_send(OutgoingS2sCommand::Close);
+                let _ = sender.try_send(OutgoingS2sCommand::Close);
             }
         }
         let changed = changed.iter().filter_map(|domain| BareJid::new(None, domain).ok());
@@ -185,8 +187,8 @@ impl FederationManager {
 
     /// Closes all connections on which other servers send to this process, after their stanzas have been handled.
     pub fn close_incoming(&self) {
-        let registration = self.connections.entries.lock();
-        for (_, sender) in registration.values().filter(|(it, _)| !it.is_outgoing) {
+        let entries = self.connections.entries.lock();
+        for (_, sender) in entries.values().filter(|(connection, _)| !connection.is_outgoing) {
             let _ = sender.try_send(IncomingS2sCommand::Close);
         }
     }
@@ -194,8 +196,8 @@ impl FederationManager {
     /// Closes all connections that this process has opened, after the stanzas that wait for them. Other servers may
     /// send on them too (XEP-0288).
     pub fn close_outgoing(&self) {
-        for orders in self.links.lock().values() {
-            let _ = orders.try_send(OutgoingS2sCommand::Close);
+        for sender in self.links.lock().values() {
+            let _ = sender.try_send(OutgoingS2sCommand::Close);
         }
     }
 

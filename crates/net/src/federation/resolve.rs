@@ -1,4 +1,4 @@
-//! Finds a domain's servers by DNS, and connects to the first that answers (RFC 8305).
+//! Finds a domain's servers by DNS, and connects to the first that responds (RFC 8305).
 
 use super::certificate::ascii;
 use super::failure::S2sError;
@@ -34,20 +34,21 @@ fn system_resolver() -> Option<TokioResolver> {
     resolver.inspect_err(|error| tracing::warn!(%error, "could not read the system's DNS configuration")).ok()
 }
 
-/// The servers that the SRV records of both kinds name, and the domain's failure if it has no server. A list is `None`
-/// if DNS did not answer. Then the domain may have further servers, so nothing is hopeless.
+/// Returns the servers that the SRV records of both kinds name, and the domain's error if it has no server. A list is
+/// `None` if DNS did not respond. Then the domain may have further servers, so the error is not permanent.
 fn targets_from_srv(
     name: &str,
     starttls: Option<Vec<SrvRecord>>,
     direct: Option<Vec<SrvRecord>>,
 ) -> (Vec<S2sTarget>, S2sError) {
-    let s_error = if starttls.is_some() && direct.is_some() { S2sError::NoService } else { S2sError::Dns };
+    let error = if starttls.is_some() && direct.is_some() { S2sError::NoService } else { S2sError::Dns };
     if starttls.is_none() && direct.is_none() {
-        return (Vec::new(), s_error);
+        return (Vec::new(), error);
     }
     let has_starttls = starttls.as_ref().is_some_and(|services| !services.is_empty());
     let direct = direct.unwrap_or_default().into_iter();
-    let direct = direct.map(|it| SrvRecord { target: S2sTarget { is_direct: true, ..it.target }, ..it });
+    let direct =
+        direct.map(|record| SrvRecord { target: S2sTarget { is_direct: true, ..record.target }, ..record });
     // RFC 2782: a single dot means that the domain does not offer the service. It says nothing about the other one.
     let services = starttls.unwrap_or_default().into_iter().chain(direct);
     let mut targets = sort_records(
@@ -58,7 +59,7 @@ fn targets_from_srv(
         targets.push(S2sTarget { host: name.into(), port: PORT, is_direct: false });
     }
     targets.truncate(TARGETS_MAX);
-    (targets, s_error)
+    (targets, error)
 }
 
 impl S2sResolver {
@@ -66,7 +67,7 @@ impl S2sResolver {
         Self(FileBackedCache::new(FILES.map(Into::into).into(), system_resolver))
     }
 
-    /// The servers of a domain, in the order in which to try them, and the domain's failure before any is tried.
+    /// Returns the servers of a domain in the order in which to try them, and the domain's error before any is tried.
     pub(super) async fn targets(&self, domain: &str) -> Result<(Vec<S2sTarget>, S2sError), S2sError> {
         let name = ascii(domain).ok_or(S2sError::NoDomain)?;
         if name.parse::<IpAddr>().is_ok() {
@@ -77,9 +78,9 @@ impl S2sResolver {
         Ok(targets_from_srv(&name, starttls, direct))
     }
 
-    /// Reads SRV records. `None` if DNS does not answer.
-    pub(super) async fn lookup_srv(&self, srv_record: &str, name: &str) -> Option<Vec<SrvRecord>> {
-        let found = self.0.get()?.srv_lookup(format!("{srv_record}._tcp.{name}.")).await;
+    /// Looks up SRV records. Returns `None` if DNS does not respond.
+    pub(super) async fn lookup_srv(&self, service: &str, name: &str) -> Option<Vec<SrvRecord>> {
+        let found = self.0.get()?.srv_lookup(format!("{service}._tcp.{name}.")).await;
         let records = match found {
             Ok(found) => found,
             Err(error) if error.is_no_records_found() => return Some(Vec::new()),
@@ -147,11 +148,11 @@ fn random_up_to(max: u32) -> u32 {
     (u64::from(u32::from_le_bytes(random)) % (u64::from(max) + 1)) as u32
 }
 
-/// Connects to the first address that answers. Each attempt has a head start before the next one.
+/// Connects to the first address that responds. Each attempt has a head start before the next one.
 pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut attempts = JoinSet::new();
     let mut addresses = addresses.into_iter();
-    let mut last = io::Error::from(io::ErrorKind::NotFound);
+    let mut last_error = io::Error::from(io::ErrorKind::NotFound);
     loop {
         match addresses.next() {
             Some(address) => {
@@ -160,7 +161,7 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
                     connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
                 });
             }
-            None if attempts.is_empty() => return Err(last),
+            None if attempts.is_empty() => return Err(last_error),
             None => {}
         }
         let wait = if addresses.len() > 0 {
@@ -170,7 +171,7 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
         };
         match timeout(wait, attempts.join_next()).await {
             Ok(Some(Ok(Ok(socket)))) => return Ok(socket),
-            Ok(Some(Ok(Err(error)))) => last = error,
+            Ok(Some(Ok(Err(error)))) => last_error = error,
             Ok(Some(Err(_)) | None) | Err(_) => {}
         }
     }
@@ -201,10 +202,10 @@ mod tests {
             (None, None, "", S2sError::Dns),
             (Some(srv_record("xmpp")), None, "xmpp", S2sError::Dns),
         ];
-        for (row, (starttls, direct, hosts, s_error)) in cases.into_iter().enumerate() {
+        for (row, (starttls, direct, hosts, error)) in cases.into_iter().enumerate() {
             let (targets, found) = targets_from_srv("example.org", starttls, direct);
             let targets: String = targets.iter().map(|target| &*target.host).collect();
-            assert_eq!((&*targets, found), (hosts, s_error), "row {row}");
+            assert_eq!((&*targets, found), (hosts, error), "row {row}");
         }
     }
 }

@@ -119,7 +119,7 @@ fn exchange(
     buffer: Option<&mut ReadBuf<'_>>,
 ) -> Poll<io::Result<Option<usize>>> {
     if output.is_empty() {
-        // TLS may have kept some bytes back.
+        // TLS may still have buffered bytes.
         if let Poll::Ready(Err(error)) = stream.as_mut().poll_flush(context) {
             return Poll::Ready(Err(error));
         }

@@ -20,24 +20,24 @@ pub(super) struct SrvRecord {
 }
 
 /// Sorts the records of both kinds by priority. Within a priority the order is random, and a higher weight makes an
-/// early place more likely. `random` returns a number from 0 to its argument.
+/// early position more likely. `random` returns a number from 0 to its argument.
 pub(super) fn sort_records(
-    mut services: Vec<SrvRecord>,
+    mut records: Vec<SrvRecord>,
     mut random: impl FnMut(u32) -> u32,
 ) -> Vec<S2sTarget> {
     // A record with weight 0 must be first to have a small chance.
-    services.sort_by_key(|srv_record| (srv_record.priority, srv_record.weight));
-    let mut targets = Vec::with_capacity(services.len());
-    while let Some(priority) = services.first().map(|srv_record| srv_record.priority) {
-        let same = services.iter().take_while(|srv_record| srv_record.priority == priority);
-        let total = same.map(|srv_record| u32::from(srv_record.weight)).sum();
+    records.sort_by_key(|record| (record.priority, record.weight));
+    let mut targets = Vec::with_capacity(records.len());
+    while let Some(priority) = records.first().map(|record| record.priority) {
+        let same = records.iter().take_while(|record| record.priority == priority);
+        let total = same.map(|record| u32::from(record.weight)).sum();
         let chosen = random(total);
         let mut sum = 0;
-        let index = services.iter().position(|srv_record| {
-            sum += u32::from(srv_record.weight);
+        let index = records.iter().position(|record| {
+            sum += u32::from(record.weight);
             sum >= chosen
         });
-        targets.push(services.remove(index.unwrap_or(0)).target);
+        targets.push(records.remove(index.unwrap_or(0)).target);
     }
     targets
 }
@@ -52,14 +52,14 @@ mod tests {
 
     #[test]
     fn priority_comes_before_weight() {
-        let services = vec![
+        let records = vec![
             service(20, 0, "last"),
             service(10, 60, "heavy"),
             service(10, 10, "light"),
             service(10, 0, "none"),
         ];
         let names = |random: fn(u32) -> u32| -> Vec<String> {
-            sort_records(services.clone(), random).into_iter().map(|target| target.host.into()).collect()
+            sort_records(records.clone(), random).into_iter().map(|target| target.host.into()).collect()
         };
         assert_eq!(names(|_| 0), ["none", "light", "heavy", "last"]);
         assert_eq!(names(|total| total), ["heavy", "light", "none", "last"]);

@@ -1,4 +1,4 @@
-//! TLS with other servers. Each domain of this server has its own certificate, which it shows whichever side
+//! TLS with other servers. Each domain of this server has its own certificate, which it presents whichever side
 //! connected. The peer's certificate never fails the handshake. It is checked afterwards if a proof is needed.
 
 use crate::keyring::{CertificateKeyring, SniResolver};
@@ -22,29 +22,29 @@ const ALPN: &[u8] = b"xmpp-server";
 /// The TLS settings for streams between servers. They are always replaced as a whole.
 pub struct S2sTlsConfig {
     keyring: Arc<CertificateKeyring>,
-    /// For TLS from the first byte, where the peer names the domain in the handshake. Other connections get a copy
-    /// with the certificate of their domain.
+    /// The configuration for incoming direct TLS, where the peer names the domain in the handshake. Other connections
+    /// get a copy with the certificate of their domain.
     server: Arc<ServerConfig>,
-    /// The same for outgoing connections.
+    /// The configuration for outgoing connections. Each gets a copy with the certificate of its domain.
     client: ClientConfig,
-    /// The authorities whose certificates are accepted from other servers.
+    /// The CAs that are trusted to issue the certificates of other servers.
     pub(super) roots: Arc<RootCertStore>,
 }
 
 impl S2sTlsConfig {
-    /// Uses the certificates of this server's hosts, and these trusted authorities.
+    /// Uses the certificates of this server's hosts, and these trusted CAs.
     ///
     /// # Errors
     /// See [`TlsError`].
     pub fn new(
         certificates: &TlsCertificates,
         roots: RootCertStore,
-        oldest: MinTlsVersion,
+        min_version: MinTlsVersion,
     ) -> Result<Self, TlsError> {
         let keyring = certificates.keyring();
         let provider = Arc::new(ring::default_provider());
-        let server = server_config(resolver(&keyring, None), oldest, &provider)?;
-        let client = client_config(&keyring.first.1, oldest, &provider)?;
+        let server = server_config(resolver(&keyring, None), min_version, &provider)?;
+        let client = client_config(&keyring.first.1, min_version, &provider)?;
         Ok(Self { keyring, server, client, roots: Arc::new(roots) })
     }
 
@@ -53,7 +53,7 @@ impl S2sTlsConfig {
         self.keyring.for_domain(domain)
     }
 
-    /// For an incoming connection. `domain` is the domain that the peer named before TLS.
+    /// The configuration for an incoming connection. `domain` is the domain that the peer named before TLS.
     pub(super) fn server(&self, domain: Option<&str>) -> Arc<ServerConfig> {
         let Some(key) = domain.and_then(|domain| self.certificate(domain)) else {
             return Arc::clone(&self.server);
@@ -64,11 +64,13 @@ impl S2sTlsConfig {
         Arc::new(config)
     }
 
-    /// For an outgoing connection in the name of a domain of this server.
+    /// The configuration for an outgoing connection in the name of a domain of this server.
     pub(super) fn client(&self, domain: &str, is_direct: bool) -> Option<Arc<ClientConfig>> {
         let mut config = self.client.clone();
         config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(self.certificate(domain)?));
-        config.alpn_protocols.extend(is_direct.then(|| ALPN.to_vec()));
+        if is_direct {
+            config.alpn_protocols.push(ALPN.to_vec());
+        }
         Some(Arc::new(config))
     }
 }
@@ -79,17 +81,17 @@ fn resolver(keyring: &Arc<CertificateKeyring>, fallback: Option<Arc<CertifiedKey
 
 fn server_config(
     resolver: SniResolver,
-    oldest: MinTlsVersion,
+    min_version: MinTlsVersion,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(Arc::clone(provider))
-        .with_protocol_versions(versions(oldest))
+        .with_protocol_versions(versions(min_version))
         .map_err(|error| TlsError::Setup(error.to_string()))?;
     let mut config = builder
         .with_client_cert_verifier(Arc::new(DeferredCertVerifier(Arc::clone(provider))))
         .with_cert_resolver(Arc::new(resolver));
     config.alpn_protocols = vec![ALPN.to_vec()];
-    // Each connection shows its certificate. Connections between servers are few, and last long.
+    // No resumption, so each connection presents its certificate. Connections between servers are few and long-lived.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;
@@ -98,11 +100,11 @@ fn server_config(
 
 fn client_config(
     key: &Arc<CertifiedKey>,
-    oldest: MinTlsVersion,
+    min_version: MinTlsVersion,
     provider: &Arc<CryptoProvider>,
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(Arc::clone(provider))
-        .with_protocol_versions(versions(oldest))
+        .with_protocol_versions(versions(min_version))
         .map_err(|error| TlsError::Setup(error.to_string()))?;
     let mut config = builder
         .dangerous()

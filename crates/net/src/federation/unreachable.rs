@@ -17,22 +17,22 @@ impl UnreachableDomains {
         failures
     }
 
-    /// Notes the result of an attempt to connect.
-    pub(super) fn record(&self, domain: &str, s_error: Option<&S2sError>, now: Instant) {
+    /// Records the result of a connection attempt.
+    pub(super) fn record(&self, domain: &str, error: Option<&S2sError>, now: Instant) {
         let mut failures = self.recent(now);
-        match s_error {
+        match error {
             // A mistyped or blocked address needs no administrator.
             None | Some(S2sError::Blocked | S2sError::NoDomain | S2sError::NoService) => {
-                drop(failures.remove(domain))
+                failures.remove(domain);
             }
-            Some(s_error) if failures.len() < UNREACHABLE_MAX || failures.contains_key(domain) => {
-                failures.insert(domain.to_owned(), (s_error.clone(), now));
+            Some(error) if failures.len() < UNREACHABLE_MAX || failures.contains_key(domain) => {
+                failures.insert(domain.to_owned(), (error.clone(), now));
             }
             Some(_) => {}
         }
     }
 
-    /// Each domain with the reason.
+    /// Lists the unreachable domains, each with the reason.
     pub(super) fn list(&self, now: Instant) -> Vec<(String, String)> {
         self.recent(now).iter().map(|(domain, (failure, _))| (domain.clone(), failure.to_string())).collect()
     }
@@ -46,9 +46,8 @@ mod tests {
     fn domain_is_listed_until_reached_or_forgotten() {
         let unreachable = UnreachableDomains::default();
         let now = Instant::now();
-        for (domain, s_error) in [("a", S2sError::Dns), ("b", S2sError::Silent), ("typo", S2sError::NoDomain)]
-        {
-            unreachable.record(domain, Some(&s_error), now);
+        for (domain, error) in [("a", S2sError::Dns), ("b", S2sError::Silent), ("typo", S2sError::NoDomain)] {
+            unreachable.record(domain, Some(&error), now);
         }
         unreachable.record("b", None, now);
         assert_eq!(unreachable.list(now), [("a".to_owned(), "DNS does not answer".to_owned())]);

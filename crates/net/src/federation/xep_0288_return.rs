@@ -43,7 +43,7 @@ impl BidiSender {
         }
     }
 
-    /// The next request of the entity, if it is there already.
+    /// Returns the next request of the entity, if one is already queued.
     pub(super) fn try_recv(&mut self) -> Option<BidiCommand> {
         while let Ok(message) = self.messages.try_recv() {
             if let Some(bidi_command) = self.on_entity_message(Some(message)) {
@@ -71,7 +71,7 @@ impl BidiSender {
         }
     }
 
-    /// The stream is over. `was_closed` is false if the connection was lost before its end.
+    /// Reports that the stream has ended. `was_closed` is false if the connection was lost before its end.
     pub(super) fn unbind(&self, was_closed: bool) {
         self.binding.unbind(was_closed);
     }

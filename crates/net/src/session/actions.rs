@@ -1,4 +1,4 @@
-//! Carries out the actions of the stream's state machine.
+//! Executes the actions of the stream's state machine.
 
 use super::pump::uptime;
 use super::{ConnectionPhase, Session, token};
@@ -15,16 +15,18 @@ use stentor_stream::{
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaCounter};
 
 impl Session {
-    /// Passes `rest` to the stream, as far as that accepts it, and carries out its actions. Without a turn, the input
-    /// of a client that has logged in stays where it is.
+    /// Passes as much of `rest` to the stream as it accepts, and executes its actions. Without a permit, the input of
+    /// a client that has logged in is not consumed.
     pub(super) fn step(&mut self, rest: &mut &[u8], actor: &mut Context<Self>) {
         let serial = self.serial();
-        let needs_turn = self.attachment.is_some() && !rest.is_empty();
-        match self.waker.as_ref().filter(|_| needs_turn) {
-            Some(waker) if !self.ticket.acquire_for_stanzas(serial, rest.len(), waker) => {
-                self.feed(&mut &[][..], actor)
-            }
-            _ => self.feed(rest, actor),
+        let needs_permit = self.attachment.is_some() && !rest.is_empty();
+        if needs_permit
+            && let Some(waker) = &self.waker
+            && !self.ticket.acquire_for_stanzas(serial, rest.len(), waker)
+        {
+            self.feed(&mut &[][..], actor);
+        } else {
+            self.feed(rest, actor);
         }
     }
 
@@ -67,7 +69,7 @@ impl Session {
         match action {
             ClientStreamAction::Stanza(stanza) => self.batch.push(stanza),
             action => {
-                // All other actions keep their place behind earlier stanzas.
+                // All other actions must stay in order with earlier stanzas.
                 self.send_batch();
                 self.handle_unbatched_action(action, rest, actor);
             }
@@ -123,7 +125,9 @@ impl Session {
                 self.rate = self.limits.user_rate(&account, uptime());
                 let user = EntityKey::User(account);
                 self.is_moving = !stentor_runtime::is_local(&user);
-                if let Some(session) = self.key.filter(|_| !self.is_moving) {
+                if !self.is_moving
+                    && let Some(session) = self.key
+                {
                     stentor_runtime::set_session_user(session, &user);
                 }
                 self.user = Some(user);
@@ -164,8 +168,8 @@ impl Session {
         }
     }
 
-    /// Handles a stanza that the stream has answered itself. It counts as received and handled, in its place. The
-    /// user numbers its answer like all others.
+    /// Handles a stanza to which the stream has responded itself. It counts as received and handled, in order. The user
+    /// entity numbers the response like all other stanzas.
     fn on_handled_by_stream(&mut self, response: Option<Stanza>) {
         if let Some(attachment) = &mut self.attachment {
             let event = attachment.handled_locally(response);
@@ -173,32 +177,34 @@ impl Session {
         }
     }
 
-    /// Ends the stream if the password under way may not be tried any more. Other connections of the address may have
+    /// Ends the stream if the password attempt in progress is now blocked. Other connections of the address may have
     /// failed since its exchange began. Without this check, each open connection would be one more guess.
     pub(super) fn end_if_blocked(&mut self) {
-        if self.unauthenticated.as_ref().is_some_and(|one| one.is_blocked(Instant::now())) {
+        if self.unauthenticated.as_ref().is_some_and(|guard| guard.is_blocked(Instant::now())) {
             self.postpone_login(PostponeReason::TooManyFailures);
         }
     }
 
-    pub(super) fn postpone_login(&mut self, why: PostponeReason) {
+    pub(super) fn postpone_login(&mut self, reason: PostponeReason) {
         if let Some(unauthenticated) = &mut self.unauthenticated {
             unauthenticated.end_attempt();
         }
         if let Some(stream) = &mut self.stream {
-            stream.postpone_authentication(why, &mut self.output);
+            stream.postpone_authentication(reason, &mut self.output);
         }
     }
 
     fn lookup_credentials(&mut self, account: stentor_xmpp::BareJid, actor: &mut Context<Self>) {
         let login_decision =
-            self.unauthenticated.as_mut().map(|one| one.begin_attempt(&account, Instant::now()));
+            self.unauthenticated.as_mut().map(|guard| guard.begin_attempt(&account, Instant::now()));
         let Some(LoginDecision::AllowedAfter(wait)) = login_decision else {
-            return self.postpone_login(PostponeReason::TooManyFailures);
+            self.postpone_login(PostponeReason::TooManyFailures);
+            return;
         };
         if self.services.providers.has_provider(account.domain()) {
-            // The stream began before a reload named the provider. Stored passwords have ended with that.
-            return self.postpone_login(PostponeReason::ServerError);
+            // The stream began before a reload configured the provider. Stored passwords are invalid since then.
+            self.postpone_login(PostponeReason::ServerError);
+            return;
         }
         let credentials = self.services.credentials.credential(&account);
         let credentials = async move {
@@ -237,7 +243,7 @@ impl Session {
         actor.spawn(response);
     }
 
-    /// The answer for which the stream waited has arrived. The stream continues with the remaining input.
+    /// Continues with the remaining input, after the result for which the stream waited has arrived.
     pub(super) fn continue_stream(&mut self, actor: &mut Context<Self>) {
         self.resume_input(actor);
         // The end of a future does not cause the pump to be polled.
@@ -247,10 +253,13 @@ impl Session {
     fn enable_sm(&mut self, resume: bool, max: Option<u32>) {
         let mut random = [0; 16];
         if getrandom::fill(&mut random).is_err() {
-            return self.fail(stentor_xmpp::StreamCondition::InternalServerError);
+            self.fail(stentor_xmpp::StreamCondition::InternalServerError);
+            return;
         }
         let stream = StreamId(u128::from_le_bytes(random));
-        if let Some(event) = self.attachment.as_mut().and_then(|a| a.enable(stream, resume, max)) {
+        if let Some(event) =
+            self.attachment.as_mut().and_then(|attachment| attachment.enable(stream, resume, max))
+        {
             self.send_to_user(event);
         }
     }
@@ -277,7 +286,7 @@ impl Session {
     /// The client has closed its stream. Its stanzas are handled first, and it gets the last acknowledgement. Then
     /// the server's stream is closed.
     fn on_peer_closed(&mut self) {
-        match self.attachment.as_ref().map(|a| a.number()) {
+        match self.attachment.as_ref().map(|attachment| attachment.number()) {
             Some(attachment) => {
                 // The last `<a/>` follows the stanzas that the user still sends.
                 self.is_closing = true;
@@ -298,7 +307,7 @@ impl Session {
         }
     }
 
-    /// Both streams are closed, or one failed.
+    /// Ends the session, because both streams are closed or one has failed.
     fn end(&mut self) {
         self.detach(SessionEndReason::Closed);
         if self.phase == ConnectionPhase::Open {

@@ -1,5 +1,5 @@
-//! The admission of a client, from its connection to its resource. It waits for a place of its address, and for
-//! [turns](super::fair_queue). Its time limits only count the time in which the server waits for the client.
+//! The admission of a client, from its connection to its resource. It waits for a permit of its address, and for
+//! [login permits](super::fair_queue). Its time limits only count the time in which the server waits for the client.
 
 use super::fair_queue::QueueTicket;
 use super::pump::uptime;
@@ -18,11 +18,11 @@ use stentor_xmpp::{BareJid, StreamCondition};
 pub(super) struct LoginProgress {
     ticket: QueueTicket,
     clock: LoginClock,
-    /// The client's time when the TLS handshake began.
+    /// The time that the client had used when the TLS handshake began.
     handshake_started_at: Duration,
-    /// How long it waited for a place. `None` while it does.
+    /// How long the client waited for a permit of its address. `None` while it is still waiting.
     permit_wait: Option<Duration>,
-    /// True while the stream waits for an answer of the server.
+    /// True while the stream waits for a response from the server.
     pub(super) is_response_pending: bool,
     /// The credentials that were read for the last attempt, so that a new token needs no second read.
     pub(super) credentials: Option<(BareJid, CredentialLookup)>,
@@ -31,7 +31,7 @@ pub(super) struct LoginProgress {
 }
 
 impl LoginProgress {
-    /// For a client that has just connected.
+    /// Creates the state for a client that has just connected.
     pub(super) fn new() -> Box<Self> {
         static ARRIVALS: AtomicU64 = AtomicU64::new(0);
         Box::new(Self {
@@ -46,7 +46,7 @@ impl LoginProgress {
     }
 }
 
-/// A clock that stands still while the client waits for the server, for [`SERVER_WAIT_MAX`] in all.
+/// A clock that pauses while the client waits for the server, for at most [`SERVER_WAIT_MAX`] in total.
 #[derive(Debug)]
 struct LoginClock {
     started_at: Duration,
@@ -76,7 +76,7 @@ impl LoginClock {
 }
 
 impl Session {
-    /// True if the session may run now. Otherwise it is woken when it may, or it is refused and over.
+    /// True if the session may run now. Otherwise it is woken when it may, or it is refused and closed.
     pub(super) fn try_admission(&mut self, context: &mut task::Context<'_>) -> bool {
         let serial = self.serial();
         let Some(login) = &mut self.login else { return true };
@@ -85,7 +85,8 @@ impl Session {
         }
         let now = uptime();
         if login.permit_wait.is_none() {
-            match self.unauthenticated.as_mut().map_or(Poll::Ready(true), |one| one.poll_permit(context)) {
+            match self.unauthenticated.as_mut().map_or(Poll::Ready(true), |guard| guard.poll_permit(context))
+            {
                 Poll::Ready(true) => login.permit_wait = Some(login.clock.waited(now)),
                 Poll::Ready(false) => {
                     tracing::debug!(address = %self.address, "refused a connection: those before it do not log in");
@@ -94,12 +95,13 @@ impl Session {
                 Poll::Pending => {}
             }
         }
-        let has_turn = login.permit_wait.is_some() && login.ticket.acquire_for_login(serial, context.waker());
-        login.clock.set_waiting(!has_turn, now);
-        has_turn
+        let has_permit =
+            login.permit_wait.is_some() && login.ticket.acquire_for_login(serial, context.waker());
+        login.clock.set_waiting(!has_permit, now);
+        has_permit
     }
 
-    /// Called after the session has run. Notes who is waited for, or that the login is over.
+    /// Called after the session has run. Records which side is being waited for, or that the login is complete.
     pub(super) fn update_login_progress(&mut self) {
         let Some(login) = &mut self.login else { return };
         if self.stream.as_ref().is_some_and(|stream| stream.jid().is_some()) {
@@ -115,11 +117,12 @@ impl Session {
         self.set_timer(self.limits.login_timeout.min(SLOW_LOGIN_THRESHOLD), token::NEGOTIATION);
     }
 
-    /// The timer for the login has gone off.
+    /// Handles the expiry of the login timer.
     pub(super) fn on_login_timer(&mut self, deadline: Option<StreamDeadline>) {
-        let Some(login_timeout) = &self.login else { return };
-        let used = login_timeout.clock.used(uptime());
-        if let Some(unauthenticated) = self.unauthenticated.as_mut().filter(|_| used >= SLOW_LOGIN_THRESHOLD)
+        let Some(login) = &self.login else { return };
+        let used = login.clock.used(uptime());
+        if used >= SLOW_LOGIN_THRESHOLD
+            && let Some(unauthenticated) = &mut self.unauthenticated
         {
             unauthenticated.record_slow();
         }
@@ -129,7 +132,8 @@ impl Session {
             } else {
                 self.limits.login_timeout
             };
-            return self.set_timer(next.saturating_sub(used).max(RECHECK_DELAY_MIN), token::NEGOTIATION);
+            self.set_timer(next.saturating_sub(used).max(RECHECK_DELAY_MIN), token::NEGOTIATION);
+            return;
         }
         match deadline {
             Some(StreamDeadline::Negotiation) => self.fail(StreamCondition::ConnectionTimeout),
@@ -146,7 +150,7 @@ impl Session {
         self.set_timer(self.limits.handshake_timeout, token::HANDSHAKE);
     }
 
-    /// The timer for the handshake has gone off.
+    /// Handles the expiry of the handshake timer.
     pub(super) fn on_handshake_timer(&mut self) {
         let (SessionTransport::Handshake(_), Some(login)) = (&self.transport, &self.login) else { return };
         match (login.handshake_started_at + self.limits.handshake_timeout)
@@ -157,7 +161,7 @@ impl Session {
         }
     }
 
-    /// The session ends. If the server kept the client waiting, it is not the fault of the client's address.
+    /// Called when the session ends. If the server kept the client waiting, the end does not count against its address.
     pub(super) fn end_login(&mut self) {
         if let (Some(login), Some(unauthenticated)) = (&self.login, &mut self.unauthenticated)
             && login

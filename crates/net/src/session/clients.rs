@@ -17,16 +17,16 @@ use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 /// How long an account may take to store a client's login. Beyond that, the client logs in without a token.
 const RECORD_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An installation of a client that has named itself at its login (XEP-0388 2.3).
+/// An installation of a client that has identified itself at its login (XEP-0388 2.3).
 #[derive(Debug)]
 pub(super) struct ClientInstallation {
     id: String,
-    /// The end of the names that the server gives to its resources.
+    /// The suffix of the resources that the server assigns to this installation.
     resource: String,
 }
 
 impl Session {
-    /// Looks up the stored data of a client that logs in by a token. Nobody can guess a token. So it works even while
+    /// Looks up the stored data of a client that logs in by a token. A token cannot be guessed, so it works even while
     /// another device at the address tries an old password.
     pub(super) fn find_client(&mut self, account: BareJid, id: &str, actor: &mut Context<Self>) {
         if let Some(unauthenticated) = &mut self.unauthenticated {
@@ -35,9 +35,9 @@ impl Session {
         let credentials = &self.services.credentials;
         let client = credentials.client(&account, id);
         let credential = credentials.credential(&account);
-        let providers = Some(&self.services.providers).filter(|it| it.has_provider(account.domain()));
-        let provider = providers.map(|providers| (Arc::clone(providers), account.clone()));
-        let has_provider = provider.is_some();
+        let providers = &self.services.providers;
+        let has_provider = providers.has_provider(account.domain());
+        let provider = has_provider.then(|| (Arc::clone(providers), account.clone()));
         let lookup = async move {
             let mut client = client.await?;
             let credential = credential.await?;
@@ -56,7 +56,7 @@ impl Session {
             let credential = credential.into_account();
             Ok(client.zip(credential).map(|(client, credential)| TokenLookup { client, credential, now }))
         };
-        let then = move |lookup: Result<Option<TokenLookup>, AuthBackendError>, session: &mut Self| {
+        let on_lookup = move |lookup: Result<Option<TokenLookup>, AuthBackendError>, session: &mut Self| {
             if let (Some(login), Ok(Some(lookup))) = (&mut session.login, &lookup) {
                 login.credentials = Some((account, CredentialLookup::Account(lookup.credential.clone())));
             }
@@ -67,7 +67,7 @@ impl Session {
                 stream.on_client_lookup(lookup, &mut session.output);
             }
         };
-        self.await_response(has_provider.then_some(Duration::ZERO), lookup, actor, then);
+        self.await_response(has_provider.then_some(Duration::ZERO), lookup, actor, on_lookup);
     }
 
     /// Asks the account to store the client's login and its token.
@@ -77,8 +77,8 @@ impl Session {
             Some(Box::new(ClientInstallation { id: login.id.clone(), resource: login.resource.clone() }));
         let services = Arc::clone(&self.services);
         let credentials =
-            self.login.as_mut().and_then(|login| login.credentials.take_if(|(of, _)| *of == account));
-        let noted = async move {
+            self.login.as_mut().and_then(|login| login.credentials.take_if(|(owner, _)| *owner == account));
+        let token_expiry = async move {
             let credential = match (&login.token, credentials) {
                 (Some(_), Some((_, credentials))) => credentials.into_account(),
                 (Some(_), None) => services
@@ -90,28 +90,30 @@ impl Session {
                 (None, _) => None,
             };
             let request = login_request(login, credential.map(|credential| credential.digest())).to_iq();
-            let answer =
+            let reply =
                 services.administration.request(EntityKey::User(account), EntityCommand::Request(request));
-            let Ok(Some(CommandReply::Response(answer))) =
-                tokio::time::timeout(RECORD_LOGIN_TIMEOUT, answer).await
+            let Ok(Some(CommandReply::Response(response))) =
+                tokio::time::timeout(RECORD_LOGIN_TIMEOUT, reply).await
             else {
                 return None;
             };
-            DeviceLoginResponse::from_stanza(&answer)?.ends
+            DeviceLoginResponse::from_stanza(&response)?.ends
         };
-        let answer = wrap_future::<_, Self>(noted).map(|ends, session, actor| {
+        let task = wrap_future::<_, Self>(token_expiry).map(|ends, session, actor| {
             if let Some(stream) = &mut session.stream {
                 stream.on_client_recorded(ends.as_deref());
             }
             session.continue_stream(actor);
         });
-        actor.spawn(answer);
+        actor.spawn(task);
     }
 
-    /// Tells the account which installation binds this resource, unless its name shows that. Monal names its
-    /// installation at the login, and then binds a resource of its own choice.
+    /// Reports to the account which installation binds this resource, unless the resource name shows that. Monal
+    /// identifies its installation at the login, and then binds a resource of its own choice.
     pub(super) fn record_bound_resource(&mut self, jid: &FullJid, actor: &mut Context<Self>) {
-        let Some(ClientInstallation { id, resource }) = self.installation.take().map(|it| *it) else {
+        let Some(ClientInstallation { id, resource }) =
+            self.installation.take().map(|installation| *installation)
+        else {
             return;
         };
         if !resource.is_empty() && jid.resource().ends_with(&resource) {
@@ -129,35 +131,35 @@ impl Session {
         }));
     }
 
-    /// Starts the session of a client that asked for one in its authentication.
+    /// Starts the session of a client that requested one in its authentication.
     pub(super) fn begin_session(&mut self, carbons: bool, actor: &mut Context<Self>) {
         let Some(jid) = self.attachment.as_ref().map(|attached| attached.jid().clone()) else { return };
         let request = BeginSession { resource: jid.resource().into(), wants_carbons: carbons }.to_iq();
         let services = Arc::clone(&self.services);
         let response = async move {
-            let answer = services
+            let reply = services
                 .administration
                 .request(EntityKey::User(jid.to_bare()), EntityCommand::Request(request));
-            match answer.await {
-                Some(CommandReply::Response(answer)) => BeginSessionResponse::from_stanza(&answer),
+            match reply.await {
+                Some(CommandReply::Response(response)) => BeginSessionResponse::from_stanza(&response),
                 _ => None,
             }
         };
-        let answer = wrap_future::<_, Self>(response).map(|response, session, actor| {
+        let task = wrap_future::<_, Self>(response).map(|response, session, actor| {
             match (response, &mut session.stream) {
                 (Some(response), Some(stream)) => {
                     stream.on_session_started(response.metadata.as_ref(), &mut session.output)
                 }
-                // Ends the stream, because the client relies on copies that it would not get.
+                // Ends the stream, because the client relies on carbon copies that it would not get.
                 _ => session.fail(StreamCondition::InternalServerError),
             }
             session.continue_stream(actor);
         });
-        actor.spawn(answer);
+        actor.spawn(task);
     }
 }
 
-/// The request for the user entity. The token ends with `credential`.
+/// Builds the request for the user entity. The token is valid only as long as `credential`.
 fn login_request(login: ClientLogin, credential: Option<String>) -> DeviceLogin {
     let ClientLogin { id, software, device, resource, used, token, .. } = login;
     let (token, credential) = token.zip(credential).unzip();

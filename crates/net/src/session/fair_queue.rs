@@ -1,11 +1,11 @@
-//! Sessions of an arbiter that wait for their turn. There are two queues.
+//! Fair queues for the sessions of an arbiter that wait for a permit. There are two queues.
 //!
-//! **Logins.** Each step of a login needs a turn. The arbiter gives a few in each round of its tasks, to the clients
-//! that connected first. So those who are connected are served between any two rounds, and a login that has begun is
-//! finished before later ones take its time. A slow client holds no turn, so it delays nobody.
+//! **Logins.** Each step of a login needs a permit. The arbiter grants a few in each round of its tasks, to the clients
+//! that connected first. So connected clients are served between any two rounds, and a login that has begun is
+//! finished before later ones take its time. A slow client holds no permit, so it delays no other.
 //!
-//! **Stanzas.** While the arbiter [is behind](stentor_runtime::is_behind), a session needs a turn to hand over what it
-//! has read, and reads no more until then. A client that sent little comes before one that sent much (self-clocked
+//! **Stanzas.** While the arbiter [is behind](stentor_runtime::is_behind), a session needs a permit to hand over its
+//! input, and reads no more until then. A client that sent little is served before one that sent much (self-clocked
 //! fair queueing).
 
 use super::pump::uptime;
@@ -32,9 +32,9 @@ thread_local! {
 #[derive(Debug, Default)]
 struct FairQueue {
     waiting: BTreeMap<(u64, u64), Waker>,
-    /// The rank of the last session that got a turn.
+    /// The rank of the last session that got a permit.
     served: u64,
-    /// True while a task gives turns. It ends when nobody waits.
+    /// True while a task grants permits. It ends when no session waits.
     has_task: bool,
 }
 
@@ -45,7 +45,7 @@ impl FairQueue {
         !std::mem::replace(&mut self.has_task, true)
     }
 
-    /// Gives turns to the first sessions. Returns true if others still wait. Otherwise the task must end.
+    /// Grants permits to the first sessions. Returns true if others still wait. Otherwise the task must end.
     fn grant(&mut self, permits: usize) -> bool {
         for ((rank, _), waker) in std::iter::from_fn(|| self.waiting.pop_first()).take(permits) {
             self.served = self.served.max(rank);
@@ -59,16 +59,16 @@ impl FairQueue {
     }
 }
 
-/// A session's place in one of the queues.
+/// A session's position in one of the queues.
 #[derive(Debug, Default)]
 pub(super) struct QueueTicket {
     rank: u64,
-    /// True from asking for a turn until using it.
+    /// True from the request for a permit until its use.
     is_requested: bool,
 }
 
 impl QueueTicket {
-    /// For a login. A lower rank comes first.
+    /// Creates a ticket for a login. A lower rank is served first.
     pub(super) fn with_rank(rank: u64) -> Self {
         Self { rank, is_requested: false }
     }
@@ -77,7 +77,7 @@ impl QueueTicket {
         self.is_requested && queue.with_borrow(|queue| queue.waiting.contains_key(&(self.rank, serial)))
     }
 
-    /// Uses a turn for one step of a login. Without one, the session is woken when it has one.
+    /// Uses a permit for one step of a login. Without one, returns false, and the session is woken when it gets one.
     pub(super) fn acquire_for_login(&mut self, serial: u64, waker: &Waker) -> bool {
         if self.is_in(&LOGINS, serial) {
             return false;
@@ -92,18 +92,19 @@ impl QueueTicket {
         false
     }
 
-    /// True if the session waits for a turn for its stanzas.
+    /// True if the session waits for a permit for its stanzas.
     pub(super) fn is_waiting(&self, serial: u64) -> bool {
         self.is_in(&STANZAS, serial)
     }
 
-    /// Uses a turn for input of this size. Without one, the session is woken when it has one.
+    /// Uses a permit for input of this size. Without one, returns false, and the session is woken when it gets one.
     pub(super) fn acquire_for_stanzas(&mut self, serial: u64, bytes: usize, waker: &Waker) -> bool {
         if self.is_waiting(serial) {
             return false;
         }
         let (is_first, served) = STANZAS.with_borrow(|queue| (queue.waiting.is_empty(), queue.served));
-        if std::mem::take(&mut self.is_requested) || is_first && !is_behind() {
+        let was_granted = std::mem::take(&mut self.is_requested);
+        if was_granted || (is_first && !is_behind()) {
             return true;
         }
         self.is_requested = true;
@@ -115,7 +116,7 @@ impl QueueTicket {
     }
 }
 
-/// True if sessions of this arbiter had to wait for turns within this time.
+/// True if sessions of this arbiter had to wait for permits within this time.
 pub(super) fn was_busy_within(time: Duration) -> bool {
     BUSY.get().is_some_and(|at| uptime().saturating_sub(at) < time)
 }
@@ -123,10 +124,10 @@ pub(super) fn was_busy_within(time: Duration) -> bool {
 async fn grant_login_permits() {
     let mut permits = LOGIN_PERMITS;
     while LOGINS.with_borrow_mut(|queue| queue.grant(permits)) {
-        let begun = uptime();
+        let round_started_at = uptime();
         yield_now().await;
-        // Long rounds have more turns, so that logins go on however much the others send.
-        let due = uptime().saturating_sub(begun).div_duration_f32(LOGIN_PERMIT_INTERVAL) as usize;
+        // Long rounds get more permits, so that logins progress however much other clients send.
+        let due = uptime().saturating_sub(round_started_at).div_duration_f32(LOGIN_PERMIT_INTERVAL) as usize;
         permits = due.clamp(LOGIN_PERMITS, LOGIN_PERMITS_MAX);
     }
 }
@@ -164,11 +165,10 @@ mod tests {
             // The tasks run in the opposite order of the arrivals.
             for rank in (0..CLIENTS).rev() {
                 let steps = Rc::clone(&steps);
-                let mut queue_ticket = QueueTicket::with_rank(rank);
+                let mut ticket = QueueTicket::with_rank(rank);
                 spawn_local(async move {
                     for _ in 0..STEPS {
-                        poll_fn(|context| ready_if(queue_ticket.acquire_for_login(rank, context.waker())))
-                            .await;
+                        poll_fn(|context| ready_if(ticket.acquire_for_login(rank, context.waker()))).await;
                         steps.borrow_mut().push(rank);
                     }
                 });
@@ -191,17 +191,17 @@ mod tests {
     #[test]
     fn short_input_comes_before_a_flood() {
         actix_rt::System::new().block_on(async {
-            // As long as anybody waits, everybody needs a turn.
+            // While any session waits, all sessions need a permit.
             STANZAS.with_borrow_mut(|queue| queue.add(u64::MAX, 0, Waker::noop()));
-            let mut permits: Vec<(u64, QueueTicket)> =
+            let mut tickets: Vec<(u64, QueueTicket)> =
                 (1..=3).map(|serial| (serial, QueueTicket::default())).collect();
-            for ((serial, queue_ticket), bytes) in permits.iter_mut().zip([16_000, 16_000, 100]) {
-                assert!(!queue_ticket.acquire_for_stanzas(*serial, bytes, Waker::noop()));
+            for ((serial, ticket), bytes) in tickets.iter_mut().zip([16_000, 16_000, 100]) {
+                assert!(!ticket.acquire_for_stanzas(*serial, bytes, Waker::noop()));
             }
             for expected in [[true, true, false], [false, true, false], [false; 3]] {
                 STANZAS.with_borrow_mut(|queue| queue.grant(1));
                 let waits: Vec<bool> =
-                    permits.iter().map(|(serial, queue_ticket)| queue_ticket.is_waiting(*serial)).collect();
+                    tickets.iter().map(|(serial, ticket)| ticket.is_waiting(*serial)).collect();
                 assert_eq!(waits, expected);
             }
         });

@@ -23,22 +23,22 @@ pub(super) struct InvitationClaim {
     token: Option<Box<str>>,
     /// The address that becomes a contact of the account.
     contact: Option<BareJid>,
-    /// The ids of the groups that the account joins, with a space between them.
+    /// The ids of the groups that the account joins, separated by spaces.
     groups: String,
 }
 
 impl Session {
-    /// XEP-0445 4: first the client shows its token.
+    /// XEP-0445 4: checks the token that the client presents before it registers.
     pub(super) fn check_invitation(&mut self, host: &str, request: Stanza, actor: &mut Context<Self>) {
         let preauth = request.child("preauth", ns::PARS);
         let token: Box<str> =
-            preauth.as_ref().and_then(|it| it.attribute("token")).unwrap_or_default().into();
+            preauth.as_ref().and_then(|preauth| preauth.attribute("token")).unwrap_or_default().into();
         let services = Arc::clone(&self.services);
         let host = host.to_owned();
-        let own = token.clone();
-        let shown = async move { services.invitation(&host, &own).await };
-        let answer = wrap_future::<_, Self>(shown).map(move |shown, session, actor| {
-            let answer = match shown {
+        let lookup_token = token.clone();
+        let lookup = async move { services.invitation(&host, &lookup_token).await };
+        let task = wrap_future::<_, Self>(lookup).map(move |lookup, session, actor| {
+            let response = match lookup {
                 Ok(_) => {
                     session.invitation = Some(token);
                     Ok(None)
@@ -48,15 +48,15 @@ impl Session {
                     Err(StanzaError::from(condition).with_text(text))
                 }
             };
-            session.send_registration_response(&request, answer);
+            session.send_registration_response(&request, response);
             session.continue_stream(actor);
         });
-        actor.spawn(answer);
+        actor.spawn(task);
     }
 }
 
 impl SessionServices {
-    /// A valid invitation of this host.
+    /// Looks up a valid invitation of this host.
     ///
     /// # Errors
     /// `item-not-found` if it is unknown, was used, or has expired.
@@ -77,7 +77,7 @@ impl SessionServices {
         username: &str,
         password: String,
     ) -> Result<BareJid, StanzaError> {
-        let _counted =
+        let _guards =
             self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
         if !self.settings.load().host(host).is_some_and(|host| host.invitations) {
             return Err(StanzaCondition::ServiceUnavailable.into());
@@ -92,7 +92,7 @@ impl SessionServices {
 }
 
 impl InvitationClaim {
-    /// Must be called before the account is created.
+    /// Claims the invitation. Must be called before the account is created.
     pub(super) async fn begin(
         runtime_handle: &RuntimeHandle,
         account: &BareJid,
@@ -105,14 +105,14 @@ impl InvitationClaim {
         };
         let (contact, groups) = send_request(runtime_handle, &host, claim)
             .await?
-            .map(|it| (it.contact, it.groups))
+            .map(|claimed| (claimed.contact, claimed.groups))
             .unwrap_or_default();
-        let contact = contact.and_then(|it| BareJid::parse(&it).ok());
+        let contact = contact.and_then(|contact| BareJid::parse(&contact).ok());
         let groups = groups.unwrap_or_default().into();
         Ok(Self { host, token, contact, groups })
     }
 
-    /// Must be called after the account was created or refused.
+    /// Redeems or releases the invitation. Must be called after the account was created or refused.
     pub(super) async fn end(self, runtime_handle: &RuntimeHandle, account: &BareJid, is_created: bool) {
         let Some(token) = self.token.map(String::from) else { return };
         let ended = match is_created {
@@ -122,18 +122,21 @@ impl InvitationClaim {
         if let Err(condition) = ended {
             tracing::warn!(%account, condition = condition.name(), "could not mark an invitation as used");
         }
-        for group in self.groups.split_whitespace().filter(|_| is_created) {
+        if !is_created {
+            return;
+        }
+        for group in self.groups.split_whitespace() {
             if !runtime_handle.join_group(account, group).await {
                 tracing::warn!(%account, group, "could not add an account to the group of its invitation");
             }
         }
-        let Some(contact) = self.contact.filter(|_| is_created) else { return };
-        for (one, other) in [(account, &contact), (&contact, account)] {
+        let Some(contact) = self.contact else { return };
+        for (owner, other) in [(account, &contact), (&contact, account)] {
             let name = other.local().unwrap_or_else(|| other.domain()).to_owned();
             let command = EntityCommand::AddContact { jid: other.clone(), name };
-            let added = runtime_handle.request(EntityKey::User(one.clone()), command).await;
+            let added = runtime_handle.request(EntityKey::User(owner.clone()), command).await;
             if added != Some(CommandReply::Done) {
-                tracing::warn!(account = %one, contact = %other, "could not add the contact of an invitation");
+                tracing::warn!(account = %owner, contact = %other, "could not add the contact of an invitation");
             }
         }
     }
@@ -147,19 +150,19 @@ pub(super) async fn send_request<R: InternalRequest>(
 ) -> Result<R::Response, StanzaCondition> {
     let mut request = Stanza::iq(IqType::Set, "invitation");
     request.push(&payload.to_element());
-    let answer = match runtime_handle
+    let response = match runtime_handle
         .request(EntityKey::User(recipient.clone()), EntityCommand::Request(request))
         .await
     {
-        Some(CommandReply::Response(answer)) => answer,
+        Some(CommandReply::Response(response)) => response,
         Some(CommandReply::NotFound) if recipient.local().is_some() => {
             return Err(StanzaCondition::ItemNotFound);
         }
         _ => return Err(StanzaCondition::InternalServerError),
     };
-    if answer.iq_type() != IqType::Error {
-        return R::Response::decode(answer.payload().as_ref()).ok_or(StanzaCondition::InternalServerError);
+    if response.iq_type() != IqType::Error {
+        return R::Response::decode(response.payload().as_ref()).ok_or(StanzaCondition::InternalServerError);
     }
-    let error = answer.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
+    let error = response.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
     Err(error.map_or(StanzaCondition::InternalServerError, |error| error.condition))
 }

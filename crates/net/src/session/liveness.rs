@@ -10,48 +10,48 @@ use stentor_xmpp::StreamCondition;
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
 const LOG_TARGET: &str = "stentor_net::session::silence";
 
-/// When the client last sent something, and when it was last checked. Input does not move the timer. If the timer
-/// goes off too early, it is set for the rest of the time. All times are on the same clock.
+/// When the client last sent something, and when it was last probed. Input does not reset the timer. If the timer
+/// fires too early, it is set for the remaining time. All times are on the same clock.
 #[derive(Debug)]
 pub(super) struct LivenessTracker {
     input_received: Duration,
     /// The time when the last element was complete.
     element_finished: Duration,
     probed_at: Option<Duration>,
-    /// True if the last verdict was against the client, and the session has read once more since.
+    /// True if the last verdict was a timeout or a stall, and the session has read once more since.
     is_suspect: bool,
 }
 
-/// The next step when the timer has gone off.
+/// The next step when the timer fires.
 #[derive(Debug, PartialEq, Eq)]
 enum LivenessVerdict {
     /// Set the timer again, for this time.
     Wait(Duration),
-    /// Check the client, and set the timer for its answer.
+    /// Probe the client, and set the timer for its response.
     Probe,
-    /// The client did not answer the check.
+    /// The client did not respond to the probe.
     TimedOut,
     /// The client got a ping, and is still sending the same element as then.
     Stalled,
 }
 
 impl LivenessTracker {
-    /// The client is connected at this time.
+    /// Creates a tracker for a client that is known to be connected at `now`.
     pub(super) fn new(now: Duration) -> Self {
         Self { input_received: now, element_finished: now, probed_at: None, is_suspect: false }
     }
 
-    /// Something was received.
+    /// Records that input was received.
     pub(super) fn input_received(&mut self, now: Duration) {
         self.input_received = now;
     }
 
-    /// An element was read completely.
+    /// Records that an element was read completely.
     pub(super) fn element_finished(&mut self, now: Duration) {
         self.element_finished = now;
     }
 
-    /// The timer has gone off. A client is checked if it was silent for `idle`, or if an element is incomplete.
+    /// Called when the timer fires. A client is probed if it was silent for `idle`, or if an element is incomplete.
     fn check(&mut self, now: Duration, idle: Duration, is_within_element: bool) -> LivenessVerdict {
         if let Some(probed_at) = self.probed_at {
             // A client that sends without a pause, for example a file, is always in the middle of an element. It is
@@ -74,20 +74,21 @@ impl LivenessTracker {
 }
 
 impl Session {
-    /// Checks a silent client. If it was checked before and is still silent, its connection counts as lost.
+    /// Probes a silent client. If it was probed before and is still silent, its connection counts as lost.
     pub(super) fn on_idle_timer(&mut self, deadline: Option<StreamDeadline>) {
         if self.is_blocked_by_server() {
             self.liveness = LivenessTracker::new(uptime());
-            return self.set_timer(self.idle_timeout(), token::IDLE);
+            self.set_timer(self.idle_timeout(), token::IDLE);
+            return;
         }
         // WebSocket clients are checked much more often, so an incomplete element is mostly still arriving.
         let is_within_element = deadline == Some(StreamDeadline::Element) && self.websocket.is_none();
         let verdict = self.liveness.check(uptime(), self.idle_timeout(), is_within_element);
-        let is_against = matches!(verdict, LivenessVerdict::TimedOut | LivenessVerdict::Stalled);
-        let was_doubted = std::mem::replace(&mut self.liveness.is_suspect, is_against);
+        let is_failure = matches!(verdict, LivenessVerdict::TimedOut | LivenessVerdict::Stalled);
+        let was_suspect = std::mem::replace(&mut self.liveness.is_suspect, is_failure);
         let wait = match verdict {
             // On a busy arbiter the timer can overtake input that came in time.
-            _ if is_against && !was_doubted => RECHECK_DELAY_MIN,
+            _ if is_failure && !was_suspect => RECHECK_DELAY_MIN,
             LivenessVerdict::Wait(rest) => rest,
             LivenessVerdict::Probe => {
                 self.send_liveness_probe();
@@ -95,9 +96,13 @@ impl Session {
             }
             LivenessVerdict::TimedOut => {
                 tracing::debug!(target: LOG_TARGET, address = %self.address, "a silent client is given up");
-                return self.on_connection_lost();
+                self.on_connection_lost();
+                return;
             }
-            LivenessVerdict::Stalled => return self.fail(StreamCondition::PolicyViolation),
+            LivenessVerdict::Stalled => {
+                self.fail(StreamCondition::PolicyViolation);
+                return;
+            }
         };
         self.set_timer(wait, token::IDLE);
     }

@@ -18,7 +18,8 @@ impl Session {
         let transport = match self.transport.detach() {
             Ok(transport) => transport,
             Err(error) => {
-                return tracing::warn!(target: LOG_TARGET, %error, address = %self.address, "could not move a connection to another thread");
+                tracing::warn!(target: LOG_TARGET, %error, address = %self.address, "could not move a connection to another thread");
+                return;
             }
         };
         let services = Arc::clone(&self.services);
@@ -35,7 +36,8 @@ impl Session {
             let transport = match transport.attach() {
                 Ok(transport) => transport,
                 Err(error) => {
-                    return tracing::warn!(target: LOG_TARGET, %error, %address, "could not move a connection to another thread");
+                    tracing::warn!(target: LOG_TARGET, %error, %address, "could not move a connection to another thread");
+                    return;
                 }
             };
             let mut session = Self::from(SessionParts {

@@ -50,7 +50,7 @@ pub(crate) struct Session {
     websocket: Option<Box<WebSocketCodec>>,
     /// `None` until the initial TLS handshake has ended.
     stream: Option<Box<ClientStream>>,
-    /// Input that the stream has not accepted yet, because it waits for an answer or for room.
+    /// Input that the stream has not accepted yet, because it waits for a response or for capacity.
     input: Vec<u8>,
     /// Bytes to write.
     output: Vec<u8>,
@@ -66,18 +66,18 @@ pub(crate) struct Session {
     outbound: u64,
     reported: u64,
     unreported_bytes: usize,
-    /// Bytes of a resumed stream that are sent again. They do not mean that the client is slow to read.
+    /// Bytes of a resumed stream that are retransmitted. They do not mean that the client is slow to read.
     resent_bytes: usize,
     acks: stream_management::AckState,
     rate: Option<Box<ByteRateLimiter>>,
     is_throttled: bool,
     /// The host for which TLS begins once `output` is written.
     pending_tls: Option<String>,
-    /// The certificates of the handshake under way.
+    /// The certificates of the handshake in progress.
     handshake: Option<Box<TlsHandshake>>,
     /// True if the client has authenticated, and its user lives on another arbiter.
     is_moving: bool,
-    /// True if the client has closed its stream. The server's stream is closed after the user's last answer.
+    /// True if the client has closed its stream. The server's stream is closed after the user's last response.
     is_closing: bool,
     /// True if the client's input has ended.
     is_eof: bool,
@@ -90,14 +90,14 @@ pub(crate) struct Session {
     invitation: Option<Box<str>>,
     /// The installation that has logged in, until it binds a resource.
     installation: Option<Box<clients::ClientInstallation>>,
-    /// The request to the user for a resource, until it is answered.
+    /// The pending request to the user entity for a resource.
     pending_request: Option<Box<AttachRequest>>,
     /// Wakes the pump from another future.
     waker: Option<std::task::Waker>,
     liveness: liveness::LivenessTracker,
     /// `None` once the client has a resource.
     login: Option<Box<admission::LoginProgress>>,
-    /// The session's turn to hand over stanzas.
+    /// The session's ticket in the fair queue for stanzas.
     ticket: fair_queue::QueueTicket,
     client_state: xep_0352::CsiState,
     phase: ConnectionPhase,
@@ -302,19 +302,20 @@ impl Session {
         }
     }
 
-    /// The connection is lost, or counts as lost. The user keeps the stream if it can be resumed and was not closed.
+    /// Handles a connection that is lost, or counts as lost. The user keeps a resumable stream that was not closed.
     fn on_connection_lost(&mut self) {
         self.phase = ConnectionPhase::Closed;
         self.detach(SessionEndReason::Lost);
     }
 
-    /// The same, but with a proper end of TLS. A client would take an end without it for an attack.
+    /// Treats the connection as lost, but shuts TLS down properly. A client would take a truncation for an attack.
     fn disconnect_cleanly(&mut self) {
         self.on_connection_lost();
         self.phase = ConnectionPhase::Aborting;
     }
 
-    /// The process ends. All clients resume a stream after a lost connection, but not all do so after a stream error.
+    /// Handles the shutdown of the process. All clients resume a stream after a lost connection, but not all do so
+    /// after a stream error.
     fn shut_down(&mut self, user_continues: bool) {
         let is_resumable = self.attachment.as_ref().is_some_and(|attached| attached.stream().is_some());
         if user_continues && is_resumable {
@@ -324,11 +325,11 @@ impl Session {
         }
     }
 
-    fn detach(&mut self, why: SessionEndReason) {
+    fn detach(&mut self, reason: SessionEndReason) {
         if let Some(attachment) = self.attachment.take() {
-            let why = if self.is_closing { SessionEndReason::Closed } else { why };
+            let reason = if self.is_closing { SessionEndReason::Closed } else { reason };
             if let (Some(session), Some(user)) = (self.key, &self.user) {
-                stentor_runtime::on_session_end(session, user, &attachment, Some(self.address), why);
+                stentor_runtime::on_session_end(session, user, &attachment, Some(self.address), reason);
             }
         } else if self.pending_request.take().is_some() {
             self.send_to_user(FromSession::Aborted);

@@ -1,5 +1,5 @@
-//! The link to reset a password, for its web page. A new password counts against the limits of its address like a
-//! client's connection.
+//! Password reset links, as their web page uses them. Setting a new password counts against the limits of its address
+//! like a client's connection.
 
 use super::SessionServices;
 use super::invitations::send_request;
@@ -13,7 +13,8 @@ impl SessionServices {
     /// Checks a link to reset a password.
     ///
     /// # Errors
-    /// `item-not-found` if it is unknown, was used, or has expired. The answer does not show whether the account exists.
+    /// `item-not-found` if the link is unknown, was used, or has expired. The error does not reveal whether the account
+    /// exists.
     pub async fn check_reset(&self, account: &BareJid, token: &str) -> Result<(), StanzaCondition> {
         let is_served = self.administration.hosts().get(account.domain()).is_some();
         if !is_served || account.local().is_none() || !token.bytes().all(|byte| byte.is_ascii_hexdigit()) {
@@ -33,9 +34,9 @@ impl SessionServices {
         token: &str,
         password: String,
     ) -> Result<(), StanzaError> {
-        let _counted =
+        let _guards =
             self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
-        // Checked before the password is hashed, which costs most.
+        // Checked before the password is hashed, which is the most expensive step.
         self.check_reset(account, token).await?;
         self.check_password_length(&password, PasswordOrigin::Page)?;
         let keys = self.administration.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;

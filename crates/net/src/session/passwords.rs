@@ -9,8 +9,8 @@ use stentor_auth::{Iterations, PasswordCheck, ProviderLogin, SaslFailure};
 use stentor_xmpp::{BareJid, StanzaCondition};
 
 impl SessionServices {
-    /// Checks an account's password, within the limits that logins of `address` have. For an account that does not
-    /// exist, this takes as long as with so many `iterations`.
+    /// Checks an account's password, within the login limits of `address`. For an account that does not exist, this
+    /// takes as long as a check with `iterations` iterations.
     ///
     /// # Errors
     /// `not-authorized` for a wrong password, `resource-constraint` after too many, otherwise a fault of the server
@@ -22,8 +22,8 @@ impl SessionServices {
         password: &str,
         iterations: Iterations,
     ) -> Result<(), StanzaCondition> {
-        let entered = self.addresses.admit(address, Instant::now());
-        let (_counted, mut login) = entered.ok_or(StanzaCondition::ResourceConstraint)?;
+        let guards = self.addresses.admit(address, Instant::now());
+        let (_connection_guard, mut login) = guards.ok_or(StanzaCondition::ResourceConstraint)?;
         let LoginDecision::AllowedAfter(delay) = login.begin_attempt(account, Instant::now()) else {
             return Err(StanzaCondition::ResourceConstraint);
         };
@@ -36,7 +36,10 @@ impl SessionServices {
             return Err(StanzaCondition::ResourceConstraint);
         }
         login.end_attempt();
-        if !is_right.inspect_err(|_| login.exempt())? {
+        if is_right.is_err() {
+            login.exempt();
+        }
+        if !is_right? {
             login.record_failure(Some(account), Instant::now());
             tracing::info!(%account, %address, "authentication failed");
             return Err(StanzaCondition::NotAuthorized);

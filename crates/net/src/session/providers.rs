@@ -11,14 +11,16 @@ use stentor_auth::{ProviderLogin, SaslFailure};
 use stentor_stream::PostponeReason;
 
 impl Session {
-    /// Has a password or a token checked. A token without a name cannot be guessed, so failures do not bar it.
+    /// Has the provider check a password or a token. A token without a name cannot be guessed, so earlier failures do
+    /// not block it.
     pub(super) fn check_with_provider(&mut self, login: ProviderLogin, actor: &mut Context<Self>) {
-        let login_decision = self.unauthenticated.as_mut().map(|one| match &login.account {
-            Some(account) => one.begin_attempt(account, Instant::now()),
+        let login_decision = self.unauthenticated.as_mut().map(|guard| match &login.account {
+            Some(account) => guard.begin_attempt(account, Instant::now()),
             None => LoginDecision::AllowedAfter(Duration::ZERO),
         });
         let Some(LoginDecision::AllowedAfter(wait)) = login_decision else {
-            return self.postpone_login(PostponeReason::TooManyFailures);
+            self.postpone_login(PostponeReason::TooManyFailures);
+            return;
         };
         let providers = Arc::clone(&self.services.providers);
         let verdict = async move {
@@ -38,35 +40,36 @@ impl Session {
         });
     }
 
-    /// Waits for an answer. If it needs a provider, `provider_delay` is the time until that is asked. If the provider is slow,
-    /// the next connection of the address gets the place: it may be for another domain.
+    /// Waits for a response. If it needs a provider, `provider_delay` is the time until the provider is queried. If the
+    /// provider is slow, the next connection of the address gets the permit, because it may be for another domain.
     pub(super) fn await_response<T: 'static>(
         &mut self,
         provider_delay: Option<Duration>,
         response: impl Future<Output = T> + 'static,
         actor: &mut Context<Self>,
-        then: impl FnOnce(T, &mut Self) + 'static,
+        on_response: impl FnOnce(T, &mut Self) + 'static,
     ) {
-        let slow = provider_delay.map(|wait| {
+        let release_timer = provider_delay.map(|wait| {
             actor.run_later(wait + SERVER_WAIT_EXEMPTION_MIN, |session, _| {
-                if let Some(one) = &mut session.unauthenticated {
-                    one.release_permit();
+                if let Some(guard) = &mut session.unauthenticated {
+                    guard.release_permit();
                 }
             })
         });
         actor.spawn(wrap_future::<_, Self>(response).map(move |response, session, actor| {
-            if let Some(slow) = slow {
-                actor.cancel_future(slow);
+            if let Some(release_timer) = release_timer {
+                actor.cancel_future(release_timer);
             }
-            then(response, session);
+            on_response(response, session);
             session.continue_stream(actor);
         }));
     }
 
-    /// Clients try again and again during an outage. That must not bar their address.
+    /// Keeps this connection from counting against its address. Clients retry during an outage, and that must not block
+    /// their address.
     pub(super) fn exempt_address(&mut self) {
-        if let Some(one) = &mut self.unauthenticated {
-            one.exempt();
+        if let Some(guard) = &mut self.unauthenticated {
+            guard.exempt();
         }
     }
 }

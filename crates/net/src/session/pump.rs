@@ -65,7 +65,10 @@ impl Session {
     fn run(&mut self, actor: &mut Context<Self>, context: &mut task::Context<'_>) {
         match self.poll_tls(context) {
             Poll::Pending => return,
-            Poll::Ready(false) => return self.on_connection_lost(),
+            Poll::Ready(false) => {
+                self.on_connection_lost();
+                return;
+            }
             Poll::Ready(true) => {}
         }
         if self.needs_poll || (!self.input.is_empty() && self.is_ready()) {
@@ -80,7 +83,10 @@ impl Session {
             is_read_empty = !self.read(actor, context);
             match self.poll_tls(context) {
                 Poll::Pending => return,
-                Poll::Ready(false) => return self.on_connection_lost(),
+                Poll::Ready(false) => {
+                    self.on_connection_lost();
+                    return;
+                }
                 Poll::Ready(true) => {}
             }
         }
@@ -93,12 +99,13 @@ impl Session {
             self.write(context);
         }
         if self.is_moving && self.output.is_empty() {
-            return self.move_to_user();
+            self.move_to_user();
+            return;
         }
         // If reads are left over, or writing has made room for more, nothing else would wake the pump. Remaining
-        // input continues only in the second case, because it may also wait for an answer.
-        let goes_on = if self.input.is_empty() { !is_read_empty } else { !was_ready };
-        if goes_on && self.is_open_and_ready() {
+        // input continues only in the second case, because it may also wait for a response.
+        let has_more_work = if self.input.is_empty() { !is_read_empty } else { !was_ready };
+        if has_more_work && self.is_open_and_ready() {
             context.waker().wake_by_ref();
         }
     }
@@ -112,7 +119,7 @@ impl Session {
         is_open && !self.needs_poll && self.is_ready()
     }
 
-    /// Returns false if the handshake failed.
+    /// Drives the TLS handshake, if there is one. Returns false if it failed.
     fn poll_tls(&mut self, context: &mut task::Context<'_>) -> Poll<bool> {
         if self.transport.tls().is_some() {
             return Poll::Ready(true);
@@ -195,7 +202,7 @@ impl Session {
         })
     }
 
-    /// The stream continues with the rest of an earlier read.
+    /// Passes the remaining input of an earlier read to the stream.
     pub(super) fn resume_input(&mut self, actor: &mut Context<Self>) {
         let input = std::mem::take(&mut self.input);
         let mut rest = &*input;
@@ -219,8 +226,14 @@ impl Session {
             let rest = self.output.get(self.written..).unwrap_or_default();
             match self.transport.poll_write(context, rest) {
                 Poll::Ready(Ok(written)) if written > 0 => self.written += written,
-                Poll::Ready(_) => return self.on_connection_lost(),
-                Poll::Pending => return self.enforce_output_limit(),
+                Poll::Ready(_) => {
+                    self.on_connection_lost();
+                    return;
+                }
+                Poll::Pending => {
+                    self.enforce_output_limit();
+                    return;
+                }
             }
         }
         self.written = 0;
@@ -229,7 +242,10 @@ impl Session {
         self.release_output();
         match self.transport.poll_flush(context) {
             Poll::Ready(Ok(())) => self.on_flushed(),
-            Poll::Ready(Err(_)) => return self.on_connection_lost(),
+            Poll::Ready(Err(_)) => {
+                self.on_connection_lost();
+                return;
+            }
             Poll::Pending => return,
         }
         if self.phase == ConnectionPhase::Flushing && self.transport.poll_shutdown(context).is_ready() {
@@ -297,7 +313,7 @@ impl Session {
         }
         self.reported = self.outbound;
         self.unreported_bytes = 0;
-        if let Some(attachment) = self.attachment.as_ref().map(|a| a.number()) {
+        if let Some(attachment) = self.attachment.as_ref().map(|attached| attached.number()) {
             self.send_to_user(FromSession::Flushed { attachment, outbound: self.outbound });
         }
     }

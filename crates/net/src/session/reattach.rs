@@ -13,8 +13,8 @@ const LOG_TARGET: &str = "stentor_net::session::attaching";
 const REATTACH_TIMEOUT: Duration = Duration::from_millis(TAKEOVER_ATTACH_TIMEOUT);
 
 impl Session {
-    /// The user entity was lost. Repeats the unanswered request to the next one, or hands over the session's state.
-    /// The client's input waits until that entity answers.
+    /// Handles the loss of the user entity. Resends the pending request to the next entity, or hands over the session's
+    /// state. The client's input waits until that entity responds.
     pub(super) fn attach(&mut self) {
         self.send_handover();
         if let Some(key) = self.key {
@@ -24,7 +24,8 @@ impl Session {
 
     fn send_handover(&mut self) {
         if let Some(session_request) = &self.pending_request {
-            return self.send_to_user(session_request.to_event(Some(self.address)));
+            self.send_to_user(session_request.to_event(Some(self.address)));
+            return;
         }
         let Some(attachment) = &self.attachment else { return };
         match attachment.attach(Some(self.address)) {
@@ -40,7 +41,7 @@ impl Session {
         }
     }
 
-    /// The next user entity has accepted the attachment.
+    /// Called when the next user entity has accepted the attachment.
     pub(super) fn on_attached(&mut self, number: u64, inbound: u64) {
         let Some(attachment) = &mut self.attachment else { return };
         attachment.on_attached(number, inbound);
@@ -55,14 +56,15 @@ impl Session {
         self.retry_count_query(number);
     }
 
-    /// If no entity answers in time, the connection is closed, so that the client reconnects to the member that has
-    /// its stream. In a storm the members are only slow, and the session waits longer.
+    /// Closes the connection if no entity responds in time, so that the client reconnects to the member that has its
+    /// stream. Under heavy load the members are only slow, so the session waits longer.
     pub(super) fn on_attach_timer(&mut self) {
         let waited = self.attaching_since.map(|since| uptime().saturating_sub(since));
         // The timer may belong to an earlier attempt.
         let Some(waited) = waited.filter(|waited| *waited >= REATTACH_TIMEOUT) else { return };
         if waited < BUSY_ATTACH_TIMEOUT && was_busy_within(REATTACH_TIMEOUT) {
-            return self.set_timer(REATTACH_TIMEOUT, token::ATTACH);
+            self.set_timer(REATTACH_TIMEOUT, token::ATTACH);
+            return;
         }
         tracing::warn!(target: LOG_TARGET, address = %self.address, "could not reach an account's actor; closed its client's connection");
         self.on_connection_lost();

@@ -1,5 +1,5 @@
-//! XEP-0077 2.4, 3.1: registration of accounts by strangers, if the host allows it. The user entity handles the
-//! change of a password and the removal of an account.
+//! XEP-0077 2.4, 3.1: registration of accounts by unauthenticated clients, if the host allows it. The user entity
+//! handles the change of a password and the removal of an account.
 
 use super::invitations::InvitationClaim;
 use super::{Session, SessionServices};
@@ -17,50 +17,58 @@ impl Session {
     /// Returns the form, or creates an account.
     pub(super) fn register(&mut self, host: &str, request: Stanza, actor: &mut Context<Self>) {
         if request.has_child("preauth", ns::PARS) {
-            return self.check_invitation(host, request, actor);
+            self.check_invitation(host, request, actor);
+            return;
         }
         if request.iq_type() == IqType::Get {
-            return self.send_registration_response(&request, Ok(Some(form())));
+            self.send_registration_response(&request, Ok(Some(form())));
+            return;
         }
-        let wanted = account(host, &request).and_then(|(account, password)| {
+        let requested = account(host, &request).and_then(|(account, password)| {
             self.services
                 .check_password_length(&password, PasswordOrigin::Program)
                 .and(Ok((account, password)))
         });
-        let (account, password) = match wanted {
-            Ok(wanted) => wanted,
-            Err(error) => return self.send_registration_response(&request, Err(error)),
+        let (account, password) = match requested {
+            Ok(requested) => requested,
+            Err(error) => {
+                self.send_registration_response(&request, Err(error));
+                return;
+            }
         };
         // An invited client can create an account, no matter how many others registered from its address.
         let is_invited = self.invitation.is_some();
-        if !is_invited && !self.unauthenticated.as_ref().is_some_and(|one| one.try_register(Instant::now())) {
+        if !is_invited
+            && !self.unauthenticated.as_ref().is_some_and(|guard| guard.try_register(Instant::now()))
+        {
             // XEP-0077 3.1.1 requires no particular condition. This one has the type `wait`.
             let error = StanzaError::from(StanzaCondition::ResourceConstraint);
             let text = "There were too many registrations from this address. Try again in an hour.";
-            return self.send_registration_response(&request, Err(error.with_text(text)));
+            self.send_registration_response(&request, Err(error.with_text(text)));
+            return;
         }
         let settings = self.services.settings.load();
         if !is_invited && !settings.host(host).is_some_and(|host| host.registration) {
-            return self
-                .send_registration_response(&request, Err(StanzaCondition::ServiceUnavailable.into()));
+            self.send_registration_response(&request, Err(StanzaCondition::ServiceUnavailable.into()));
+            return;
         }
-        let made = create_account(
+        let creation = create_account(
             Arc::clone(&self.services),
             self.address,
             account,
             password,
             self.invitation.clone(),
         );
-        let response = wrap_future::<_, Self>(made).map(move |made, session, actor| {
-            if let (Err(StanzaError { condition: StanzaCondition::Conflict, .. }), Some(one)) =
-                (&made, &session.unauthenticated)
+        let response = wrap_future::<_, Self>(creation).map(move |result, session, actor| {
+            if let (Err(StanzaError { condition: StanzaCondition::Conflict, .. }), Some(guard)) =
+                (&result, &session.unauthenticated)
             {
-                one.record_name_conflict(Instant::now());
+                guard.record_name_conflict(Instant::now());
             }
-            if made.is_ok() {
+            if result.is_ok() {
                 session.invitation = None;
             }
-            session.send_registration_response(&request, made.map(|()| None));
+            session.send_registration_response(&request, result.map(|()| None));
             session.continue_stream(actor);
         });
         actor.spawn(response);
@@ -76,7 +84,7 @@ impl Session {
             Err(error) => request.error_reply(error),
         };
         if let (Some(stream), Some(mut response)) = (&mut self.stream, response) {
-            // The client has no address yet, so the answer has no `to`.
+            // The client has no address yet, so the response has no `to`.
             response.set_to(None);
             stream.send_registration_response(&response, &mut self.output);
         }
@@ -143,7 +151,7 @@ pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Re
     Ok(account)
 }
 
-/// The beginning of an invitation's token, by which the log names it. The rest cannot be guessed.
+/// The prefix of an invitation's token that identifies it in the log. The rest cannot be guessed.
 pub fn invitation_label(token: &str) -> Option<&str> {
     token.get(..6)
 }
@@ -158,13 +166,13 @@ pub(super) async fn create_account(
     if services.providers.has_provider(account.domain()) {
         return Err(StanzaCondition::NotAllowed.into());
     }
-    // Checked before the password is hashed, which costs most.
+    // Checked before the password is hashed, which is the most expensive step.
     let found = services.credentials.credential(&account).await;
     if found.is_ok_and(|found| found.into_account().is_some()) {
         return Err(StanzaCondition::Conflict.into());
     }
-    let administration = &services.administration;
-    if administration.hosts().has_hook(ScriptHook::Register, account.domain()) {
+    let runtime = &services.administration;
+    if runtime.hosts().has_hook(ScriptHook::Register, account.domain()) {
         let request = RegistrationCheck {
             account: account.to_string(),
             address: address.to_string(),
@@ -172,13 +180,14 @@ pub(super) async fn create_account(
         };
         services.check_with_scripts(account.to_domain(), request).await?;
     }
-    let is_refused =
+    let refuses_lookalikes =
         services.settings.load().host(account.domain()).is_some_and(|host| host.refuse_lookalikes);
     // Kept until the account exists, so that the second of two similar names at the same time is refused. This does
     // not work for two members at the same time.
-    let _permit = if is_refused { services.lookalike_check_permits.acquire().await.ok() } else { None };
-    if is_refused {
-        match administration.has_lookalike(&account).await {
+    let _permit =
+        if refuses_lookalikes { services.lookalike_check_permits.acquire().await.ok() } else { None };
+    if refuses_lookalikes {
+        match runtime.has_lookalike(&account).await {
             Ok(true) => return Err(StanzaCondition::Conflict.into()),
             Ok(false) => {}
             Err(fault) => {
@@ -187,12 +196,11 @@ pub(super) async fn create_account(
             }
         }
     }
-    let keys = administration.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
+    let keys = runtime.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
     let label = invitation.as_deref().and_then(invitation_label).map(str::to_owned);
-    let claim = InvitationClaim::begin(administration, &account, invitation).await?;
-    let reply =
-        administration.request(EntityKey::User(account.clone()), EntityCommand::CreateAccount(keys)).await;
-    claim.end(administration, &account, reply == Some(CommandReply::Done)).await;
+    let claim = InvitationClaim::begin(runtime, &account, invitation).await?;
+    let reply = runtime.request(EntityKey::User(account.clone()), EntityCommand::CreateAccount(keys)).await;
+    claim.end(runtime, &account, reply == Some(CommandReply::Done)).await;
     match reply {
         Some(CommandReply::Done) => {
             tracing::info!(%account, %address, invitation = label, "registered an account");

@@ -21,7 +21,7 @@ impl SessionServices {
             .request(EntityKey::User(owner), EntityCommand::Request(request.to_iq()))
             .await
         {
-            Some(CommandReply::Response(answer)) => answer.error().map_or(Ok(()), Err),
+            Some(CommandReply::Response(response)) => response.error().map_or(Ok(()), Err),
             Some(CommandReply::NotFound) => Err(StanzaCondition::NotAllowed.into()),
             _ => Err(StanzaError::new(StanzaCondition::InternalServerError).with_type(StanzaErrorType::Wait)),
         }
@@ -29,12 +29,14 @@ impl SessionServices {
 }
 
 impl Session {
-    /// Asks the user for a resource or an earlier stream, unless a script refuses the login.
+    /// Requests a resource or an earlier stream from the user entity, unless a script refuses the login.
     pub(super) fn request_session(&mut self, session_request: AttachRequest, actor: &mut Context<Self>) {
-        let has_hook =
-            |it: &BareJid| self.services.administration.hosts().has_hook(ScriptHook::Login, it.domain());
+        let has_hook = |account: &BareJid| {
+            self.services.administration.hosts().has_hook(ScriptHook::Login, account.domain())
+        };
         let Some(account) = self.user.as_ref().map(|user| user.jid().clone()).filter(has_hook) else {
-            return self.send_session_request(session_request);
+            self.send_session_request(session_request);
+            return;
         };
         let mechanism = self.login.as_ref().map_or("", |login| login.mechanism).to_owned();
         let request =
@@ -45,7 +47,8 @@ impl Session {
         let verdict = async move { services.check_with_scripts(owner, request).await };
         self.await_response(None, verdict, actor, |verdict, session| {
             let (Err(error), Some(stream)) = (verdict, &mut session.stream) else {
-                return session.send_session_request(session_request);
+                session.send_session_request(session_request);
+                return;
             };
             match session_request {
                 AttachRequest::Bind(_) => stream.on_bind_rejected(&error, &mut session.output),

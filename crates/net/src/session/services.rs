@@ -37,7 +37,7 @@ pub struct SessionServices {
 pub struct SessionLimits {
     /// Bytes that a client may send per second, and in a burst. `None`: no limit.
     pub rate: Option<(u32, u32)>,
-    /// The accounts that have no such limit once they have logged in.
+    /// The accounts that have no rate limit once they have logged in.
     pub unlimited: Vec<BareJid>,
     /// The longest TLS handshake.
     pub handshake_timeout: Duration,
@@ -45,7 +45,7 @@ pub struct SessionLimits {
     pub login_timeout: Duration,
     /// The silence after which the server checks whether the client is still connected.
     pub idle_timeout: Duration,
-    /// How long the client has to answer that check. Then the connection counts as lost.
+    /// How long the client has to respond to a liveness probe. Then the connection counts as lost.
     pub response_timeout: Duration,
 }
 
@@ -65,7 +65,10 @@ impl Default for SessionLimits {
 impl SessionLimits {
     /// The rate limit of a client that has logged in.
     pub(super) fn user_rate(&self, account: &BareJid, now: Duration) -> Option<Box<ByteRateLimiter>> {
-        let (rate, burst) = self.rate.filter(|_| !self.unlimited.contains(account))?;
+        let (rate, burst) = self.rate?;
+        if self.unlimited.contains(account) {
+            return None;
+        }
         Some(Box::new(ByteRateLimiter::new(rate, burst, now)))
     }
 
@@ -77,7 +80,7 @@ impl SessionLimits {
 }
 
 impl SessionServices {
-    /// The parts that sessions share.
+    /// Assembles the services that all sessions share.
     pub fn new(
         settings: ClientStreamSettings,
         certificates: TlsCertificates,

@@ -15,13 +15,13 @@ const LOG_TARGET: &str = "stentor_net::session::management";
 /// The state of acknowledgements in both directions.
 #[derive(Debug, Default)]
 pub(super) struct AckState {
-    /// When the client's first `<r/>` since the last question to the user was read, if it has sent one.
+    /// When the client's first `<r/>` since the last query to the user entity was read, if it has sent one.
     client_request_at: Option<Duration>,
-    /// The same time for the question that is under way.
+    /// When the `<r/>` that caused the query in flight was read.
     in_flight_since: Option<Duration>,
-    /// The number of questions to the user without an answer.
+    /// The number of queries to the user entity that have no response yet.
     pending_queries: u32,
-    /// True if the client has an `<r/>` without an answer.
+    /// True if the client has not yet responded to the server's last `<r/>`.
     is_requested: bool,
     /// When the last `<r/>` was sent.
     requested_at: Option<Duration>,
@@ -31,14 +31,14 @@ pub(super) struct AckState {
     is_timer_set: bool,
     /// True if anything was received since the last `<r/>`.
     has_received_input: bool,
-    /// True if the answer to the last `<r/>` was found missing, and the session has read once more since.
+    /// True if the response to the last `<r/>` was found missing, and the session has read once more since.
     is_suspect: bool,
 }
 
 /// When to send an `<r/>`.
 #[derive(Debug, PartialEq, Eq)]
 enum AckRequestTiming {
-    /// Not at this time. There is nothing to acknowledge, an answer is awaited, or a timer runs.
+    /// Not at this time. There is nothing to acknowledge, a response is pending, or a timer is running.
     Not,
     /// With the next write.
     Now,
@@ -47,7 +47,7 @@ enum AckRequestTiming {
 }
 
 impl AckState {
-    /// A question goes to the user.
+    /// Records that a query is sent to the user entity.
     fn record_query(&mut self) {
         self.in_flight_since = self.in_flight_since.or(self.client_request_at.take());
         self.pending_queries += 1;
@@ -62,15 +62,16 @@ impl AckState {
         if self.is_requested {
             return AckRequestTiming::Not;
         }
-        let was_asked_lately = self.requested_at.is_some_and(|at| now.saturating_sub(at) < ACK_REQUEST_DELAY);
-        if unacknowledged >= UNREQUESTED_MAX || (self.has_unrequested_message && !was_asked_lately) {
+        let was_requested_recently =
+            self.requested_at.is_some_and(|at| now.saturating_sub(at) < ACK_REQUEST_DELAY);
+        if unacknowledged >= UNREQUESTED_MAX || (self.has_unrequested_message && !was_requested_recently) {
             return AckRequestTiming::Now;
         }
-        if std::mem::replace(&mut self.is_timer_set, true) {
-            AckRequestTiming::Not
-        } else {
-            AckRequestTiming::Later
+        if self.is_timer_set {
+            return AckRequestTiming::Not;
         }
+        self.is_timer_set = true;
+        AckRequestTiming::Later
     }
 
     fn record_request(&mut self, now: Duration) {
@@ -89,14 +90,14 @@ impl AckState {
 }
 
 impl Session {
-    /// Handles an `<r/>`. Several in one read become one question, behind all stanzas of that read.
+    /// Handles an `<r/>`. Several in one read become one query, which follows all stanzas of that read.
     pub(super) fn on_ack_request(&mut self) {
         self.acks.client_request_at.get_or_insert_with(uptime);
     }
 
-    /// Asks the user which stanzas are handled, if the client has sent `<r/>` and no such question is under way.
+    /// Queries the user entity for the handled count, if the client has sent `<r/>` and no query is in flight.
     pub(super) fn query_handled_count(&mut self) {
-        if let Some(attachment) = self.attachment.as_ref().map(|a| a.number())
+        if let Some(attachment) = self.attachment.as_ref().map(|attached| attached.number())
             && self.acks.client_request_at.is_some()
             && self.acks.pending_queries == 0
         {
@@ -105,13 +106,13 @@ impl Session {
         }
     }
 
-    /// Asks the last question, because the client has closed its stream (XEP-0198 1.6.3, 4).
+    /// Sends the last query for the handled count, because the client has closed its stream (XEP-0198 1.6.3, 4).
     pub(super) fn query_final_count(&mut self, attachment: u64) {
         self.acks.record_query();
         self.send_to_user(FromSession::AckRequest { attachment });
     }
 
-    /// Repeats the questions that the lost user entity did not answer, as one question.
+    /// Retries the queries to which the lost user entity did not respond, as a single query.
     pub(super) fn retry_count_query(&mut self, attachment: u64) {
         if self.acks.pending_queries > 0 {
             self.acks.pending_queries = 1;
@@ -119,7 +120,7 @@ impl Session {
         }
     }
 
-    /// Handles the user's answer.
+    /// Handles the user entity's response to a query for the handled count.
     pub(super) fn on_handled_count(&mut self, inbound: u64) {
         self.acks.pending_queries = self.acks.pending_queries.saturating_sub(1);
         if let Some(since) = self.acks.in_flight_since.take() {
@@ -164,7 +165,7 @@ impl Session {
     /// after it, and would then get an unacknowledged message again. If there are many messages, not each gets one.
     /// For other stanzas the `<r/>` follows a little later.
     pub(super) fn maybe_request_ack(&mut self) {
-        let unacknowledged = self.attachment.as_ref().map_or(0, |a| a.unacknowledged().0);
+        let unacknowledged = self.attachment.as_ref().map_or(0, |attached| attached.unacknowledged().0);
         match self.acks.request_timing(unacknowledged, uptime()) {
             AckRequestTiming::Not => {}
             AckRequestTiming::Now => self.send_ack_request(),
@@ -172,10 +173,10 @@ impl Session {
         }
     }
 
-    /// The timer for the next `<r/>` has gone off.
+    /// Handles the expiry of the timer for the next `<r/>`.
     pub(super) fn on_ack_request_timer(&mut self) {
         self.acks.is_timer_set = false;
-        let is_due = self.attachment.as_ref().is_some_and(|a| a.unacknowledged().0 > 0);
+        let is_due = self.attachment.as_ref().is_some_and(|attached| attached.unacknowledged().0 > 0);
         if is_due && !self.acks.is_requested && !self.can_defer_output() {
             self.send_ack_request();
         }
@@ -189,7 +190,7 @@ impl Session {
         }
     }
 
-    /// Something was received.
+    /// Records that input was received.
     pub(super) fn record_input(&mut self) {
         self.liveness.input_received(uptime());
         self.acks.has_received_input = true;
@@ -201,8 +202,10 @@ impl Session {
         // The timer may belong to an earlier `<r/>`.
         if self.acks.is_timed_out(uptime(), self.limits.response_timeout) {
             // On a busy arbiter the timer can overtake input that came in time.
-            if !std::mem::replace(&mut self.acks.is_suspect, true) {
-                return self.set_timer(RECHECK_DELAY_MIN, token::ACK_TIMEOUT);
+            if !self.acks.is_suspect {
+                self.acks.is_suspect = true;
+                self.set_timer(RECHECK_DELAY_MIN, token::ACK_TIMEOUT);
+                return;
             }
             tracing::debug!(target: LOG_TARGET, address = %self.address, "a client does not acknowledge; its connection is given up");
             self.on_connection_lost();
@@ -213,10 +216,12 @@ impl Session {
     pub(super) fn send_liveness_probe(&mut self) {
         let Some(attachment) = &self.attachment else { return };
         if self.websocket.is_some() {
-            return write_ping(&mut self.output);
+            write_ping(&mut self.output);
+            return;
         }
         if attachment.is_managed() {
-            return self.send_ack_request();
+            self.send_ack_request();
+            return;
         }
         let mut ping = Stanza::iq(IqType::Get, "ping");
         ping.set_to(Some(attachment.jid().clone().into()));
@@ -263,7 +268,7 @@ mod tests {
         let mut acks = with_message();
         acks.record_request(at(7));
         for n in 0..150 {
-            // Each `<r/>` is answered at once.
+            // The client responds to each `<r/>` at once.
             acks.is_requested = false;
             acks.has_unrequested_message = true;
             assert_ne!(acks.request_timing(1, at(7 + 10 * n)), AckRequestTiming::Now, "{n}");

@@ -14,7 +14,9 @@ impl Session {
         }
         match message {
             ToSession::Outbound { attachment, stanza, entry, waiting } => {
-                let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) else {
+                let Some(attached) =
+                    self.attachment.as_mut().filter(|attached| attached.number() == attachment)
+                else {
                     return;
                 };
                 attached.on_sent(&stanza, entry, waiting);
@@ -27,23 +29,27 @@ impl Session {
                 self.count_sent(&stanza);
             }
             ToSession::Confirmed { attachment, inbound } => {
-                if let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) {
+                if let Some(attached) =
+                    self.attachment.as_mut().filter(|attached| attached.number() == attachment)
+                {
                     attached.confirmed(inbound);
                 }
             }
             ToSession::AckResponse { attachment, inbound } => {
-                if self.attachment.as_ref().is_some_and(|a| a.number() == attachment) {
+                if self.attachment.as_ref().is_some_and(|attached| attached.number() == attachment) {
                     self.on_handled_count(inbound);
                 }
             }
             ToSession::Snapshot { attachment, snapshot } => {
-                if let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) {
+                if let Some(attached) =
+                    self.attachment.as_mut().filter(|attached| attached.number() == attachment)
+                {
                     attached.set_snapshot(snapshot);
                 }
             }
             ToSession::End(error) => {
-                // Mostly the user has removed the attachment already. It has not if it refused an event, or if its
-                // gate did.
+                // Usually the user entity has already removed the attachment. It has not if it or its gate refused an
+                // event.
                 self.detach(SessionEndReason::ByServer);
                 self.fail(error);
             }
@@ -63,14 +69,12 @@ impl Session {
     fn on_negotiation_result(&mut self, message: ToSession) {
         let Some(stream) = &mut self.stream else { return };
         let output = &mut self.output;
-        if !matches!(message, ToSession::ManagementEnabled { .. })
-            && self
-                .pending_request
-                .take_if(|session_request| session_request.is_answered_by(&message))
-                .is_none()
-        {
-            // The request was repeated, and this is a second answer.
-            return;
+        if !matches!(message, ToSession::ManagementEnabled { .. }) {
+            if !self.pending_request.as_ref().is_some_and(|request| request.is_answered_by(&message)) {
+                // The request was retried, and this is a duplicate response.
+                return;
+            }
+            self.pending_request = None;
         }
         match message {
             ToSession::Bound { attachment, jid } => {

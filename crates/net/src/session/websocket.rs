@@ -29,7 +29,7 @@ impl Session {
             return;
         }
         if self.is_closing {
-            // The client has closed its stream before. The server's stream is closed after the user's answer.
+            // The client has closed its stream before. The server's stream is closed after the user's response.
             self.is_eof = true;
             return;
         }

@@ -16,7 +16,7 @@ pub(super) struct CsiState {
 }
 
 impl CsiState {
-    /// The client reports whether it is active.
+    /// Records whether the client reports itself as active.
     pub(super) fn set_active(&mut self, is_active: bool) {
         self.is_inactive = !is_active;
     }
@@ -33,7 +33,7 @@ impl CsiState {
         }
     }
 
-    /// The output was written.
+    /// Resets the counts after the output was written.
     pub(super) fn on_flushed(&mut self) {
         self.waiting = (0, 0);
     }
@@ -68,24 +68,22 @@ fn can_wait(stanza: &[u8]) -> bool {
     let Some(stanza) = Stanza::from_bytes(stanza) else { return false };
     match stanza.kind() {
         StanzaKind::Presence => {
-            let is_of_somebody =
+            let is_availability =
                 matches!(stanza.presence_type(), PresenceType::Available | PresenceType::Unavailable);
-            // Its own presence tells a client that it has entered a room.
+            // A client learns from its own presence that it has entered a room.
             let is_own = stanza.child("x", ns::ROOM_USER).is_some_and(|x| {
                 x.children().any(|status| {
                     status.is("status", ns::ROOM_USER) && status.attribute("code") == Some("110")
                 })
             });
-            is_of_somebody && !is_own
+            is_availability && !is_own
         }
         StanzaKind::Message => {
-            let mut is_typing = false;
-            let is_idle = stanza.children().all(|child| {
-                is_typing |= child.namespace == ns::CHAT_STATES;
+            let is_deferrable = stanza.children().all(|child| {
                 matches!(child.namespace, ns::CHAT_STATES | ns::HINTS | ns::STANZA_IDS)
                     || child.name == "thread"
             });
-            is_idle && is_typing
+            is_deferrable && stanza.children().any(|child| child.namespace == ns::CHAT_STATES)
         }
         StanzaKind::Iq => false,
     }

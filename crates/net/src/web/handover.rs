@@ -1,4 +1,4 @@
-//! A connection on its way to the HTTP server, and its reader there.
+//! The handover of a connection to the HTTP server, and its reader there.
 
 use super::limiter::HttpConnectionGuard;
 use crate::transport::{DetachedTransport, SessionTransport};
@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A connection on its way to another thread.
+/// A connection that is being moved to another thread.
 pub struct DetachedHttpConnection {
     transport: DetachedTransport,
     read: Vec<u8>,
@@ -58,7 +58,7 @@ impl DetachedHttpConnection {
     /// Registers the connection with this thread's reactor.
     ///
     /// # Errors
-    /// The system refused, and the connection is lost.
+    /// The system call failed, and the connection is lost.
     pub fn attach(self) -> io::Result<HttpConnection> {
         let transport = self.transport.attach()?;
         Ok(HttpConnection { transport, read: self.read, position: 0, _guard: self.guard })
@@ -75,9 +75,9 @@ impl AsyncRead for HttpConnection {
         if rest.is_empty() {
             return self.transport.poll_read(context, buffer);
         }
-        let here = rest.get(..buffer.remaining()).unwrap_or(rest);
-        buffer.put_slice(here);
-        self.position += here.len();
+        let chunk = rest.get(..buffer.remaining()).unwrap_or(rest);
+        buffer.put_slice(chunk);
+        self.position += chunk.len();
         if self.position == self.read.len() {
             self.read = Vec::new();
             self.position = 0;

@@ -27,7 +27,7 @@ struct HttpConnectionCounts {
     refused_log: LogThrottle,
 }
 
-/// An HTTP connection. It counts until this is dropped.
+/// Counts an HTTP connection until it is dropped.
 #[derive(Debug)]
 pub(super) struct HttpConnectionGuard {
     limiter: Arc<HttpConnectionLimiter>,
@@ -35,7 +35,7 @@ pub(super) struct HttpConnectionGuard {
 }
 
 impl HttpConnectionLimiter {
-    /// No connections yet. An address may have `address_max`.
+    /// Creates a limiter that allows `address_max` connections for each address.
     pub(super) fn new(purpose: &'static str, address_max: usize) -> Arc<Self> {
         Arc::new(Self { purpose, address_max, counts: Mutex::default() })
     }
@@ -73,9 +73,9 @@ impl Drop for HttpConnectionGuard {
         let mut counts = self.limiter.counts.lock();
         counts.all = counts.all.saturating_sub(1);
         let Some(address) = self.address else { return };
-        if let Some(here) = counts.by_address.get_mut(&address) {
-            *here = here.saturating_sub(1);
-            if *here == 0 {
+        if let Some(count) = counts.by_address.get_mut(&address) {
+            *count = count.saturating_sub(1);
+            if *count == 0 {
                 counts.by_address.remove(&address);
             }
         }

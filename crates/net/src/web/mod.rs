@@ -34,8 +34,8 @@ use tokio::time::timeout;
 /// The limits of the public HTTP port, for all addresses together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WebConnectionLimits {
-    /// Connections for files and pages. As many more may wait for their first request, and as many more may be for
-    /// BOSH without a session.
+    /// The maximum number of connections for files and pages. It also applies, separately, to connections that wait for
+    /// their first request, and to BOSH connections without a session.
     pub connections_max: usize,
     /// Sessions of BOSH clients.
     pub bosh_sessions_max: usize,
@@ -49,8 +49,8 @@ pub struct WebAcceptor {
     /// TLS ends here.
     proxies: Vec<TrustedProxy>,
     forward: Box<dyn Fn(DetachedHttpConnection) + Send + Sync>,
-    /// Connections whose first request has not arrived. Then each purpose is counted apart, so that none takes the
-    /// places of another.
+    /// Connections whose first request has not arrived. After that, each purpose is counted separately, so that none
+    /// uses up the limit of another.
     opening: Arc<HttpConnectionLimiter>,
     bosh: Arc<HttpConnectionLimiter>,
     pages: Arc<HttpConnectionLimiter>,
@@ -77,9 +77,9 @@ impl WebAcceptor {
 
     /// Accepts connections until the future is dropped.
     pub async fn run(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
-        let mut arrivals = listener.acceptor();
+        let mut acceptor = listener.acceptor();
         loop {
-            let AcceptedConnection { socket, peer, address } = arrivals.accept().await;
+            let AcceptedConnection { socket, peer, address } = acceptor.accept().await;
             let is_proxy = TrustedProxy::is_trusted(&self.proxies, address);
             // A load balancer may handle TLS itself, or stand between the proxy and this server.
             if !self.proxies.is_empty() && !is_proxy && !TrustedProxy::is_trusted(&self.proxies, peer) {
@@ -87,13 +87,13 @@ impl WebAcceptor {
                 continue;
             }
             // All clients of a proxy share its address.
-            let Some(visit) = self.opening.admit((!is_proxy).then_some(address), self.limits.connections_max)
+            let Some(guard) = self.opening.admit((!is_proxy).then_some(address), self.limits.connections_max)
             else {
                 continue;
             };
             let web = Arc::clone(self);
-            arrivals.dispatch(runtime, socket, address, move |socket, load| {
-                actix_rt::spawn(async move { web.receive(socket, address, visit, load).await });
+            acceptor.dispatch(runtime, socket, address, move |socket, load| {
+                actix_rt::spawn(async move { web.receive(socket, address, guard, load).await });
             });
         }
     }
@@ -114,11 +114,12 @@ impl WebAcceptor {
         match request::read(&read, is_proxied) {
             request @ (FirstHttpRequest::Bosh | FirstHttpRequest::Other) => {
                 let is_bosh = request == FirstHttpRequest::Bosh;
-                // A proxy that does not name its clients has no share.
+                // A proxy that does not name its clients has no per-address limit.
                 let client =
                     Some(address).filter(|address| !TrustedProxy::is_trusted(&self.proxies, *address));
                 let Some(guard) = self.admit(is_bosh, client) else {
-                    return reject(transport, request::TOO_MANY).await;
+                    reject(transport, request::TOO_MANY).await;
+                    return;
                 };
                 let connection =
                     DetachedHttpConnection::new(transport, read, address, is_proxied, is_bosh, guard);
@@ -128,18 +129,19 @@ impl WebAcceptor {
                 }
             }
             FirstHttpRequest::WebSocket { response, length } => {
-                let Some(entered) = self.services.addresses.admit_or_wait(address, Instant::now()) else {
-                    return reject(transport, request::TOO_MANY).await;
+                let Some(guards) = self.services.addresses.admit_or_wait(address, Instant::now()) else {
+                    reject(transport, request::TOO_MANY).await;
+                    return;
                 };
                 let rest = read.get(length..).unwrap_or_default().to_vec();
                 let services = Arc::clone(&self.services);
-                Session::start_websocket(transport, (response, rest), address, entered, services, load);
+                Session::start_websocket(transport, (response, rest), address, guards, services, load);
             }
             FirstHttpRequest::Rejected(response) => reject(transport, response).await,
         }
     }
 
-    /// Counts a connection that the HTTP server will answer. `None` if a limit is reached.
+    /// Counts a connection that the HTTP server will serve. `None` if a limit is reached.
     fn admit(&self, is_bosh: bool, client: Option<IpAddr>) -> Option<HttpConnectionGuard> {
         if is_bosh {
             let streams = self.services.addresses.streams().min(self.limits.bosh_sessions_max);
@@ -149,8 +151,8 @@ impl WebAcceptor {
         }
     }
 
-    /// The connection with TLS, or without it behind a proxy. Also the bytes that were read: a complete head, or as
-    /// many as a head may have.
+    /// Performs the TLS handshake unless there is a proxy, and reads the request head. Returns the transport and the
+    /// bytes read: a complete head, or as many as a head may have.
     async fn read_head(&self, socket: TcpStream) -> io::Result<(SessionTransport, Vec<u8>)> {
         let mut transport = SessionTransport::clear(socket);
         if self.proxies.is_empty() {
@@ -171,7 +173,7 @@ impl WebAcceptor {
     }
 }
 
-/// Writes an answer, and closes the connection.
+/// Writes a response, and closes the connection.
 async fn reject(mut transport: SessionTransport, response: &str) {
     let mut rest = response.as_bytes();
     while !rest.is_empty() {

@@ -16,17 +16,17 @@ const BOSH_PATH: &str = "/bosh";
 /// The result of a first request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FirstHttpRequest {
-    /// The HTTP server must answer it, even if it is no HTTP.
+    /// The HTTP server must handle the request, even if it is not valid HTTP.
     Other,
-    /// The same, for a request of BOSH.
+    /// A BOSH request, which the HTTP server must handle.
     Bosh,
-    /// It opens a WebSocket with this answer. `length` is the size of the head in bytes.
+    /// The request opens a WebSocket with this response. `length` is the size of the head in bytes.
     WebSocket { response: Vec<u8>, length: usize },
-    /// It gets this answer, and the connection is closed.
+    /// The request gets this response, and the connection is closed.
     Rejected(&'static str),
 }
 
-/// The answer to an address that has reached a limit of streams or connections.
+/// The response to an address that has reached a limit of streams or connections.
 pub(super) const TOO_MANY: &str =
     "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 60\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 /// RFC 6455 4.2.2
@@ -116,7 +116,7 @@ fn value<'h>(headers: &[Header<'h>], name: &str) -> Option<&'h str> {
 fn has_token(headers: &[Header<'_>], name: &str, token: &str) -> bool {
     let lists = headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name));
     let lists = lists.filter_map(|header| std::str::from_utf8(header.value).ok());
-    lists.flat_map(|list| list.split(',')).any(|one| one.trim().eq_ignore_ascii_case(token))
+    lists.flat_map(|list| list.split(',')).any(|item| item.trim().eq_ignore_ascii_case(token))
 }
 
 #[cfg(test)]

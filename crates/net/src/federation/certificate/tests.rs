@@ -1,4 +1,4 @@
-//! Certificates that other servers may show, and the domains that they prove (S078, S079 of docs/security.md). The
+//! Certificates that other servers may present, and the domains that they prove (S078, S079 of docs/security.md). The
 //! result is the same whichever side connected.
 
 use super::domain_verifier;
@@ -66,17 +66,18 @@ fn trusting(authorities: &[&TestIssuer]) -> RootCertStore {
 }
 
 fn check(
-    what: &str,
+    case: &str,
     roots: &RootCertStore,
     chain: &[&Certificate],
     domain: &str,
     expected: Result<(), &str>,
 ) {
-    let chain: Vec<CertificateDer<'static>> = chain.iter().map(|one| one.der().clone()).collect();
+    let chain: Vec<CertificateDer<'static>> =
+        chain.iter().map(|certificate| certificate.der().clone()).collect();
     match (domain_verifier(Some(&chain), roots)(domain), expected) {
         (Ok(()), Ok(())) => {}
         (Err(why), Err(expected)) if why.contains(expected) => {}
-        (found, expected) => panic!("{what}: {found:?} instead of {expected:?}"),
+        (found, expected) => panic!("{case}: {found:?} instead of {expected:?}"),
     }
 }
 
@@ -117,8 +118,8 @@ fn only_subject_alternative_names_count() {
         ("another IP address", vec![SanType::IpAddress([192, 0, 2, 1].into())], "192.0.2.2", OTHER),
         ("no name", vec![], "example.org", OTHER),
     ];
-    for (what, names, domain, expected) in table {
-        check(what, &roots, &[&leaf(&root, names, |_| {})], domain, expected);
+    for (case, names, domain, expected) in table {
+        check(case, &roots, &[&leaf(&root, names, |_| {})], domain, expected);
     }
     let common = |params: &mut CertificateParams| {
         params.distinguished_name.push(DnType::CommonName, "example.org");
@@ -126,13 +127,13 @@ fn only_subject_alternative_names_count() {
     check("a common name", &roots, &[&leaf(&root, vec![], common)], "example.org", OTHER);
     let both = leaf(&root, vec![dns("example.net")], common);
     check("a common name beside another", &roots, &[&both], "example.org", OTHER);
-    for (what, name, expected) in [
+    for (case, name, expected) in [
         ("a service", "_xmpp-server.example.org", Ok(())),
         ("a service for clients", "_xmpp-client.example.org", OTHER),
         ("another's service", "_xmpp-server.example.net", OTHER),
     ] {
         let served = leaf(&root, vec![], |params| params.custom_extensions.push(service(name)));
-        check(what, &roots, &[&served], "example.org", expected);
+        check(case, &roots, &[&served], "example.org", expected);
     }
 }
 
@@ -147,9 +148,9 @@ fn expired_or_client_certificate_is_refused() {
         ("for mail", vec![Usage::EmailProtection], Err("not for servers")),
         ("for whatever", vec![], Ok(())),
     ];
-    for (what, usage, expected) in usages {
-        let registration = leaf(&root, vec![dns("example.org")], |params| params.extended_key_usages = usage);
-        check(what, &roots, &[&registration], "example.org", expected);
+    for (case, usage, expected) in usages {
+        let certificate = leaf(&root, vec![dns("example.org")], |params| params.extended_key_usages = usage);
+        check(case, &roots, &[&certificate], "example.org", expected);
     }
     let dates = |from: i32, to: i32| {
         leaf(&root, vec![dns("example.org")], |params| {
@@ -211,9 +212,9 @@ fn name_constraints_of_issuers_apply() {
         let permitted_subtrees = vec![GeneralSubtree::DnsName("example.org".to_owned())];
         params.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
     });
-    let check = |what, names, domain, expected| {
+    let check = |case, names, domain, expected| {
         check(
-            what,
+            case,
             &roots,
             &[&leaf(&constrained, names, |_| {}), &constrained.certificate],
             domain,
