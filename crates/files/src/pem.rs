@@ -5,10 +5,10 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
-/// Why a file does not have what it should.
+/// Why a file does not contain the expected PEM data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
-    /// There is none in it.
+    /// The file has no block of the wanted kind.
     #[error("has no {wanted} in it{}", .found.hint())]
     Missing {
         /// The kind of data that was looked for.
@@ -16,20 +16,20 @@ pub enum PemError {
         /// The data that is there instead.
         found: PemContent,
     },
-    /// One has no end.
+    /// A block has no end line.
     #[error("is cut off: the {wanted} that begins in line {line} has no end")]
     Truncated {
         /// The kind of data that has no end.
         wanted: &'static str,
-        /// Where, from 1.
+        /// The line where the block begins, counted from 1.
         line: usize,
     },
-    /// One cannot be decoded.
+    /// A block cannot be decoded.
     #[error("is damaged: the {wanted} that begins in line {line} is no base64")]
     Damaged {
-        /// The kind of data that has no end.
+        /// The kind of data that cannot be decoded.
         wanted: &'static str,
-        /// Where, from 1.
+        /// The line where the block begins, counted from 1.
         line: usize,
     },
     /// The private key needs a passphrase.
@@ -43,9 +43,9 @@ pub enum PemError {
 /// The content of a file that lacks the wanted data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PemContent {
-    /// Nothing of the kind.
+    /// Nothing that is recognised.
     Nothing,
-    /// Binary data that may be it.
+    /// Binary data that may be DER.
     Der,
     /// Something else, by its usual name.
     Other(&'static str),
@@ -64,8 +64,8 @@ impl PemContent {
     }
 }
 
-/// The labels of RFC 7468 and of OpenSSL, with what people call them. A message has these names alone: a label that is
-/// not known may be part of a secret.
+/// The labels of RFC 7468 and of OpenSSL, with their common names. Error messages use only these names, because an
+/// unknown label may be part of a secret.
 const LABELS: &[(&str, &str)] = &[
     ("CERTIFICATE", CERTIFICATE),
     ("PRIVATE KEY", PRIVATE_KEY),
@@ -112,24 +112,24 @@ pub fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
 
 fn all<T: PemObject>(text: &[u8], wanted: &'static str) -> Result<Vec<T>, PemError> {
     let mut items = Vec::new();
-    let mut pem_content = if text.starts_with(&[0x30]) { PemContent::Der } else { PemContent::Nothing };
+    let mut found_instead = if text.starts_with(&[0x30]) { PemContent::Der } else { PemContent::Nothing };
     let mut rest = text;
-    while let Some((_, behind)) = split(rest, b"-----BEGIN ") {
-        let begin = text.len() - behind.len();
+    while let Some((_, after)) = split(rest, b"-----BEGIN ") {
+        let begin = text.len() - after.len();
         let line = || 1 + text.iter().take(begin).filter(|byte| **byte == b'\n').count();
-        let Some((label, behind)) = split(behind, b"-----") else { break };
-        rest = behind;
+        let Some((label, after)) = split(after, b"-----") else { break };
+        rest = after;
         let Some((label, name)) = LABELS.iter().find(|(known, _)| known.as_bytes() == label) else {
             continue;
         };
         if *name != wanted {
-            pem_content = PemContent::Other(name);
+            found_instead = PemContent::Other(name);
             continue;
         }
-        let Some((body, behind)) = split(behind, format!("-----END {label}-----").as_bytes()) else {
+        let Some((body, after)) = split(after, format!("-----END {label}-----").as_bytes()) else {
             return Err(PemError::Truncated { wanted, line: line() });
         };
-        rest = behind;
+        rest = after;
         // RFC 1421 4.6.1.1, which OpenSSL's older keys still follow.
         if label.starts_with("ENCRYPTED") || split(body, b"ENCRYPTED").is_some() {
             return Err(PemError::Encrypted);
@@ -137,20 +137,20 @@ fn all<T: PemObject>(text: &[u8], wanted: &'static str) -> Result<Vec<T>, PemErr
         let item = T::from_pem_slice(&clean(label, body));
         items.push(item.map_err(|_| PemError::Damaged { wanted, line: line() })?);
     }
-    if items.is_empty() { Err(PemError::Missing { wanted, found: pem_content }) } else { Ok(items) }
+    if items.is_empty() { Err(PemError::Missing { wanted, found: found_instead }) } else { Ok(items) }
 }
 
-/// The same on lines of its own, and in them nothing but base64.
+/// Rebuilds a PEM block with the BEGIN and END markers on their own lines, and only base64 between them.
 fn clean(label: &str, body: &[u8]) -> Zeroizing<Vec<u8>> {
-    let marks = 2 * ("-----BEGIN -----\n".len() + label.len());
-    let mut pem = Zeroizing::new(Vec::with_capacity(body.len() + marks));
+    let markers_len = 2 * ("-----BEGIN -----\n".len() + label.len());
+    let mut pem = Zeroizing::new(Vec::with_capacity(body.len() + markers_len));
     pem.extend_from_slice(format!("-----BEGIN {label}-----\n").as_bytes());
     let mut rest = body;
-    while let Some((byte, behind)) = rest.split_first() {
-        rest = match (byte, behind) {
-            // As a line end is written in JSON, YAML and systemd's files.
-            (b'\\', [b'n' | b'r' | b't', behind @ ..]) => behind,
-            _ => behind,
+    while let Some((byte, after)) = rest.split_first() {
+        rest = match (byte, after) {
+            // An escaped line end, as in JSON, YAML and systemd's files.
+            (b'\\', [b'n' | b'r' | b't', after @ ..]) => after,
+            _ => after,
         };
         if !byte.is_ascii_whitespace() && *byte != b'\\' {
             pem.push(*byte);
@@ -160,10 +160,10 @@ fn clean(label: &str, body: &[u8]) -> Zeroizing<Vec<u8>> {
     pem
 }
 
-/// The parts of `text` before and after the first `mark`.
-fn split<'a>(text: &'a [u8], mark: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
-    let at = text.windows(mark.len()).position(|window| window == mark)?;
-    Some((text.get(..at)?, text.get(at + mark.len()..)?))
+/// The parts of `text` before and after the first `separator`.
+fn split<'a>(text: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let at = text.windows(separator.len()).position(|window| window == separator)?;
+    Some((text.get(..at)?, text.get(at + separator.len()..)?))
 }
 
 #[cfg(test)]
@@ -206,9 +206,9 @@ mod tests {
         let (certificate, key, certificate_der, _) = made();
         let secret = key.lines().nth(1).expect("base64").to_owned();
         let of_key = |text: &str, expected: &str| {
-            let told = private_key(text.as_bytes()).expect_err("no key").to_string();
-            assert!(told.starts_with(expected), "{told}");
-            assert!(!told.contains(&secret[..8]), "{told}");
+            let message = private_key(text.as_bytes()).expect_err("no key").to_string();
+            assert!(message.starts_with(expected), "{message}");
+            assert!(!message.contains(&secret[..8]), "{message}");
         };
         of_key("", "has no private key in it");
         of_key(&certificate, "has no private key in it, but a certificate");
@@ -224,7 +224,7 @@ mod tests {
             "has a private key that is encrypted",
         );
         of_key(&key.replace("PRIVATE KEY-----", &secret), "has no private key in it");
-        let told = certificates(&certificate_der).expect_err("it is DER").to_string();
-        assert!(told.starts_with("has no certificate in it: it is binary (DER)"), "{told}");
+        let message = certificates(&certificate_der).expect_err("it is DER").to_string();
+        assert!(message.starts_with("has no certificate in it: it is binary (DER)"), "{message}");
     }
 }

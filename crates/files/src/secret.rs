@@ -3,7 +3,7 @@
 use zeroize::Zeroizing;
 
 /// The secret in a file. People add blanks, quotes, comments and empty lines, but a secret can also contain such
-/// characters. So there can be two readings, and whoever can ask the other side tries both.
+/// characters. So there can be two readings, and a caller that can check them with the peer tries both.
 pub struct SecretLine {
     /// The first line that is neither empty nor a comment, without blanks and quotes around it.
     pub plain: Zeroizing<String>,
@@ -14,7 +14,7 @@ pub struct SecretLine {
 /// Reads the secret in the text of a file.
 ///
 /// # Errors
-/// The reason why there is none, as the rest of a sentence about the file.
+/// The reason why there is no secret, phrased to follow the file's name.
 pub fn parse_secret_line(text: &[u8]) -> Result<SecretLine, &'static str> {
     let lines = || text.split(|byte| *byte == b'\n');
     let filled = || lines().map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());

@@ -1,4 +1,4 @@
-//! Text as UTF-8 with the line ends of Unix, whatever it was saved as.
+//! Converts text to UTF-8 with Unix line ends, whatever it was saved as.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -28,29 +28,29 @@ pub fn read(path: &Path, bytes_max: u64) -> io::Result<FileText> {
     if metadata.len() > bytes_max {
         return Err(io::Error::other(format!("is larger than {bytes_max} bytes")));
     }
-    // With the room that it needs, a secret is not copied to a larger place. A letter of UTF-16 takes three bytes at most.
-    let room = usize::try_from(metadata.len()).unwrap_or_default().saturating_mul(3) / 2 + 1;
-    let mut bytes = Zeroizing::new(Vec::with_capacity(room));
+    // Allocate enough up front, so that no reallocation copies a secret. A UTF-16 unit takes three bytes at most.
+    let capacity = usize::try_from(metadata.len()).unwrap_or_default().saturating_mul(3) / 2 + 1;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
     TextReader::new(file.take(bytes_max)).read_to_end(&mut bytes)?;
     Ok(FileText { bytes, mode: metadata.mode() & 0o7777 })
 }
 
-/// Reads text from `R`. Leaves out a byte-order mark, makes UTF-8 of UTF-16, and `\n` of `\r\n`. Bytes that are not UTF-8
-/// stay as they are.
+/// Reads text from `R`. Strips a byte-order mark, converts UTF-16 to UTF-8, and `\r\n` to `\n`. Bytes that are not
+/// UTF-8 stay as they are.
 pub struct TextReader<R> {
     inner: R,
     encoding: Option<TextEncoding>,
-    /// Bytes that were read and not yet converted: the beginning of a letter, or a `\r` whose `\n` may follow.
+    /// Bytes that were read and not yet converted: the start of a character, or a `\r` whose `\n` may follow.
     rest: Zeroizing<Vec<u8>>,
     ready: Zeroizing<Vec<u8>>,
-    /// How much of `ready` was given out.
+    /// How much of `ready` has been returned.
     consumed: usize,
     is_at_end: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TextEncoding {
-    /// UTF-8 or an older one, of which ASCII is a part.
+    /// UTF-8 or an older ASCII-compatible encoding.
     Bytes,
     Utf16Little,
     Utf16Big,
@@ -59,7 +59,7 @@ enum TextEncoding {
 const CHUNK_BYTES: usize = 16 << 10;
 
 impl<R: Read> TextReader<R> {
-    /// Of all that `inner` has.
+    /// Creates a reader that converts everything in `inner`.
     pub fn new(inner: R) -> Self {
         Self {
             inner,
@@ -86,9 +86,9 @@ impl<R: Read> TextReader<R> {
                 read => read? == 0,
             };
             if self.encoding.is_none() {
-                let Some((encoding, mark)) = detect_encoding(&self.rest, self.is_at_end) else { continue };
+                let Some((encoding, bom_len)) = detect_encoding(&self.rest, self.is_at_end) else { continue };
                 self.encoding = Some(encoding);
-                self.rest.drain(..mark);
+                self.rest.drain(..bom_len);
             }
             let taken = match self.encoding {
                 Some(TextEncoding::Utf16Little) => {
@@ -117,24 +117,24 @@ impl<R: Read> Read for TextReader<R> {
     }
 }
 
-/// The encoding of a text that begins so, and the length of its mark; `None` if more of it must be known.
+/// Detects the encoding from the start of a text, and the length of its byte-order mark. `None` if more is needed.
 fn detect_encoding(start: &[u8], is_all: bool) -> Option<(TextEncoding, usize)> {
     Some(match start {
         [0xef, 0xbb, 0xbf, ..] => (TextEncoding::Bytes, 3),
         [0xff, 0xfe, ..] => (TextEncoding::Utf16Little, 2),
         [0xfe, 0xff, ..] => (TextEncoding::Utf16Big, 2),
-        // Without a mark: each text that is read here begins with letters of ASCII, and none has a NUL.
+        // No byte-order mark: every text that is read here begins with ASCII characters, and none has a NUL.
         [1..=255, 0, 1..=255, 0, ..] => (TextEncoding::Utf16Little, 0),
         [0, 1..=255, 0, 1..=255, ..] => (TextEncoding::Utf16Big, 0),
         [_, _, _, _, ..] => (TextEncoding::Bytes, 0),
         _ if is_all => (TextEncoding::Bytes, 0),
-        // A short line, behind which nothing may come.
+        // A short line, which may be all the input.
         [.., b'\n'] if !start.contains(&0) => (TextEncoding::Bytes, 0),
         _ => return None,
     })
 }
 
-/// Copies `from` with `\n` for each `\r\n`, and says how much of it was taken.
+/// Copies `from`, replacing each `\r\n` by `\n`. Returns the number of bytes consumed.
 fn copy(from: &[u8], is_end: bool, into: &mut Vec<u8>) -> usize {
     let taken = match from {
         [before @ .., b'\r'] if !is_end => before.len(),
@@ -147,7 +147,7 @@ fn copy(from: &[u8], is_end: bool, into: &mut Vec<u8>) -> usize {
     taken
 }
 
-/// The same from UTF-16. Units that are no letter become U+FFFD.
+/// Converts UTF-16 to UTF-8, and `\r\n` to `\n`. Invalid units become U+FFFD. Returns the number of bytes consumed.
 fn convert_utf16(from: &[u8], unit: fn([u8; 2]) -> u16, is_end: bool, into: &mut Vec<u8>) -> usize {
     let units: Zeroizing<Vec<u16>> =
         Zeroizing::new(from.as_chunks::<2>().0.iter().map(|pair| unit(*pair)).collect());
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn every_encoding_gives_the_same_text() {
-        // Longer than a piece that is converted at once, with letters of each length across the borders.
+        // Longer than one chunk, with characters of each length across the chunk boundaries.
         let text = "a\r\nbü€𝄞\n\r\r\n".repeat(CHUNK_BYTES / 7) + "end\r";
         let clean = text.replace("\r\n", "\n");
         let marked = format!("\u{feff}{text}");

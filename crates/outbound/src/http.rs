@@ -31,14 +31,14 @@ pub struct HttpClient {
     policy: DestinationPolicy,
 }
 
-/// The services that a client calls.
+/// Which services a client may call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DestinationPolicy {
-    /// Those that the operator names, by HTTP/1.1.
+    /// Services that the operator names, over HTTP/1.1.
     Named,
-    /// The same by HTTP/2.
+    /// Services that the operator names, over HTTP/2.
     NamedHttp2,
-    /// Those that a user names. They must have TLS and a public address.
+    /// Services that a user names. They must have TLS and a public address.
     Public,
 }
 
@@ -56,7 +56,8 @@ impl tower_service::Service<Name> for DestinationPolicy {
         let policy = *self;
         Box::pin(async move {
             let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
-            let allowed: Vec<_> = found.filter(|it| policy != Self::Public || is_public(it.ip())).collect();
+            let allowed: Vec<_> =
+                found.filter(|address| policy != Self::Public || is_public(address.ip())).collect();
             if allowed.is_empty() { Err(io::Error::other(NOT_PUBLIC)) } else { Ok(allowed.into_iter()) }
         })
     }
@@ -64,7 +65,7 @@ impl tower_service::Service<Name> for DestinationPolicy {
 
 const NOT_PUBLIC: &str = "the URL must have https and a public address";
 
-/// A request got no whole answer. The service may have carried it out.
+/// A request got no complete response. The service may still have executed it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HttpCallError {
     /// The connection could not be made, or broke.
@@ -73,7 +74,7 @@ pub enum HttpCallError {
     /// The time ran out.
     #[error("no answer within {0:?}")]
     TimedOut(Duration),
-    /// The answer's body is above the limit, in bytes.
+    /// The response body exceeds the limit, in bytes.
     #[error("the answer has more than {0} bytes")]
     TooLarge(usize),
 }
@@ -82,20 +83,20 @@ impl HttpClient {
     /// A client for `http` and `https`, with the trust of [`tls_client`].
     ///
     /// # Errors
-    /// Those of [`tls_client`].
-    pub fn new(authority: Option<&Path>) -> Result<Self, String> {
-        Self::with_policy(DestinationPolicy::Named, authority)
+    /// [`tls_client`] failed.
+    pub fn new(ca_file: Option<&Path>) -> Result<Self, String> {
+        Self::with_policy(DestinationPolicy::Named, ca_file)
     }
 
-    /// The same for these services.
+    /// Creates a client for the services that `policy` allows, with the trust of [`tls_client`].
     ///
     /// # Errors
-    /// The same.
-    pub fn with_policy(policy: DestinationPolicy, authority: Option<&Path>) -> Result<Self, String> {
+    /// [`tls_client`] failed.
+    pub fn with_policy(policy: DestinationPolicy, ca_file: Option<&Path>) -> Result<Self, String> {
         let mut tcp = HttpConnector::new_with_resolver(policy);
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
-        let tls = HttpsConnectorBuilder::new().with_tls_config(tls_client(authority)?).https_or_http();
+        let tls = HttpsConnectorBuilder::new().with_tls_config(tls_client(ca_file)?).https_or_http();
         let connector = match policy {
             DestinationPolicy::NamedHttp2 => tls.enable_http2().wrap_connector(tcp),
             DestinationPolicy::Named | DestinationPolicy::Public => tls.enable_http1().wrap_connector(tcp),
@@ -112,8 +113,8 @@ impl HttpClient {
         Ok(Self { client, policy })
     }
 
-    /// Sends a request, and reads the whole answer, whatever its status. `timeout` covers all of it. The answer is a text,
-    /// so a byte-order mark is removed.
+    /// Sends a request, and reads the whole response, whatever its status. `timeout` covers both. The body is treated
+    /// as text, so a byte-order mark is removed.
     ///
     /// # Errors
     /// See [`HttpCallError`]. No error quotes the request, which may hold a secret.
@@ -132,7 +133,7 @@ impl HttpClient {
         tokio::time::timeout(timeout, exchange).await.unwrap_or(Err(HttpCallError::TimedOut(timeout)))
     }
 
-    /// Sends a request, and waits for the head of the answer. The caller limits the time.
+    /// Sends a request, and waits for the head of the response. The caller must apply a timeout.
     ///
     /// # Errors
     /// The connection could not be made, or broke.
@@ -140,17 +141,18 @@ impl HttpClient {
         self.exchange(request.map(|body| Either::Left(Full::new(body)))).await
     }
 
-    /// The same for a body of this size that arrives in parts. If the parts end early, the connection is closed.
+    /// Sends a request with a streamed body of `bytes` bytes, and waits for the head of the response. If the body ends
+    /// early, the connection is closed.
     ///
     /// # Errors
-    /// The same.
+    /// The connection could not be made, or broke.
     pub async fn send_streaming(
         &self,
         mut request: Request<mpsc::Receiver<Bytes>>,
         bytes: u64,
     ) -> Result<Response<ResponseBody>, HttpCallError> {
         request.headers_mut().insert(CONTENT_LENGTH, bytes.into());
-        self.exchange(request.map(|streaming_body| Either::Right(StreamingBody(streaming_body)))).await
+        self.exchange(request.map(|chunks| Either::Right(StreamingBody(chunks)))).await
     }
 
     async fn exchange(
@@ -171,7 +173,7 @@ impl HttpClient {
     }
 }
 
-/// The body of an answer, as it arrives.
+/// The body of a response, read as it arrives.
 #[derive(Debug)]
 pub struct ResponseBody(Incoming);
 
@@ -186,7 +188,7 @@ impl ResponseBody {
     /// All remaining bytes.
     ///
     /// # Errors
-    /// They are too many, or the connection broke.
+    /// The body exceeds `bytes_max`, or the connection broke.
     pub async fn read_all(&mut self, bytes_max: usize) -> Result<Bytes, HttpCallError> {
         match Limited::new(&mut self.0, bytes_max).collect().await {
             Ok(body) => Ok(body.to_bytes()),
@@ -224,8 +226,8 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
-    /// Calls a server that sends `answer`, and then keeps the connection open.
-    async fn call(answer: &'static str, timeout: Duration) -> Result<(u16, Bytes), HttpCallError> {
+    /// Calls a server that sends `response`, and then keeps the connection open.
+    async fn call(response: &'static str, timeout: Duration) -> Result<(u16, Bytes), HttpCallError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let request = Request::get(format!("http://{}/", listener.local_addr().unwrap()));
         tokio::spawn(async move {
@@ -235,19 +237,19 @@ mod tests {
                 request.push(socket.read_u8().await.unwrap());
             }
             assert!(String::from_utf8(request).unwrap().contains("user-agent: Stentor/"));
-            socket.write_all(answer.as_bytes()).await.unwrap();
+            socket.write_all(response.as_bytes()).await.unwrap();
             std::future::pending::<()>().await;
         });
         let client = HttpClient::new(None).unwrap();
-        let answer = client.call(request.body(Bytes::new()).unwrap(), timeout, 4).await?;
-        Ok((answer.status().as_u16(), answer.into_body()))
+        let response = client.call(request.body(Bytes::new()).unwrap(), timeout, 4).await?;
+        Ok((response.status().as_u16(), response.into_body()))
     }
 
     #[tokio::test]
     async fn answers_are_read_within_their_limits() {
         let long = Duration::from_secs(60);
         let short = Duration::from_millis(50);
-        for (answer, timeout, expected) in [
+        for (response, timeout, expected) in [
             ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntrue", long, Ok((200, Bytes::from("true")))),
             (
                 "HTTP/1.1 302 Found\r\nLocation: /b\r\nContent-Length: 0\r\n\r\n",
@@ -258,7 +260,7 @@ mod tests {
             ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfalse", long, Err(HttpCallError::TooLarge(4))),
             ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntr", short, Err(HttpCallError::TimedOut(short))),
         ] {
-            assert_eq!(call(answer, timeout).await, expected, "{answer}");
+            assert_eq!(call(response, timeout).await, expected, "{response}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Calls to services that the operator names, such as a database, a directory, an identity provider or the receiver of a webhook.
 //!
-//! [`tls_client`] says whom such a connection trusts. [`HttpClient`] makes one request with a limit on its time and on
-//! the size of its answer, or passes on a file in parts.
+//! [`tls_client`] decides which certificates such a connection trusts. [`HttpClient`] makes one request with a timeout
+//! and a limit on the size of the response, or streams a file.
 
 mod http;
 mod limits;

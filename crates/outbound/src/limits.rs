@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// A file of authorities. A system's whole bundle has about 200 KiB.
+/// The size of a CA file. A system's whole bundle has about 200 KiB.
 pub(crate) const CA_FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// How long an unused connection stays open. Many servers close theirs after five seconds, and a request on a

@@ -1,8 +1,8 @@
-//! Tells public addresses from those of the server's own networks.
+//! Distinguishes public addresses from those of the server's own networks.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// True if a name or a URL from a stranger may lead to this address.
+/// True if a name or a URL from an untrusted source may lead to this address.
 pub fn is_public(address: IpAddr) -> bool {
     match address.to_canonical() {
         IpAddr::V4(address) => is_public_v4(address),

@@ -1,10 +1,10 @@
-//! The header `Retry-After` of answers to our own requests (RFC 9110 10.2.3).
+//! The header `Retry-After` of responses to our own requests (RFC 9110 10.2.3).
 
 use std::time::{Duration, SystemTime};
 
 use crate::{Response, header};
 
-/// The pause that an answer asks for, as seconds or as a date. A date in the past asks for none.
+/// The delay that a response requests, in seconds or as a date. A date in the past gives zero.
 pub fn retry_after<B>(response: &Response<B>, now: SystemTime) -> Option<Duration> {
     let value = response.headers().get(header::RETRY_AFTER)?.to_str().ok()?;
     let until = || Some(httpdate::parse_http_date(value).ok()?.duration_since(now).unwrap_or_default());

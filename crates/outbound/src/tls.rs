@@ -22,10 +22,10 @@ pub fn tls_client(ca_file: Option<&Path>) -> Result<ClientConfig, String> {
     config(ca_file, true)
 }
 
-/// Like [`tls_client`], but the certificate may be for any name. So the authority must sign for nobody else.
+/// Like [`tls_client`], but the certificate may be for any name. So the CA must sign for nobody else.
 ///
 /// # Errors
-/// The same.
+/// The file cannot be read or has no certificate. The text names the file.
 pub fn tls_client_for_any_name(ca_file: &Path) -> Result<ClientConfig, String> {
     config(Some(ca_file), false)
 }
@@ -43,7 +43,7 @@ fn config(ca_file: Option<&Path>, checks_name: bool) -> Result<ClientConfig, Str
     Ok(tls.with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
-/// Checks a service's certificate. rustls alone refuses one from `openssl req -x509`, which calls itself an authority.
+/// Checks a service's certificate. rustls alone refuses one from `openssl req -x509`, which is marked as a CA.
 #[derive(Debug)]
 struct ServiceCertVerifier {
     roots: RootCertStore,
@@ -67,7 +67,7 @@ impl ServiceCertVerifier {
 impl ServerCertVerifier for ServiceCertVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _: &[u8],
@@ -76,13 +76,13 @@ impl ServerCertVerifier for ServiceCertVerifier {
         use CertificateError::{
             Expired, ExpiredContext, NotValidForNameContext, NotValidYet, NotValidYetContext,
         };
-        let parsed = ParsedCertificate::try_from(own)?;
-        let is_listed = self.pinned.contains(own);
+        let parsed = ParsedCertificate::try_from(end_entity)?;
+        let is_pinned = self.pinned.contains(end_entity);
         let all = self.algorithms.all;
         match verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, all) {
-            // The dates are checked first. A listed certificate needs no signer.
+            // The dates are checked first. A pinned certificate needs no issuer.
             Err(Error::InvalidCertificate(why))
-                if is_listed
+                if is_pinned
                     && !matches!(
                         why,
                         Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. }
@@ -91,9 +91,9 @@ impl ServerCertVerifier for ServiceCertVerifier {
         }
         match verify_server_name(&parsed, name) {
             _ if !self.checks_name => {}
-            // It has its name only in its subject, which rustls does not read.
+            // The certificate has its name only in its subject, which rustls does not read.
             Err(Error::InvalidCertificate(NotValidForNameContext { presented, .. }))
-                if is_listed && presented.is_empty() => {}
+                if is_pinned && presented.is_empty() => {}
             checked => checked?,
         }
         Ok(ServerCertVerified::assertion())

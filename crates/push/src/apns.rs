@@ -72,22 +72,26 @@ impl ApnsClient {
             ("apns-priority", if is_shown && is_urgent(device, notification) { "10" } else { "5" }),
             ("apns-expiration", &expiration),
         ];
-        // A repeat replaces the first notification. Other servers' rooms may have any ids.
+        // A retry replaces the first notification. Remote rooms may use arbitrary ids.
         let id = notification.id.as_deref().filter(|id| id.bytes().all(|byte| byte.is_ascii_graphic()));
         headers.extend(id.map(|id| ("apns-collapse-id", id)));
-        let (answer, json) =
-            post(client, &url, &headers, serialize_within_limit(notification, |it| payload(device, it)))
-                .await?;
+        let (response, json) = post(
+            client,
+            &url,
+            &headers,
+            serialize_within_limit(notification, |shortened| payload(device, shortened)),
+        )
+        .await?;
         let reason = json.get("reason").and_then(Value::as_str);
-        // A device that has registered again since that time exists.
+        // A device that has registered again since that time still exists.
         let is_renewed = json.get("timestamp").and_then(Value::as_u64).is_some_and(|ended| ended < to.since);
-        let is_gone = answer.status() == 410 && matches!(reason, Some("Unregistered" | "ExpiredToken"));
-        Ok(PushCallResult::from_response(&answer, reason).gone_if(is_gone && !is_renewed))
+        let is_gone = response.status() == 410 && matches!(reason, Some("Unregistered" | "ExpiredToken"));
+        Ok(PushCallResult::from_response(&response, reason).gone_if(is_gone && !is_renewed))
     }
 }
 
-/// iOS seldom starts an app for a notification that shows nothing. So one without a text has a general one, which the app
-/// may replace.
+/// Builds the payload. iOS rarely starts an app for a notification that shows nothing, so a notification without a
+/// text gets a generic one, which the app may replace.
 fn payload(device: &PushDevice, notification: &PushNotification) -> Value {
     let aps = alert(device, notification).map_or(json!({ "content-available": 1 }), |text| {
         let is_mutable = notification.last_message_body.is_none() || is_set(device, "mutable_content");

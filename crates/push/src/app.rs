@@ -1,4 +1,4 @@
-//! An app of the settings, and one call to its service.
+//! A configured app, and one call to its push service.
 
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -29,7 +29,7 @@ pub enum PushServiceKind {
 }
 
 impl PushServiceKind {
-    /// Each with its name in the settings and in registrations.
+    /// Each kind with its name in the settings and in registrations.
     pub const NAMED: &[(&str, Self)] =
         &[("fcm", Self::Fcm), ("apns", Self::Apns), ("webpush", Self::WebPush)];
 
@@ -56,18 +56,18 @@ pub struct PushAppSettings {
     pub contact: Option<String>,
     /// For Web Push: true if a client may name any URL.
     pub private_addresses: bool,
-    /// For FCM and APNs: the beginning of the URL, in place of the usual one.
+    /// For FCM and APNs: a base URL that overrides the default.
     pub url: Option<String>,
-    /// The authorities for the service's certificate. `None`: those of the system.
+    /// The CA file for the service's certificate. `None`: the system's CAs.
     pub authority: Option<PathBuf>,
 }
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PushCallResult {
-    /// Its meaning.
+    /// The meaning of the response.
     pub verdict: PushVerdict,
-    /// The answer in words. It has no token and no URL of a device.
+    /// A description of the response. It contains no token and no URL of a device.
     pub response: String,
 }
 
@@ -80,7 +80,7 @@ impl PushCallResult {
         Self { verdict: PushVerdict::Later(0), response: response.to_string() }
     }
 
-    /// The meaning that an answer has for all services. `reason` is the service's own word for it.
+    /// Interprets a response by the rules that all services share. `reason` is the service's own error code.
     pub(crate) fn from_response(response: &Response<Bytes>, reason: Option<&str>) -> Self {
         let status = response.status();
         let verdict = match status.as_u16() {
@@ -92,8 +92,10 @@ impl PushCallResult {
             _ => PushVerdict::Misconfigured,
         };
         let reason = reason.or(status.canonical_reason()).unwrap_or_default().chars();
-        let reason: String =
-            reason.filter(|it| it.is_ascii_graphic() || *it == ' ').take(DISPLAYED_CHARS_MAX).collect();
+        let reason: String = reason
+            .filter(|character| character.is_ascii_graphic() || *character == ' ')
+            .take(DISPLAYED_CHARS_MAX)
+            .collect();
         Self { verdict, response: format!("{} {reason}", status.as_u16()) }
     }
 
@@ -166,7 +168,7 @@ impl PushApp {
 
     /// Sends one notification.
     pub async fn send(&self, to: &AppRegistration, notification: &PushNotification) -> PushCallResult {
-        let Ok(Ok(_place)) = tokio::time::timeout(CALL_TIMEOUT, self.permits.acquire()).await else {
+        let Ok(Ok(_permit)) = tokio::time::timeout(CALL_TIMEOUT, self.permits.acquire()).await else {
             return PushCallResult::retry_later(format!("{CALLS_MAX} calls are under way"));
         };
         let result = match &self.backend {
@@ -178,7 +180,7 @@ impl PushApp {
     }
 }
 
-/// Posts a body. Returns the answer, and its body as JSON. An error page is no JSON, and counts as `null`.
+/// Posts a body. Returns the response, and its body as JSON. An error page is not JSON, and gives `null`.
 pub(crate) async fn post(
     client: &HttpClient,
     url: &str,

@@ -5,7 +5,7 @@ use stentor_entities::protocol::push::{PushDevice, PushNotification};
 
 use crate::limits::{PAYLOAD_BYTES_MAX, TIME_TO_LIVE};
 
-/// Seconds after which a call is over.
+/// Seconds after which the notification of an incoming call expires.
 const CALL_TTL_SECONDS: u64 = 60;
 
 /// The keys that the app itself reads.
@@ -35,11 +35,11 @@ pub(crate) fn is_urgent(device: &PushDevice, notification: &PushNotification) ->
 
 /// Seconds for which the service keeps the notification.
 pub(crate) fn time_to_live(device: &PushDevice, notification: &PushNotification) -> u64 {
-    let wanted = device.get("time_to_live").and_then(|it| it.parse().ok()).unwrap_or(TIME_TO_LIVE);
+    let wanted = device.get("time_to_live").and_then(|seconds| seconds.parse().ok()).unwrap_or(TIME_TO_LIVE);
     wanted.min(if notification.kind == "call" { CALL_TTL_SECONDS } else { 28 * TIME_TO_LIVE })
 }
 
-/// The JSON that `write` makes, without its `null`s. The text is shortened until that fits, and then ends with dots.
+/// Serializes the JSON that `write` builds, without `null`s. Truncates the text with an ellipsis until the JSON fits.
 pub(crate) fn serialize_within_limit(
     notification: &PushNotification,
     write: impl Fn(&PushNotification) -> Value,
@@ -48,8 +48,10 @@ pub(crate) fn serialize_within_limit(
     loop {
         let json = without_nulls(write(&notification)).to_string();
         let excess = json.len().saturating_sub(PAYLOAD_BYTES_MAX);
-        let text =
-            notification.last_message_body.as_mut().filter(|text| excess > 0 && text.len() > "…".len());
+        if excess == 0 {
+            return json;
+        }
+        let text = notification.last_message_body.as_mut().filter(|text| text.len() > "…".len());
         let Some(text) = text else { return json };
         // A service may get the text twice, and JSON can write a byte as six.
         text.truncate(text.floor_char_boundary(text.len().saturating_sub(excess.div_ceil(12) + "…".len())));
@@ -59,7 +61,11 @@ pub(crate) fn serialize_within_limit(
 
 fn without_nulls(value: Value) -> Value {
     let Value::Object(fields) = value else { return value };
-    fields.into_iter().filter(|(_, it)| !it.is_null()).map(|(name, it)| (name, without_nulls(it))).collect()
+    fields
+        .into_iter()
+        .filter(|(_, field)| !field.is_null())
+        .map(|(name, field)| (name, without_nulls(field)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -77,7 +83,7 @@ mod tests {
             };
             let json = serialize_within_limit(
                 &notification,
-                |it| json!({ "data": data(it), "body": it.last_message_body, "no": null }),
+                |shortened| json!({ "data": data(shortened), "body": shortened.last_message_body, "no": null }),
             );
             let shown: Value = serde_json::from_str(&json).unwrap();
             assert_eq!(shown["body"].as_str().unwrap().ends_with('…'), is_cut, "{character} {count}");

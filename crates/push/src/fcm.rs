@@ -1,4 +1,4 @@
-//! Firebase Cloud Messaging, HTTP v1. A service account gets a bearer token for a signed one (RFC 7523).
+//! Firebase Cloud Messaging, HTTP v1. A service account exchanges a signed token for a bearer token (RFC 7523).
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -31,7 +31,7 @@ pub(crate) struct FcmClient {
     email: String,
     token_uri: String,
     key: JwtSigner,
-    /// The result of the last login, and until when it counts.
+    /// The result of the last login, and until when it is valid.
     login: Mutex<Option<(u64, Result<String, PushCallResult>)>>,
 }
 
@@ -90,23 +90,28 @@ impl FcmClient {
         notification: &PushNotification,
     ) -> Result<PushCallResult, PushCallResult> {
         let headers = [("authorization", &*self.bearer(client).await?), ("content-type", "application/json")];
-        let (answer, json) =
-            post(client, &self.url, &headers, serialize_within_limit(notification, |it| message(device, it)))
-                .await?;
-        if answer.status() == 401 {
+        let (response, json) = post(
+            client,
+            &self.url,
+            &headers,
+            serialize_within_limit(notification, |shortened| message(device, shortened)),
+        )
+        .await?;
+        if response.status() == 401 {
             self.login.lock().await.take();
         }
         let details = json.pointer("/error/details").and_then(Value::as_array).into_iter().flatten();
         let code = details
-            .filter_map(|it| it.get("errorCode"))
+            .filter_map(|detail| detail.get("errorCode"))
             .chain(json.pointer("/error/status"))
             .find_map(Value::as_str);
-        Ok(PushCallResult::from_response(&answer, code)
-            .gone_if(answer.status() == 404 && code == Some("UNREGISTERED")))
+        Ok(PushCallResult::from_response(&response, code)
+            .gone_if(response.status() == 404 && code == Some("UNREGISTERED")))
     }
 }
 
-/// Android shows a `notification` by itself, and then does not start the app. So only one with content has it.
+/// Builds the message. Android shows a `notification` by itself, and then does not start the app. So that field is set
+/// only if there is content to show.
 fn message(device: &PushDevice, notification: &PushNotification) -> Value {
     let as_text = |value: Value| if value.is_string() { value } else { value.to_string().into() };
     let data: Map<_, _> =
@@ -120,6 +125,6 @@ fn message(device: &PushDevice, notification: &PushNotification) -> Value {
     let priority = if is_urgent(device, notification) { "high" } else { "normal" };
     let android = json!({ "priority": priority, "ttl": format!("{}s", time_to_live(device, notification)), "notification": shown });
     let token = device.get("device_id");
-    let fid = device.get("fid").filter(|_| device.get("device_id").is_none());
+    let fid = if token.is_none() { device.get("fid") } else { None };
     json!({ "message": { "token": token, "fid": fid, "data": data, "android": android } })
 }

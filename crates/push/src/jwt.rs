@@ -15,7 +15,7 @@ pub(crate) enum JwtSigner {
 }
 
 impl JwtSigner {
-    /// Reads a P-256 key. The error is the rest of a sentence about its file.
+    /// Reads a P-256 key. The error is phrased to follow the file's name.
     pub(crate) fn es256(pem: &[u8]) -> Result<Self, String> {
         let der = stentor_files::private_key(pem).map_err(|why| format!("has no key: {why}"))?;
         let key = EcdsaKeyPair::from_pkcs8(
@@ -28,7 +28,7 @@ impl JwtSigner {
         })
     }
 
-    /// The same for an RSA key.
+    /// Reads an RSA key. The error is phrased to follow the file's name.
     pub(crate) fn rs256(pem: &[u8]) -> Result<Self, String> {
         let der = stentor_files::private_key(pem).map_err(|why| format!("has no key: {why}"))?;
         RsaKeyPair::from_pkcs8(der.secret_der())
@@ -52,7 +52,9 @@ impl JwtSigner {
         let text = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let random = SystemRandom::new();
         let signature = match self {
-            Self::Es256(key) => key.sign(&random, text.as_bytes()).map(|it| it.as_ref().to_vec()),
+            Self::Es256(key) => {
+                key.sign(&random, text.as_bytes()).map(|signature| signature.as_ref().to_vec())
+            }
             Self::Rs256(key) => {
                 let mut signature = vec![0; key.public().modulus_len()];
                 key.sign(&RSA_PKCS1_SHA256, &random, text.as_bytes(), &mut signature).map(|()| signature)

@@ -16,7 +16,7 @@ use crate::app::{now, post};
 use crate::content::{data, is_urgent, serialize_within_limit, time_to_live};
 use crate::jwt::JwtSigner;
 
-/// Seconds for which a proof counts. RFC 8292 2 allows a day.
+/// Seconds for which a VAPID token is valid. RFC 8292 2 allows a day.
 const VAPID_TTL_SECONDS: u64 = 12 * 3_600;
 /// RFC 8291 4: a message is one record.
 const RECORD_BYTES: u32 = 4_096;
@@ -46,7 +46,10 @@ impl WebPushClient {
         let proof = self
             .key
             .sign(None, &json!({ "aud": origin, "exp": now() + VAPID_TTL_SECONDS, "sub": self.contact }))?;
-        let body = encrypt(device, serialize_within_limit(notification, |it| data(it).into()).into_bytes());
+        let body = encrypt(
+            device,
+            serialize_within_limit(notification, |shortened| data(shortened).into()).into_bytes(),
+        );
         let body = body.map_err(|_| PushCallResult::misconfigured("p256dh or auth is no key"))?;
         let headers = [
             ("authorization", &*format!("vapid t={proof}, k={}", self.public_key)),
@@ -55,9 +58,9 @@ impl WebPushClient {
             ("ttl", &time_to_live(device, notification).to_string()),
             ("urgency", if is_urgent(device, notification) { "high" } else { "normal" }),
         ];
-        let (answer, _) = post(client, url, &headers, body).await?;
-        Ok(PushCallResult::from_response(&answer, None)
-            .gone_if(matches!(answer.status().as_u16(), 404 | 410)))
+        let (response, _) = post(client, url, &headers, body).await?;
+        Ok(PushCallResult::from_response(&response, None)
+            .gone_if(matches!(response.status().as_u16(), 404 | 410)))
     }
 }
 

@@ -8,11 +8,11 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::limits::{CPU_TIME_MAX, STEP_BYTES, STEPS_MAX, STEPS_PER_TIME_CHECK};
 
-/// What the running call has used.
+/// The steps and the CPU time that the running call has used.
 #[derive(Debug, Default)]
 pub(crate) struct ExecutionBudget {
     steps: Cell<u64>,
-    /// The thread's CPU time at the first look. A short call never looks.
+    /// The thread's CPU time at the first check. A short call never checks it.
     cpu_start: Cell<Option<Duration>>,
     /// Why the call has to end.
     pub exhausted: Cell<Option<&'static str>>,

@@ -1,5 +1,5 @@
-//! One interpreter for each script and thread. The top of the file runs anew with each call, so no variable outlives
-//! one, and a call has the same result on every thread and member.
+//! One interpreter for each script and thread. The file's top level runs again with each call, so no variable outlives
+//! a call, and a call has the same result on every thread and member.
 
 use parking_lot::Mutex;
 use std::cell::RefCell;
@@ -36,7 +36,7 @@ struct CompiledCode {
 struct LuauProgram {
     name: String,
     code: Arc<CompiledCode>,
-    /// When the last second of logging began, its lines, and those that were left out since the last line.
+    /// The start of the current one-second window, the lines in it, and the lines suppressed since the last logged one.
     log_throttle: Mutex<(Instant, u64, u64)>,
 }
 
@@ -59,9 +59,9 @@ impl RunningCall {
 }
 
 struct LuauInterpreter {
-    /// The top of the file.
+    /// The top level of the file.
     main_chunk: Function,
-    /// The script's own variables. The standard ones are behind it, and cannot be changed.
+    /// The script's own globals. Lookups fall back to the standard globals, which are read-only.
     globals: Table,
     stanza: AnyUserData,
     running: Rc<RunningCall>,
@@ -85,22 +85,24 @@ impl LuauInterpreter {
         let file = code.file.clone();
         lua.set_interrupt(move |lua| {
             let Err(error) = counted.budget.charge_step(0) else { return Ok(VmState::Continue) };
-            // The library gives the error of an interrupt no place.
+            // The library adds no source location to the error of an interrupt.
             Err(
-                match (counted.budget.exhausted.get(), lua.inspect_stack(0, |it| it.current_line()).flatten())
-                {
+                match (
+                    counted.budget.exhausted.get(),
+                    lua.inspect_stack(0, |frame| frame.current_line()).flatten(),
+                ) {
                     (Some(why), Some(line)) => Error::runtime(format!("{file}:{line}: {why}")),
                     _ => error,
                 },
             )
         });
-        let engine = Self { main_chunk, globals: lua.globals(), stanza, running, lua };
+        let interpreter = Self { main_chunk, globals: lua.globals(), stanza, running, lua };
         // This compiles the file's regular expressions, so that no call pays for that. The next run has the same error.
-        let _ = engine.with_main_chunk(|| Ok(()));
-        Ok(engine)
+        let _ = interpreter.with_main_chunk(|| Ok(()));
+        Ok(interpreter)
     }
 
-    /// Runs the top of the file, and then `work`.
+    /// Runs the top level of the file, and then `work`.
     fn with_main_chunk<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
         if self.lua.used_memory() > GARBAGE_BYTES_MAX {
             self.lua.gc_collect()?;
@@ -133,7 +135,7 @@ impl LuauInterpreter {
     fn declarations(&self) -> Result<ScriptManifest> {
         let script_error = |text: String| Err(Error::RuntimeError(text));
         let list = |name| self.globals.raw_get::<Option<Vec<String>>>(name).map(Option::unwrap_or_default);
-        let is_defined = |name| self.globals.raw_get::<Value>(name).is_ok_and(|it| it.is_function());
+        let is_defined = |name| self.globals.raw_get::<Value>(name).is_ok_and(|value| value.is_function());
         let hooks: Vec<_> =
             ScriptHook::NAMED.iter().filter(|(name, _)| is_defined(*name)).map(|(_, hook)| *hook).collect();
         let named = list("events")?;
@@ -145,11 +147,13 @@ impl LuauInterpreter {
             let known: Vec<_> = kinds().map(|(name, _)| *name).collect();
             return script_error(format!("events has {unknown}; allowed: {}", known.join(", ")));
         }
-        let events: Vec<_> =
-            kinds().filter(|(name, _)| named.iter().any(|it| it == name)).map(|(_, it)| *it).collect();
+        let events: Vec<_> = kinds()
+            .filter(|(name, _)| named.iter().any(|listed| listed == name))
+            .map(|(_, kind)| *kind)
+            .collect();
         let names: Vec<_> = ScriptHook::NAMED.iter().map(|(name, _)| *name).collect();
         let mut globals = self.globals.pairs::<String, Value>().flatten();
-        // Such a function is most likely a hook with a mistake in its name.
+        // Such a function is most likely a hook with a typo in its name.
         match globals.find(|(name, value)| value.is_function() && !names.contains(&name.as_str())) {
             Some((name, _)) => script_error(format!(
                 "{name} is no hook; write `local function {name}`, or one of: {}",
@@ -164,7 +168,7 @@ impl LuauInterpreter {
             None if namespaces.is_empty() == hooks.contains(&ScriptHook::Request) => {
                 script_error("the function request and the list namespaces need each other".to_owned())
             }
-            None if namespaces.iter().any(|it| is_internal(it)) => {
+            None if namespaces.iter().any(|namespace| is_internal(namespace)) => {
                 script_error("namespaces has one of the server's own".to_owned())
             }
             None => Ok(ScriptManifest { hooks, events, namespaces }),
@@ -226,18 +230,18 @@ pub(crate) fn compile(
 
 impl CompiledScript for LuauProgram {
     fn run(&self, call: HookCall) -> (HookCall, std::result::Result<Json, String>) {
-        let (call, value) = INTERPRETERS.with_borrow_mut(|engines| {
+        let (call, value) = INTERPRETERS.with_borrow_mut(|interpreters| {
             if let Some((_, interpreter)) =
-                engines.iter().find(|(code, _)| code.as_ptr() == Arc::as_ptr(&self.code))
+                interpreters.iter().find(|(code, _)| code.as_ptr() == Arc::as_ptr(&self.code))
             {
                 return interpreter.run(call);
             }
             // A reload has replaced the scripts.
-            engines.retain(|(code, _)| code.strong_count() > 0);
+            interpreters.retain(|(code, _)| code.strong_count() > 0);
             match LuauInterpreter::new(&self.code) {
                 Ok(interpreter) => {
                     let result = interpreter.run(call);
-                    engines.push((Arc::downgrade(&self.code), interpreter));
+                    interpreters.push((Arc::downgrade(&self.code), interpreter));
                     result
                 }
                 Err(error) => (call, Err(error)),
@@ -254,7 +258,8 @@ impl CompiledScript for LuauProgram {
         }
         *lines += 1;
         if *lines > LINES_PER_SECOND_MAX {
-            return *suppressed += 1;
+            *suppressed += 1;
+            return;
         }
         let script = &self.name;
         let suppressed = std::mem::take(suppressed);

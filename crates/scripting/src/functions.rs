@@ -97,15 +97,17 @@ fn address(text: &str) -> Result<Jid> {
 }
 
 pub(crate) fn install(lua: &Lua, running: &Rc<RunningCall>) -> Result<()> {
-    REMOVED_GLOBALS.into_iter().try_for_each(|name| lua.globals().set(name, Value::Nil))?;
+    for name in REMOVED_GLOBALS {
+        lua.globals().set(name, Value::Nil)?;
+    }
     lua.load(PRELUDE).set_name("=prelude").exec()?;
     let global = FunctionRegistrar(lua, running, lua.globals());
     install_call_functions(&global)?;
     install_pure_functions(&global)?;
     let json = FunctionRegistrar(lua, running, lua.create_table()?);
-    json.register("encode", |_, it, value: Value| Ok(it.json(&value)?.to_string()))?;
-    json.register("decode", |lua, it, text: BorrowedStr| {
-        it.budget.charge_step(text.len())?;
+    json.register("encode", |_, running, value: Value| Ok(running.json(&value)?.to_string()))?;
+    json.register("decode", |lua, running, text: BorrowedStr| {
+        running.budget.charge_step(text.len())?;
         to_luau(
             lua,
             &serde_json::from_str(&text).map_err(|why| Error::runtime(format!("this is no JSON: {why}")))?,
@@ -116,41 +118,42 @@ pub(crate) fn install(lua: &Lua, running: &Rc<RunningCall>) -> Result<()> {
 }
 
 fn install_call_functions(global: &FunctionRegistrar<'_>) -> Result<()> {
-    global.register("now", |_, it, ()| it.with(|call| Ok(call.now as f64 / 1_000.0)))?;
-    global.register("get", |lua, it, name: BorrowedStr| {
-        it.with(|call| Ok(to_luau(lua, call.get(&name), false)))?
+    global.register("now", |_, running, ()| running.with(|call| Ok(call.now as f64 / 1_000.0)))?;
+    global.register("get", |lua, running, name: BorrowedStr| {
+        running.with(|call| Ok(to_luau(lua, call.get(&name), false)))?
     })?;
-    global.register("set", |_, it, (name, value, seconds): (BorrowedStr, Value, Option<f64>)| {
-        let value = it.json(&value)?;
-        it.with(|call| call.set(&name, value, seconds))
+    global.register("set", |_, running, (name, value, seconds): (BorrowedStr, Value, Option<f64>)| {
+        let value = running.json(&value)?;
+        running.with(|call| call.set(&name, value, seconds))
     })?;
-    global.register("count", |_, it, (name, seconds): (BorrowedStr, Option<f64>)| {
-        it.with(|call| call.increment(&name, seconds))
+    global.register("count", |_, running, (name, seconds): (BorrowedStr, Option<f64>)| {
+        running.with(|call| call.increment(&name, seconds))
     })?;
-    global.register("timer", |_, it, (name, seconds, data): (BorrowedStr, Option<f64>, Value)| {
-        let data = it.json(&data)?;
-        it.with(|call| call.set_timer(&name, seconds, data))
+    global.register("timer", |_, running, (name, seconds, data): (BorrowedStr, Option<f64>, Value)| {
+        let data = running.json(&data)?;
+        running.with(|call| call.set_timer(&name, seconds, data))
     })?;
-    global.register("send", |_, it, (to, text): (String, Value)| match it.json(&text)? {
+    global.register("send", |_, running, (to, text): (String, Value)| match running.json(&text)? {
         Json::String(text) if !text.is_empty() => {
-            it.with(|call| call.add_action(ScriptAction::Send { to, text }))
+            running.with(|call| call.add_action(ScriptAction::Send { to, text }))
         }
         _ => Err(Error::runtime("send needs an address and a text")),
     })?;
-    global.register("call", |_, it, (operation, input): (String, Value)| {
-        let input = if input.is_nil() { json!({}) } else { it.json(&input)? };
-        it.with(|call| call.add_action(ScriptAction::HookCall { operation, input }))
+    global.register("call", |_, running, (operation, input): (String, Value)| {
+        let input = if input.is_nil() { json!({}) } else { running.json(&input)? };
+        running.with(|call| call.add_action(ScriptAction::HookCall { operation, input }))
     })?;
-    global.register("ask", |lua, it, (service, body): (String, Value)| {
-        let body = it.json(&body)?;
-        to_luau(lua, &it.with(|call| call.call_service(WebRequest { service, body }))?, false)
+    global.register("ask", |lua, running, (service, body): (String, Value)| {
+        let body = running.json(&body)?;
+        to_luau(lua, &running.with(|call| call.call_service(WebRequest { service, body }))?, false)
     })?;
-    global.register("log", |_, it, parts: Variadic<Value>| {
+    global.register("log", |_, running, parts: Variadic<Value>| {
         let parts: Vec<_> =
-            parts.iter().take(16).map(|it| it.to_string().map(truncate_text)).collect::<Result<_>>()?;
-        it.with(|call| call.log(truncate_text(parts.join(" "))))
+            parts.iter().take(16).map(|part| part.to_string().map(truncate_text)).collect::<Result<_>>()?;
+        running.with(|call| call.log(truncate_text(parts.join(" "))))
     })?;
-    global.register("tally", |_, it, name: BorrowedStr| it.with(|call| call.increment_metric(&name)))
+    global
+        .register("tally", |_, running, name: BorrowedStr| running.with(|call| call.increment_metric(&name)))
 }
 
 fn install_pure_functions(global: &FunctionRegistrar<'_>) -> Result<()> {
@@ -166,30 +169,32 @@ fn install_pure_functions(global: &FunctionRegistrar<'_>) -> Result<()> {
             .map_err(|_| Error::runtime(format!("{} is no network, such as 10.0.0.0/8", &*network)))?;
         Ok(address.parse::<IpAddr>().is_ok_and(|address| network.contains(&address.to_canonical())))
     })?;
-    global.register("sha256", |_, it, text: BorrowedBytes| {
-        it.budget.charge_step(text.len()).map(|()| HEXLOWER.encode(&Sha256::digest(&*text)))
+    global.register("sha256", |_, running, text: BorrowedBytes| {
+        running.budget.charge_step(text.len()).map(|()| HEXLOWER.encode(&Sha256::digest(&*text)))
     })?;
-    global.register("hmac_sha256", |_, it, (key, text): (BorrowedBytes, BorrowedBytes)| {
-        it.budget.charge_step(key.len() + text.len())?;
+    global.register("hmac_sha256", |_, running, (key, text): (BorrowedBytes, BorrowedBytes)| {
+        running.budget.charge_step(key.len() + text.len())?;
         let mac = Hmac::<Sha256>::new_from_slice(&key).map_err(Error::runtime)?;
         Ok(HEXLOWER.encode(&mac.chain_update(&*text).finalize().into_bytes()))
     })?;
-    // The top of a file runs with each call, so an expression is compiled only the first time.
+    // The file's top level runs with each call, so an expression is compiled only the first time.
     let known = RefCell::new(HashMap::<String, AnyUserData>::new());
-    global.register("regex", move |lua, it, script_regex: BorrowedStr| {
+    global.register("regex", move |lua, running, pattern: BorrowedStr| {
         let mut known = known.borrow_mut();
-        if let Some(compiled) = known.get(&*script_regex) {
+        if let Some(compiled) = known.get(&*pattern) {
             return Ok(compiled.clone());
         }
         let regex =
-            RegexBuilder::new(&script_regex).size_limit(REGEX_BYTES_MAX).build().map_err(Error::runtime)?;
-        it.budget.check_cpu_time()?;
+            RegexBuilder::new(&pattern).size_limit(REGEX_BYTES_MAX).build().map_err(Error::runtime)?;
+        running.budget.check_cpu_time()?;
         if known.len() >= REGEXES_MAX {
             // Luau does not know their size, and would keep them for long.
-            known.drain().try_for_each(|(_, compiled)| compiled.destroy())?;
+            for (_, compiled) in known.drain() {
+                compiled.destroy()?;
+            }
         }
-        let compiled = lua.create_userdata(ScriptRegex(regex, Rc::clone(it)))?;
-        known.insert(script_regex.to_owned(), compiled.clone());
+        let compiled = lua.create_userdata(ScriptRegex(regex, Rc::clone(running)))?;
+        known.insert(pattern.to_owned(), compiled.clone());
         Ok(compiled)
     })
 }

@@ -37,7 +37,7 @@ pub(crate) fn from_luau(value: &Value) -> Result<(Json, usize)> {
     convert_value(value, 0, &mut bytes).map(|json| (json, bytes))
 }
 
-/// The limits also end a table that has itself, or has another one many times.
+/// Converts one value. The limits also stop at a table that contains itself, or contains another one many times.
 fn convert_value(value: &Value, depth: usize, bytes: &mut usize) -> Result<Json> {
     *bytes += 8 + value.as_string().map_or(0, |text| text.as_bytes().len());
     if depth > VALUE_DEPTH_MAX || *bytes > VALUE_BYTES_MAX {
@@ -61,7 +61,7 @@ fn convert_value(value: &Value, depth: usize, bytes: &mut usize) -> Result<Json>
                 match (convert_value(&key, depth, bytes)?, convert_value(&item, depth + 1, bytes)?) {
                     (Json::String(name), field) if length == 0 => drop(fields.insert(name, field)),
                     (Json::Number(index), item)
-                        if index.as_u64().is_some_and(|it| (1..=length as u64).contains(&it)) =>
+                        if index.as_u64().is_some_and(|position| (1..=length as u64).contains(&position)) =>
                     {
                         items.push((index.as_u64(), item));
                     }

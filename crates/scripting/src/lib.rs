@@ -42,10 +42,10 @@ pub struct ScriptSource<'a> {
     pub options: &'a Value,
 }
 
-/// Compiles a script, and runs the top of its file.
+/// Compiles a script, and runs the top level of its file.
 ///
 /// # Errors
-/// A sentence, which begins with the file and the line if the mistake has one.
+/// A sentence, which begins with the file and, if the error has one, the line.
 pub fn compile(source: ScriptSource<'_>) -> Result<(Arc<dyn CompiledScript>, ScriptManifest), String> {
     #[cfg(feature = "luau")]
     return engine::compile(source);

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-/// Steps of one call: turns of loops, calls of functions, and tries of a pattern. They take some milliseconds.
+/// Steps of one call: loop iterations, function calls, and pattern match attempts. They take some milliseconds.
 pub(crate) const STEPS_MAX: u64 = 200_000;
 /// Bytes of a text that count as one step when a function reads or makes it.
 pub(crate) const STEP_BYTES: usize = 32;
 /// The CPU time of one call. It only ends calls whose single steps are slow, such as those that copy megabytes.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(250);
-/// Steps between two looks at the CPU time.
+/// Steps between two checks of the CPU time.
 pub(crate) const STEPS_PER_TIME_CHECK: u64 = 64;
 /// The memory of one interpreter.
 pub(crate) const MEMORY_BYTES_MAX: usize = 16 << 20;

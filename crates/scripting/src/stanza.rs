@@ -19,12 +19,13 @@ impl StanzaHandle {
         self.0.with(|call| call.stanza.as_ref().map(read).ok_or_else(|| "this hook has no stanza".to_owned()))
     }
 
-    /// The first child that fits, as a table.
+    /// The first matching child, as a table.
     fn child(&self, lua: &Lua, name: Option<&str>, namespace: Option<&str>) -> Result<Value> {
         let fits = |wanted: Option<&str>, given: &str| wanted.is_none_or(|wanted| wanted == given);
         let (size, child) = self.read(|stanza| {
-            let child = stanza.children().find(|it| fits(name, it.name) && fits(namespace, it.namespace));
-            (child.map_or(0, |it| it.bytes.len()), child.map(|child| stanza.element(child)))
+            let child =
+                stanza.children().find(|child| fits(name, child.name) && fits(namespace, child.namespace));
+            (child.map_or(0, |child| child.bytes.len()), child.map(|child| stanza.element(child)))
         })?;
         self.0.budget.charge_step(size)?;
         to_luau(lua, &child.map(|child| tree(child.root(), 0)).transpose()?.unwrap_or_default(), true)
@@ -36,7 +37,7 @@ fn tree(element: ElementRef<'_>, depth: usize) -> Result<Json> {
         return Err(Error::runtime(format!("the element has more than {VALUE_DEPTH_MAX} levels")));
     }
     let attributes: Map<_, _> =
-        element.attributes().map(|it| (it.name.to_owned(), it.value.into())).collect();
+        element.attributes().map(|attribute| (attribute.name.to_owned(), attribute.value.into())).collect();
     let children: Vec<_> = element.children().map(|child| tree(child, depth + 1)).collect::<Result<_>>()?;
     let mut tree =
         json!({ "name": element.name(), "namespace": element.namespace(), "text": element.text() });
@@ -62,35 +63,35 @@ fn body_text(stanza: &Stanza) -> Option<String> {
 
 impl UserData for StanzaHandle {
     fn add_fields<F: UserDataFields<Self>>(fields: &mut F) {
-        fields.add_field_method_get("from", |_, it| it.read(|stanza| stanza.from().map(Jid::to_string)));
-        fields.add_field_method_get("to", |_, it| it.read(|stanza| stanza.to().map(Jid::to_string)));
-        fields.add_field_method_get("id", |_, it| it.read(|stanza| stanza.id().map(str::to_owned)));
-        fields.add_field_method_get("type", |_, it| it.read(stanza_type));
-        fields.add_field_method_get("payload", |lua, it| it.child(lua, None, None));
-        fields.add_field_method_get("body", |_, it| {
-            let body = it.read(body_text)?;
-            it.0.budget.charge_step(body.as_ref().map_or(0, String::len)).map(|()| body)
+        fields.add_field_method_get("from", |_, this| this.read(|stanza| stanza.from().map(Jid::to_string)));
+        fields.add_field_method_get("to", |_, this| this.read(|stanza| stanza.to().map(Jid::to_string)));
+        fields.add_field_method_get("id", |_, this| this.read(|stanza| stanza.id().map(str::to_owned)));
+        fields.add_field_method_get("type", |_, this| this.read(stanza_type));
+        fields.add_field_method_get("payload", |lua, this| this.child(lua, None, None));
+        fields.add_field_method_get("body", |_, this| {
+            let body = this.read(body_text)?;
+            this.0.budget.charge_step(body.as_ref().map_or(0, String::len)).map(|()| body)
         });
-        fields.add_field_method_set("body", |_, it, text: Option<String>| {
-            it.0.budget.charge_step(it.read(Stanza::size)?)?;
-            if it.read(body_text)? == text {
+        fields.add_field_method_set("body", |_, this, text: Option<String>| {
+            this.0.budget.charge_step(this.read(Stanza::size)?)?;
+            if this.read(body_text)? == text {
                 Ok(())
             } else {
-                it.0.with(|call| call.set_body(text.as_deref()))
+                this.0.with(|call| call.set_body(text.as_deref()))
             }
         });
     }
 
     fn add_methods<M: UserDataMethods<Self>>(methods: &mut M) {
-        methods.add_method("child", |lua, it, (name, namespace): (String, Option<String>)| {
-            it.child(lua, Some(&name), namespace.as_deref())
+        methods.add_method("child", |lua, this, (name, namespace): (String, Option<String>)| {
+            this.child(lua, Some(&name), namespace.as_deref())
         });
-        methods.add_method("add", |_, it, xml: String| {
-            it.0.budget.charge_step(it.read(Stanza::size)? + xml.len())?;
-            it.0.with(|call| call.add_child(&xml))
+        methods.add_method("add", |_, this, xml: String| {
+            this.0.budget.charge_step(this.read(Stanza::size)? + xml.len())?;
+            this.0.with(|call| call.add_child(&xml))
         });
-        methods.add_method("remove", |_, it, (name, namespace): (String, String)| {
-            it.0.with(|call| call.remove_children(&name, &namespace))
+        methods.add_method("remove", |_, this, (name, namespace): (String, String)| {
+            this.0.with(|call| call.remove_children(&name, &namespace))
         });
     }
 }

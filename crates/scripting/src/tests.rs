@@ -37,7 +37,8 @@ fn call(script: &Arc<Script>) -> HookCall {
 /// The text of the refusal with which these statements end, or the reason of their failure.
 fn outcome(statements: &str) -> String {
     let script = script(&format!("function sent(message, it)\n{statements}\nend")).unwrap();
-    let outcome = || call(&script).run().1.map_or_else(|why| why, |it| it.refuse.unwrap_or_default());
+    let outcome =
+        || call(&script).run().1.map_or_else(|why| why, |verdict| verdict.refuse.unwrap_or_default());
     let first = outcome();
     // A failure leaves the interpreter as good as new.
     assert_eq!(outcome(), first);

@@ -1,11 +1,11 @@
-//! How pieces travel: to an entity in portions, and from the store in pages.
+//! The transport of transfer records: to an entity in batches, and from the store in pages.
 
 use crate::{ImportManifest, ReimportDelta, TransferRecord};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The entity to which pieces belong. Owners are imported in the order of these variants, so that an account exists when
-/// a room tells it of its membership.
+/// The entity to which records belong. Owners are imported in the order of these variants, so that an account exists
+/// when a room notifies it of its membership.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferOwner {
@@ -47,43 +47,43 @@ impl fmt::Display for TransferOwner {
     }
 }
 
-/// Pieces of one owner that follow each other. They are stored together or not at all.
+/// Consecutive records of one owner. They are stored together or not at all.
 ///
-/// Settings come before the other pieces of a room or a node, and all pieces of a node follow each other. Messages come
-/// oldest first, and before a room's affiliations. Credentials and the key of occupant ids come last.
+/// Settings come before the other records of a room or a node, and all records of a node are consecutive. Messages
+/// come oldest first, and before a room's affiliations. Credentials and the key of occupant ids come last.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ImportBatch {
-    /// A hash of all pieces of the owner. An unfinished import with another hash starts again.
+    /// A hash of all records of the owner. An unfinished import with another hash starts again.
     pub source: String,
-    /// The number of the owner's pieces before these.
+    /// The number of the owner's records before this batch.
     pub from: u64,
-    /// The pieces.
+    /// The records of this batch.
     pub pieces: Vec<TransferRecord>,
-    /// True if no portion follows. The account, room or node begins to exist with this one.
+    /// True if no batch follows. The account, room or node begins to exist with this one.
     pub is_last: bool,
-    /// In the last portion, from format level 3 on: what the owner keeps for a second run.
+    /// In the last batch, from format level 3 on: the manifest that the owner keeps for a reimport.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contents: Option<ImportManifest>,
-    /// Set in each portion of a second run.
+    /// Set in each batch of a reimport.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewal: Option<ReimportDelta>,
 }
 
-/// An entity's answer to a portion.
+/// An entity's response to an import batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ImportProgress {
-    /// So many pieces are stored, and the next portion has to begin there.
+    /// This many records are stored, and the next batch has to begin there.
     Stored(u64),
-    /// The last portion is stored now.
+    /// The last batch is stored now.
     Finished,
-    /// It was stored before.
+    /// The last batch was already stored before.
     FinishedBefore,
-    /// The owner exists, and was not made from these pieces, or cannot be renewed. Nothing was changed.
+    /// The owner exists, and was not created from these records, or cannot be reimported. Nothing was changed.
     Exists,
 }
 
-/// The place at which an export of an owner continues. The default is its beginning.
+/// The position at which an export of an owner continues. The default is its beginning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportCursor {
     /// The number of the kind of data.
@@ -95,7 +95,7 @@ pub struct ExportCursor {
 /// A part of an owner's export.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ExportPage {
-    /// Pieces, each with a number that orders it among those of its kind.
+    /// Records, each with a number that orders it among those of its kind.
     pub pieces: Vec<(u64, TransferRecord)>,
     /// The names of stored values that cannot be read.
     pub unreadable: Vec<String>,

@@ -1,11 +1,11 @@
-//! How the content of uploaded files travels: in parts, which are in base64.
+//! The transport of the content of uploaded files, in base64 chunks.
 
 use serde::{Deserialize, Serialize};
 
 /// Bytes of a part before it is encoded.
 pub const CHUNK_BYTES: usize = 512 << 10;
 
-/// A request to the place of uploaded files.
+/// A request to the storage of uploaded files.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileRequest {
@@ -33,7 +33,7 @@ pub enum FileRequest {
     },
 }
 
-/// The answer to a [`FileRequest`].
+/// The response to a [`FileRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileResponse {

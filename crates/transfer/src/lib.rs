@@ -1,7 +1,7 @@
 //! The data of accounts, rooms and nodes as it moves into or out of a server.
 //!
-//! The readers of other servers' formats produce [`TransferRecord`]s. The entities turn them into their records, and their
-//! records into pieces again. So neither side knows the formats of the other.
+//! The readers of other servers' formats produce [`TransferRecord`]s. The entities convert them to their stored
+//! records, and back for an export. So neither side knows the formats of the other.
 
 mod batch;
 mod files;

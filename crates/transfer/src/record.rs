@@ -1,8 +1,8 @@
-//! The pieces of data that move. Addresses and XML are text, which the receiving entity checks. All times are
+//! The records of imports and exports. Addresses and XML are text, which the receiving entity checks. All times are
 //! milliseconds since 1970 UTC.
 //!
-//! Exports contain the JSON of some pieces, and members pass pieces to each other. So a name never changes, and a new
-//! field needs a default.
+//! Exports contain the JSON of some records, and members pass records to each other. So a name never changes, and a
+//! new field needs a default.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,8 +11,8 @@ use std::fmt;
 /// The fields of a form (XEP-0004), each with its values.
 pub type TransferFormFields = BTreeMap<String, Vec<String>>;
 
-/// A piece of an account, a room, a node or a host. Where a piece names a `node`, that is one of an account's own
-/// nodes (PEP). The name is empty if the piece is about its owner, a room or the node of a service.
+/// A record of an account, a room, a node or a host. Where a record names a `node`, that is one of an account's own
+/// nodes (PEP). The name is empty if the record is about its owner, a room or the node of a service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferRecord {
@@ -23,7 +23,7 @@ pub enum TransferRecord {
         /// The reason, which its user sees.
         reason: Option<String>,
     },
-    /// The end of the account's last session (XEP-0012). Members below format level 3 do not know this piece.
+    /// The end of the account's last session (XEP-0012). Members below format level 3 do not know this record.
     LastLogout {
         /// Its time.
         at: u64,
@@ -69,14 +69,14 @@ pub enum TransferRecord {
     },
     /// The configuration of a node or a room.
     Settings {
-        /// See [`TransferRecord`].
+        /// The name of a PEP node. Empty if the record is about its owner.
         node: String,
         /// The fields, by their names in XEP-0060 or XEP-0045.
         fields: TransferFormFields,
     },
     /// A person's affiliation with a node or a room.
     Affiliation {
-        /// See [`TransferRecord`].
+        /// The name of a PEP node. Empty if the record is about its owner.
         node: String,
         /// The person, or a domain.
         jid: String,
@@ -89,7 +89,7 @@ pub enum TransferRecord {
     },
     /// A subscription to a node.
     Subscription {
-        /// See [`TransferRecord`].
+        /// The name of a PEP node. Empty if the record is about its owner.
         node: String,
         /// The subscribed address.
         jid: String,
@@ -100,7 +100,7 @@ pub enum TransferRecord {
     },
     /// An item of a node.
     Item(TransferNodeItem),
-    /// A message that is archived, or waits for its recipient, or both.
+    /// An archived message, an offline message, or both.
     Message(TransferMessage),
     /// The subject of a room.
     Subject {
@@ -209,7 +209,7 @@ pub struct TransferGroup {
     pub name: String,
     /// True if the room with the group's id is its room.
     pub has_room: bool,
-    /// True if a directory keeps it.
+    /// True if a directory manages the group.
     pub is_directory: bool,
     /// The addresses of its members, each with the name under which the others see it.
     pub members: BTreeMap<String, Option<String>>,
@@ -218,7 +218,8 @@ pub struct TransferGroup {
 impl TransferGroup {
     /// Makes an id from a name: `Sales & Support` becomes `sales-support`. It may be empty.
     pub fn id_from_name(name: &str) -> String {
-        let words = name.split(|it: char| !it.is_alphanumeric() && !matches!(it, '_' | '.'));
+        let words =
+            name.split(|character: char| !character.is_alphanumeric() && !matches!(character, '_' | '.'));
         words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-").to_lowercase()
     }
 }
@@ -226,7 +227,7 @@ impl TransferGroup {
 /// An item of a node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TransferNodeItem {
-    /// See [`TransferRecord`].
+    /// The name of a PEP node. Empty if the item belongs to the node of a service.
     pub node: String,
     /// Its id.
     pub id: String,

@@ -1,10 +1,10 @@
-//! A second run of an import. It compares the source with what the server knows, and brings the difference.
+//! A reimport: a second run of an import. It compares the source with the server's state, and imports the difference.
 
 use crate::{ExportCursor, TransferOwner};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A kind of pieces. A second run replaces a kind as a whole, except for messages.
+/// A kind of records. A second run replaces a kind as a whole, except for messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferRecordKind {
@@ -20,7 +20,7 @@ pub enum TransferRecordKind {
     Push,
     /// An account's nodes, private storage and vCard. A room's settings and picture. Everything of a node.
     Nodes,
-    /// The waiting messages, and the archived ones from [`ImportManifest::since`] on.
+    /// The offline messages, and the archived ones from [`ImportManifest::since`] on.
     Messages,
     /// The subject of a room.
     Subject,
@@ -28,22 +28,23 @@ pub enum TransferRecordKind {
     Affiliations,
     /// The ban of an account.
     Disabled,
-    /// The last piece: a password, the key of occupant ids, or a group.
+    /// The last record: a password, the key of occupant ids, or a group.
     Last,
 }
 
-/// What an import has read of an owner. The server stores it from format level 3 on.
+/// A summary of the data that an import has read for an owner. The server stores it from format level 3 on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportManifest {
     /// The owner, as the source spells it.
     pub owner: TransferOwner,
-    /// A hash that names the sources. Only a run with the same sources may renew the owner.
+    /// A hash that identifies the sources. Only a run with the same sources may reimport the owner.
     pub origin: u64,
-    /// All archived messages before this time have come, in milliseconds since 1970 UTC.
+    /// All archived messages before this time are imported, in milliseconds since 1970 UTC.
     pub since: u64,
     /// A hash of each kind that the owner has.
     pub digests: BTreeMap<TransferRecordKind, u64>,
-    /// A hash of the names, sizes and times of an account's files in the source. While it stays, they are not read again.
+    /// A hash of the names, sizes and times of an account's files in the source. While it is unchanged, they are not
+    /// read again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<u64>,
 }
@@ -51,40 +52,43 @@ pub struct ImportManifest {
 /// An owner that an earlier run has imported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportedOwner {
-    /// What that run has read.
+    /// The manifest of that run.
     pub contents: ImportManifest,
-    /// Changes with each portion that the owner takes.
+    /// Changes with each batch that the owner stores.
     pub revision: String,
     /// True if somebody has used the owner here. Then no import changes it.
     pub is_used: bool,
 }
 
-/// The part of a portion that changes an existing owner. It is applied before the pieces.
+/// The part of a batch that changes an existing owner. It is applied before the records.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ReimportDelta {
     /// The [`ImportedOwner::revision`] with which the source was compared.
     pub after: String,
-    /// The kinds whose data is deleted. Their new pieces begin in this portion.
+    /// The kinds whose data is deleted. Their new records begin in this batch.
     pub replaced: Vec<TransferRecordKind>,
-    /// The collection and the name of each record of an account's [`TransferRecordKind::Nodes`]. The server fills it in.
+    /// The collection and the name of each stored record of an account's [`TransferRecordKind::Nodes`]. The server
+    /// fills it in.
     pub records: Vec<(String, String)>,
-    /// The log entries of waiting messages that the old server has delivered meanwhile.
+    /// The log entries of offline messages that the old server has delivered meanwhile.
     pub delivered: Vec<u64>,
-    /// The log entries of those messages of this portion that are archived here, and have begun to wait. By their ids.
+    /// The log entries, by message id, of this batch's messages that are archived here and have become offline
+    /// messages.
     pub waiting: BTreeMap<String, u64>,
     /// True if the source no longer has the room, the node or the group.
     pub is_removed: bool,
 }
 
-/// A question about what earlier runs have brought.
+/// A query about the data that earlier runs have imported.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ImportQuery {
-    /// The imported owners of the host that has this domain. The answer is a list of [`ImportedOwner`], and the next cursor.
+    /// The imported owners of the host that has this domain. The result is a list of [`ImportedOwner`], and the next
+    /// cursor.
     Owners(String, ExportCursor),
-    /// Which of these ids of messages an owner's archive has. The answer is a list of ids, each with its log entry.
+    /// Looks up these message ids in an owner's archive. The result lists the ids found, each with its log entry.
     Archived(TransferOwner, Vec<String>),
-    /// The imported messages that wait for an account, behind this log entry. The answer has the same form, and is empty
-    /// at the end.
+    /// The imported offline messages of an account, after this log entry. The result is a list of ids, each with its
+    /// log entry, and is empty at the end.
     Waiting(TransferOwner, u64),
 }

@@ -1,9 +1,8 @@
 //! Slots for uploads (XEP-0363 1.2.0, 4 and 7): what an account may upload, once and soon.
 //!
-//! A file's name is a signature of its slot. A server with the key can check an upload without asking anybody, so a
-//! slot that one member of a cluster gave is good at every other. Nobody without the key can guess the name of a
-//! file. The address for the upload names the slot's parts as well. The address for the download has the name alone,
-//! and says nothing of the parts.
+//! A file's name is a signature of its slot. A server with the key can check an upload without any lookup, so a slot
+//! that one member of a cluster issued is valid at every other. Nobody without the key can guess the name of a file.
+//! The upload URL also contains the slot's fields. The download URL has only the name, and reveals none of them.
 
 mod space;
 
@@ -33,7 +32,7 @@ const NAME_BYTES: usize = 24;
 pub struct UploadSigningKey([u8; 32]);
 
 impl UploadSigningKey {
-    /// A key for slots alone, made of the server's secret.
+    /// Derives a key that is used only for slots from the server's secret.
     #[must_use]
     pub fn derive(secret: &[u8]) -> Self {
         Self(sign(secret, &[b"uploads"]))
@@ -49,13 +48,13 @@ impl fmt::Debug for UploadSigningKey {
 /// An upload that is allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadSlot {
-    /// Whose file it will be: a bare JID.
+    /// The bare JID of the file's owner.
     pub account: String,
     /// Its exact size.
     pub bytes: u64,
-    /// When the slot was given, in milliseconds since 1970.
+    /// When the slot was issued, in milliseconds since 1970.
     pub issued_at: u64,
-    /// Tells slots apart that an account was given in the same millisecond.
+    /// Distinguishes slots that were issued to an account in the same millisecond.
     pub number: u64,
 }
 
@@ -69,14 +68,14 @@ impl UploadSlot {
         URL_SAFE_NO_PAD.encode(signature.get(..NAME_BYTES).unwrap_or(&signature))
     }
 
-    /// The slot as one word, to be handed back with the upload.
+    /// Encodes the slot as a URL-safe ticket, which the client sends back with the upload.
     #[must_use]
     pub fn ticket(&self) -> String {
         let Self { account, bytes, issued_at, number } = self;
         URL_SAFE_NO_PAD.encode(format!("{bytes} {issued_at} {number} {account}"))
     }
 
-    /// The slot of a ticket, if this key gave it the name, and not too long ago.
+    /// Decodes a ticket. Returns the slot if `name` is its signature under `key` and it has not expired.
     #[must_use]
     pub fn verify(ticket: &str, name: &str, key: &UploadSigningKey, now: Duration) -> Option<Self> {
         let text = String::from_utf8(URL_SAFE_NO_PAD.decode(ticket).ok()?).ok()?;
@@ -95,7 +94,7 @@ impl UploadSlot {
 
 fn sign(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
-    for part in parts.iter() {
+    for part in parts {
         mac.update(part);
     }
     mac.finalize().into_bytes().into()
