@@ -22,13 +22,13 @@ use crate::{
 pub struct HttpLoginSettings {
     /// The service's address.
     pub url: Option<String>,
-    /// The form of its requests and answers.
+    /// The format of its requests and responses.
     pub protocol: HttpLoginProtocol,
-    /// The file with the secret by which the service knows this server.
+    /// The file with the secret that authenticates this server to the service.
     pub secret_file: Option<PathBuf>,
 }
 
-/// The forms of requests and answers.
+/// The formats of requests and responses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HttpLoginProtocol {
     /// A POST with JSON. The secret is a bearer token.
@@ -38,7 +38,7 @@ pub enum HttpLoginProtocol {
     MongooseIm,
 }
 
-/// See the module.
+/// Checks passwords and users with a web service.
 #[derive(Debug)]
 pub struct HttpLoginProvider {
     client: HttpClient,
@@ -49,7 +49,7 @@ pub struct HttpLoginProvider {
     timeout: Duration,
 }
 
-/// An answer in our own form.
+/// A response in our own JSON format.
 #[derive(Deserialize)]
 struct HttpLoginVerdict {
     allow: bool,
@@ -118,7 +118,7 @@ impl HttpLoginProvider {
             .map_or_else(ProviderUserStatus::Disabled, ProviderUserStatus::Enabled))
     }
 
-    /// The person, or the reason why the service says no.
+    /// Returns the user's identity, or the reason why the service denies the user.
     async fn check_user(
         &self,
         user: &str,
@@ -168,7 +168,7 @@ impl HttpLoginProvider {
         if status != StatusCode::OK {
             return Err(self.unavailable(format_args!("the status is {status}, but a yes or a no needs 200")));
         }
-        // The parser's error could quote the answer, and that the password.
+        // The parser's error could quote the response, which could contain the password.
         serde_json::from_slice(&body).map_err(|_| {
             self.unavailable("the answer is no JSON object with \"allow\": true or false, and texts for \"name\" and \"reason\"")
         })
@@ -184,11 +184,12 @@ impl HttpLoginProvider {
         let Some(password) = password else {
             return self.parse_boolean(self.get("user_exists", [user, domain, ""], login_trace).await?);
         };
-        let answer = self.get("check_password", [user, domain, password], login_trace).await?;
-        if !matches!(answer.0.as_u16(), 400 | 401 | 403 | 404) {
-            return self.parse_boolean(answer);
+        let response = self.get("check_password", [user, domain, password], login_trace).await?;
+        if !matches!(response.0.as_u16(), 400 | 401 | 403 | 404) {
+            return self.parse_boolean(response);
         }
-        // Some services refuse a password so. But so does a proxy whose service is gone, or one that refuses our secret.
+        // Some services reject a password with these statuses. So does a proxy whose service is down, or that
+        // rejects our secret.
         self.parse_boolean(self.get("user_exists", [user, domain, ""], login_trace).await?).map(|_| false)
     }
 
@@ -220,10 +221,10 @@ impl HttpLoginProvider {
     ) -> Result<HttpLoginResponse, ProviderUnavailableError> {
         request.headers_mut().extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         // The query may have the password.
-        let asked = format!("{} {}", request.method(), request.uri().path());
+        let request_line = format!("{} {}", request.method(), request.uri().path());
         let response = self.client.call(request.map(Into::into), self.timeout, RESPONSE_BYTES_MAX).await;
         let response = response.map_err(|error| self.unavailable(error))?;
-        login_trace.record(format_args!("{asked} at {}: {}", self.url, response.status()));
+        login_trace.record(format_args!("{request_line} at {}: {}", self.url, response.status()));
         Ok((response.status(), response.into_body().into()))
     }
 

@@ -1,7 +1,7 @@
 //! Logins that another service checks: LDAP, JWT and HTTP.
 //!
-//! A [`LoginProvider`] answers two questions: whether a [`LoginCredentials`] is right, and what a person's [`ProviderUserStatus`] is. It knows no
-//! accounts and no streams, and caches no answer. Its caller limits the time and the number of calls.
+//! A [`LoginProvider`] verifies [`LoginCredentials`], and looks up a user's [`ProviderUserStatus`]. It knows no
+//! accounts and no streams, and caches no result. Its caller limits the time and the number of calls.
 
 mod files;
 mod http;

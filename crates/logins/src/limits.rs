@@ -9,7 +9,7 @@ pub(crate) const KEYS_BYTES_MAX: usize = 1024 * 1024;
 /// Keys in a set. A token that names none is tried with each.
 pub(crate) const KEYS_MAX: usize = 100;
 
-/// The shortest secret that signs tokens (RFC 7518 3.2). Whoever has one token can guess a short one at home.
+/// The shortest secret that signs tokens (RFC 7518 3.2). One token is enough to brute-force a short secret offline.
 pub(crate) const SECRET_BYTES_MIN: usize = 32;
 
 /// The time between two requests for a key set. Anybody can cause one, by a token with an unknown key.
@@ -18,8 +18,8 @@ pub(crate) const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Seconds by which the clock of a token's issuer may differ.
 pub(crate) const LEEWAY_SECONDS: u64 = 60;
 
-/// Bytes of a web service's answer.
+/// Bytes of a web service's response.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
-/// Characters of somebody else's text that a reason quotes.
+/// Characters of an external text that a reason quotes.
 pub(crate) const QUOTED_MAX: usize = 200;

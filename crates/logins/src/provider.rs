@@ -1,8 +1,8 @@
-//! The questions to a provider, and its answers. Reasons are words for the operator, and never reach a client.
+//! The requests to a provider, and their results. Reasons are meant for the operator, and never reach a client.
 
 use crate::{HttpLoginProvider, JwtProvider, LdapProvider, LoginProviderKind, LoginSettings, LoginTrace};
 
-/// What a client has sent. It has no `Debug`, because of the secret.
+/// The credentials that a client has sent. They have no `Debug`, because of the secret.
 #[derive(Clone, Copy)]
 pub struct LoginCredentials<'a> {
     /// The prepared localpart. Only OAUTHBEARER may lack it, which only tokens use.
@@ -13,17 +13,17 @@ pub struct LoginCredentials<'a> {
     pub secret: &'a str,
 }
 
-/// Somebody whom the provider knows, and has not disabled.
+/// A user whom the provider knows, and has not disabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProviderIdentity {
     /// The localpart. The caller prepares it, and refuses the login if the client has named another.
     pub user: String,
-    /// The name for people to read.
+    /// The display name.
     pub name: Option<String>,
     /// An id that the provider never gives to anybody else. With it, a name that is used again opens no old account.
     pub id: Option<String>,
     /// When the password last changed, in any form in which a later time is a longer or a greater text. It is empty if
-    /// the provider would tell, but knows of no change.
+    /// the provider reports such changes, but knows of none.
     pub password_changed: Option<String>,
     /// Names the source of the id. Ids of two sources are never compared. It is stored, so its form must not change.
     pub issuer: String,
@@ -31,7 +31,7 @@ pub struct ProviderIdentity {
     pub claims: Option<String>,
 }
 
-/// The provider gave no answer that can be trusted. This says nothing about the person.
+/// The provider gave no trustworthy response. This says nothing about the user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ProviderUnavailableError(pub String);
@@ -39,7 +39,7 @@ pub struct ProviderUnavailableError(pub String);
 /// Why a login has not succeeded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderLoginError {
-    /// The provider said no. This counts as a wrong password.
+    /// The provider denied the login. This counts as a wrong password.
     #[error("{0}")]
     Denied(String),
     /// The client may try again later.
@@ -47,14 +47,14 @@ pub enum ProviderLoginError {
     ProviderUnavailableError(#[from] ProviderUnavailableError),
 }
 
-/// What the provider says about a person without a password.
+/// A user's status at the provider, looked up without a password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProviderUserStatus {
     /// The person may log in.
     Enabled(ProviderIdentity),
     /// The person is disabled or unknown, for this reason.
     Disabled(String),
-    /// This provider cannot be asked.
+    /// This provider does not support status lookups.
     Unknown,
 }
 
@@ -83,7 +83,7 @@ impl LoginProvider {
         }))
     }
 
-    /// Keeps what the provider before a reload has fetched, because it may be down now.
+    /// Takes over the data that the provider instance before a reload has fetched, because the service may be down now.
     pub fn inherit(&self, before: &Self) {
         if let (Self::Jwt(jwt), Self::Jwt(before)) = (self, before) {
             jwt.inherit(before);
@@ -115,7 +115,7 @@ impl LoginProvider {
         }
     }
 
-    /// Asks whether a person may still log in.
+    /// Checks whether a user may still log in.
     ///
     /// # Errors
     /// See [`ProviderUnavailableError`].

@@ -21,14 +21,14 @@ pub enum LoginProviderKind {
     Http,
 }
 
-/// See the module.
+/// The settings in `[host.login]`, which select and configure the login provider of a domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginSettings {
     /// The service that checks logins. The tables of the other providers are ignored.
     pub provider: LoginProviderKind,
-    /// PEM file of the authorities that sign the provider's certificate, in place of the system's.
+    /// PEM file of the CAs that sign the provider's certificate, instead of the system's.
     pub authority: Option<PathBuf>,
-    /// The longest time for one login, with the wait for a free call.
+    /// The timeout for one login, including the wait for a permit to call the provider.
     pub timeout_seconds: u64,
     /// Calls of one member to the provider at the same time.
     pub calls_max: u64,
@@ -63,7 +63,7 @@ impl LoginSettings {
         self.provider != LoginProviderKind::Local
     }
 
-    /// [`Self::timeout_seconds`] as a time.
+    /// [`Self::timeout_seconds`] as a duration.
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout_seconds)
     }
@@ -73,7 +73,9 @@ impl LoginSettings {
 pub fn is_service_url(text: &str) -> bool {
     text.parse::<Uri>().is_ok_and(|url| {
         matches!(url.scheme_str(), Some("http" | "https"))
-            && url.authority().is_some_and(|it| !it.host().is_empty() && !it.as_str().contains('@'))
+            && url
+                .authority()
+                .is_some_and(|authority| !authority.host().is_empty() && !authority.as_str().contains('@'))
             && !text.contains('#')
     })
 }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use crate::limits::QUOTED_MAX;
 
-/// The steps of one question. A real login records none.
+/// The steps of one request to a provider. A real login records none.
 #[derive(Debug, Default)]
 pub struct LoginTrace(Option<Vec<String>>);
 
@@ -27,7 +27,7 @@ impl LoginTrace {
     }
 }
 
-/// The beginning of somebody else's text, in quotes and without control characters.
+/// The start of an external text, in quotes and without control characters.
 pub(crate) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(QUOTED_MAX).collect::<String>())
 }

@@ -1,4 +1,4 @@
-//! The keys that a provider publishes (JWKS). The last good ones stay while it does not answer.
+//! The keys that a provider publishes (JWKS). The last good keys stay in use while it does not respond.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::keys::{self, JwtKey};
 use crate::limits::{FETCH_INTERVAL_MIN, KEYS_BYTES_MAX};
 use crate::{LoginSettings, ProviderUnavailableError};
 
-/// See the module.
+/// Fetches and caches the keys that a provider publishes.
 #[derive(Debug)]
 pub(super) struct JwksCache {
     pub(super) url: String,
@@ -25,7 +25,7 @@ pub(super) struct JwksCache {
 #[derive(Debug)]
 struct JwksFetch {
     started_at: Instant,
-    /// `None` while it is under way, and if its caller has given up.
+    /// `None` while the request is in flight, and if its caller was cancelled.
     result: Option<Result<(), ProviderUnavailableError>>,
 }
 
@@ -51,13 +51,13 @@ impl JwksCache {
         }
     }
 
-    /// Gets the keys by a request that begins after this call. So a new key is never taken for a wrong one. All who wait
-    /// share that request.
+    /// Fetches the keys with a request that starts after this call, so a new key is never rejected as unknown. All
+    /// waiting callers share that request.
     pub(super) async fn refresh(&self) -> Result<(), ProviderUnavailableError> {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let mut last_fetch = self.last_fetch.lock().await;
         match &*last_fetch {
-            Some(JwksFetch { started_at, result: Some(result) }) if *started_at > asked => {
+            Some(JwksFetch { started_at, result: Some(result) }) if *started_at > requested_at => {
                 return result.clone();
             }
             Some(JwksFetch { started_at, .. }) => sleep_until(*started_at + FETCH_INTERVAL_MIN).await,
@@ -65,17 +65,25 @@ impl JwksCache {
         }
         let fetch = last_fetch.insert(JwksFetch { started_at: Instant::now(), result: None });
         let keys = self.fetch().await.map_err(|why| ProviderUnavailableError(format!("{}: {why}", self.url)));
-        fetch.result.insert(keys.map(|keys| *self.keys.lock() = keys.into())).clone()
+        let result = match keys {
+            Ok(keys) => {
+                *self.keys.lock() = keys.into();
+                Ok(())
+            }
+            Err(error) => Err(error),
+        };
+        fetch.result = Some(result.clone());
+        result
     }
 
     async fn fetch(&self) -> Result<Vec<JwtKey>, String> {
         let request = Request::get(&self.url).body(Default::default()).map_err(|error| error.to_string())?;
-        let answer = self.client.call(request, self.timeout, KEYS_BYTES_MAX).await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        if answer.status() != StatusCode::OK {
-            return Err(format!("the status is {}", answer.status()));
+        let response = self.client.call(request, self.timeout, KEYS_BYTES_MAX).await;
+        let response = response.map_err(|error| error.to_string())?;
+        if response.status() != StatusCode::OK {
+            return Err(format!("the status is {}", response.status()));
         }
-        let keys = keys::parse_json(answer.body()).map_err(|why| format!("the answer {why}"))?;
+        let keys = keys::parse_json(response.body()).map_err(|why| format!("the answer {why}"))?;
         // Everybody can read the set, and could sign with such a key.
         let public: Vec<_> = keys.into_iter().filter(|key| !key.is_secret()).collect();
         if public.is_empty() { Err("the answer has no public key".to_owned()) } else { Ok(public) }

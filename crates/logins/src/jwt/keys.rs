@@ -37,14 +37,16 @@ impl JwtKey {
     }
 
     fn is_too_short(&self) -> bool {
-        self.is_secret() && self.decoding.try_get_as_bytes().is_ok_and(|it| it.len() < SECRET_BYTES_MIN)
+        self.is_secret()
+            && self.decoding.try_get_as_bytes().is_ok_and(|secret| secret.len() < SECRET_BYTES_MIN)
     }
 
     /// `None` for a key that encrypts, or is of an unknown kind (RFC 7517 5).
     fn from_jwk(jwk: &Value) -> Option<Self> {
         let text = |name| jwk.get(name).and_then(Value::as_str);
         let operations = jwk.get("key_ops").and_then(Value::as_array);
-        let verifies = operations.is_none_or(|operations| operations.iter().any(|it| it == "verify"));
+        let verifies =
+            operations.is_none_or(|operations| operations.iter().any(|operation| operation == "verify"));
         if !verifies || text("use").is_some_and(|usage| usage != "sig") {
             return None;
         }

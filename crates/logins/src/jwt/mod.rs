@@ -77,8 +77,10 @@ impl LoginSettings {
     /// issuer that publishes its keys has one.
     pub fn openid_configuration(&self, domain: &str) -> Option<String> {
         let is_published = self.provider == LoginProviderKind::Jwt && self.jwt.jwks_url.is_some();
-        let issuer =
-            self.jwt.issuer.as_ref().filter(|issuer| is_published && issuer.starts_with("https://"))?;
+        if !is_published {
+            return None;
+        }
+        let issuer = self.jwt.issuer.as_ref().filter(|issuer| issuer.starts_with("https://"))?;
         Some(format!(
             "{}/.well-known/openid-configuration",
             issuer.replace(DOMAIN, domain).trim_end_matches('/')
@@ -116,15 +118,15 @@ impl JwtProvider {
         Ok(Self { settings: jwt.clone(), source })
     }
 
-    /// [`JwtSettings::session_seconds`] as a time.
+    /// [`JwtSettings::session_seconds`] as a duration.
     pub fn session_ttl(&self) -> Duration {
         Duration::from_secs(self.settings.session_seconds)
     }
 
-    /// Gets the published keys again, if there are any. Those that the issuer has withdrawn end with this.
+    /// Fetches the published keys again, if there are any. Keys that the issuer has withdrawn are dropped.
     ///
     /// # Errors
-    /// The issuer does not answer. The last keys stay.
+    /// The issuer does not respond. The last keys stay in use.
     pub async fn refresh(&self, login_trace: &mut LoginTrace) -> Result<(), ProviderUnavailableError> {
         if let JwtKeySource::Jwks(set) = &self.source {
             set.refresh().await?;
@@ -178,13 +180,15 @@ impl JwtProvider {
         let mut validation = Validation::new(header.alg);
         validation.leeway = LEEWAY_SECONDS;
         validation.validate_nbf = true;
-        let wanted = |setting: &Option<String>| setting.as_ref().map(|it| it.replace(DOMAIN, login.domain));
+        let wanted = |setting: &Option<String>| {
+            setting.as_ref().map(|template| template.replace(DOMAIN, login.domain))
+        };
         let issuer = wanted(&self.settings.issuer);
         let audience = wanted(&self.settings.audience);
         let required = issuer.iter().map(|_| "iss").chain(audience.iter().map(|_| "aud"));
         validation.required_spec_claims.extend(required.map(str::to_owned));
-        validation.iss = issuer.clone().map(|it| [it].into());
-        validation.aud = audience.clone().map(|it| [it].into());
+        validation.iss = issuer.clone().map(|issuer| [issuer].into());
+        validation.aud = audience.clone().map(|audience| [audience].into());
         self.keys().iter().filter(|key| key.matches_header(header)).find_map(|key| {
             match decode::<Value>(login.secret, &key.decoding, &validation) {
                 Ok(token) => Some(Ok(token.claims)),
@@ -201,7 +205,8 @@ impl JwtProvider {
     fn check_claims(&self, header: &Header, claims: &Value) -> Result<(), String> {
         let JwtSettings { user_claim, required_claims, .. } = &self.settings;
         // An issuer signs these with the same key, issuer and audience.
-        let is_logout = header.typ.as_ref().is_some_and(|it| it.to_ascii_lowercase().ends_with("logout+jwt"));
+        let is_logout =
+            header.typ.as_ref().is_some_and(|typ| typ.to_ascii_lowercase().ends_with("logout+jwt"));
         if is_logout || claims.get("events").is_some_and(Value::is_object) {
             return Err("the token reports an event, such as a logout".to_owned());
         }
@@ -225,11 +230,13 @@ impl JwtProvider {
         };
         let named = text(user_claim)?;
         let is_for_domain =
-            [issuer, audience, name_suffix].into_iter().flatten().any(|it| it.contains(DOMAIN));
+            [issuer, audience, name_suffix].into_iter().flatten().any(|template| template.contains(DOMAIN));
         let suffix = name_suffix.as_ref().map(|suffix| suffix.replace(DOMAIN, domain));
         let wanted = suffix.as_ref().map_or(domain, |suffix| suffix.trim_start_matches('@'));
-        let is_wanted =
-            |of| prepare_domainpart(of).is_ok_and(|of| prepare_domainpart(wanted).is_ok_and(|it| it == of));
+        let is_wanted = |of| {
+            prepare_domainpart(of)
+                .is_ok_and(|of| prepare_domainpart(wanted).is_ok_and(|prepared| prepared == of))
+        };
         let user = match named.split_once('@') {
             Some((user, of)) if is_wanted(of) => user,
             None if suffix.is_none() => &named,
@@ -264,8 +271,9 @@ impl JwtProvider {
 /// True if the claim has this value, or is a list with it. Dots in the name may lead into objects.
 fn has_claim(claims: &Value, name: &str, value: &str) -> bool {
     let claim = claims.get(name).or_else(|| name.split('.').try_fold(claims, |outer, name| outer.get(name)));
-    let values = claim.map_or(&[][..], |it| it.as_array().map_or(std::slice::from_ref(it), Vec::as_slice));
-    values.iter().any(|it| claim_text(it) == value)
+    let values =
+        claim.map_or(&[][..], |claim| claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice));
+    values.iter().any(|claim| claim_text(claim) == value)
 }
 
 fn claim_text(claim: &Value) -> String {

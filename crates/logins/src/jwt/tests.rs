@@ -155,11 +155,12 @@ async fn published_keys_rotate_and_outlast_an_outage() {
     let old_key = json!({ "kty": "EC", "crv": "P-256", "kid": "old", "x": encoded(x), "y": encoded(y) });
     let new_key = |usage| json!({ "kty": "OKP", "crv": "Ed25519", "kid": "new", "use": usage, "x": encoded(new.public_key()) });
     let secret_key = json!({ "kty": "oct", "kid": "old", "k": encoded(SECRET) });
-    let by_old = token(&json!({ "alg": "ES256", "kid": "old" }), &json!({}), |it| {
-        old.sign(&random, it).unwrap().as_ref().to_vec()
+    let by_old = token(&json!({ "alg": "ES256", "kid": "old" }), &json!({}), |message| {
+        old.sign(&random, message).unwrap().as_ref().to_vec()
     });
-    let by_new =
-        token(&json!({ "alg": "EdDSA", "kid": "new" }), &json!({}), |it| new.sign(it).as_ref().to_vec());
+    let by_new = token(&json!({ "alg": "EdDSA", "kid": "new" }), &json!({}), |message| {
+        new.sign(message).as_ref().to_vec()
+    });
     let service = MockService::start();
     let build = || build(JwtSettings { jwks_url: Some(service.url.clone()), ..strict() }).unwrap();
     let jwt = build();

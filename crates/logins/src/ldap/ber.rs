@@ -49,7 +49,7 @@ fn header(bytes: &[u8]) -> Option<(u8, usize, &[u8])> {
     Some((*tag, length, rest))
 }
 
-/// Checks a row of elements. `depth_left` also bounds this function's own recursion.
+/// Checks a sequence of elements. `depth_left` also bounds this function's own recursion.
 fn check(mut bytes: &[u8], depth_left: usize, elements_left: &mut usize) -> io::Result<()> {
     while !bytes.is_empty() {
         let element =
@@ -70,7 +70,7 @@ fn invalid(why: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, format!("the answer {why}"))
 }
 
-/// The fuzz body: `ldap3` finds the end of each message that passes at the same byte, so it reads nothing unchecked.
+/// The fuzz target. For each accepted message, `ldap3` must find the same end, so that it reads nothing unchecked.
 pub fn fuzz(mut bytes: &[u8]) {
     while let Some(Ok(message)) = read(&mut bytes, MESSAGE_BYTES_MAX).now_or_never() {
         let parsed = parse_tag(&message).ok();

@@ -1,4 +1,4 @@
-//! Keeps logins away from a server that has failed, so that they do not each wait for its time limit.
+//! Keeps logins away from a server that has failed, so that they do not each wait for its timeout.
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +11,10 @@ pub(super) struct CircuitBreaker(Option<OpenCircuit>);
 #[derive(Debug)]
 struct OpenCircuit {
     reason: String,
-    /// The questions after a pause that have failed.
+    /// The number of failed probes. A probe is the first request after a pause.
     probes: u32,
     until: Instant,
-    /// True once a question was let through after the pause.
+    /// True once a request was let through after the pause.
     is_probed: bool,
 }
 
@@ -23,7 +23,7 @@ impl CircuitBreaker {
         self.0.is_some()
     }
 
-    /// Lets a question through, or returns the server's last failure. After the pause, one question passes, and the
+    /// Lets a request through, or returns the server's last failure. After the pause, one request passes, and the
     /// others skip the server for as long as that one may take.
     pub(super) fn try_request(&mut self, now: Instant, time_max: Duration) -> Result<(), String> {
         match &mut self.0 {
@@ -37,17 +37,13 @@ impl CircuitBreaker {
         Ok(())
     }
 
-    /// Returns true if the server worked until now. Questions that fail together make the pause no longer.
+    /// Returns true if the server worked until now. Requests that fail together do not extend the pause.
     pub(super) fn record_failure(&mut self, now: Instant, reason: String) -> bool {
         let probes = self.0.as_ref().map_or(0, |open| open.probes + u32::from(open.is_probed));
-        self.0
-            .replace(OpenCircuit {
-                reason,
-                probes,
-                until: now + BREAKER_BACKOFF.delay(probes),
-                is_probed: false,
-            })
-            .is_none()
+        let was_closed = self.0.is_none();
+        let until = now + BREAKER_BACKOFF.delay(probes);
+        self.0 = Some(OpenCircuit { reason, probes, until, is_probed: false });
+        was_closed
     }
 
     /// Returns true if the server had failed before.

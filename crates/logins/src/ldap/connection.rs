@@ -23,16 +23,16 @@ use super::{ber, transport};
 /// The name that asks for no attributes (RFC 4511 4.5.1.8).
 pub(super) const NO_ATTRIBUTES: &[&str] = &["1.1"];
 
-/// Why a server gave no answer that can be trusted.
+/// Why a server gave no trustworthy response.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum LdapCallError {
     /// The connection could not be made, or has ended.
     #[error("{0}")]
     LdapConnection(String),
-    /// The server would fail every question in this way.
+    /// The server would fail every request in this way.
     #[error("{0}")]
     Server(String),
-    /// The server has failed this question.
+    /// The server has failed this request.
     #[error("{0}")]
     Request(String),
 }
@@ -61,7 +61,7 @@ impl From<LdapError> for LdapCallError {
     }
 }
 
-/// What a search asks for.
+/// The parameters of a search.
 #[derive(Clone, Copy)]
 pub(super) struct LdapSearch<'a> {
     pub(super) base: &'a str,
@@ -73,11 +73,11 @@ pub(super) struct LdapSearch<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SearchSize {
     Few,
-    /// They come in pages (RFC 2696).
+    /// The entries are fetched in pages (RFC 2696).
     Many,
 }
 
-/// See the module.
+/// A connection to a directory server. It has no task of its own, so dropping it closes it.
 pub(super) struct LdapConnection {
     ldap: ldap3::Ldap,
     /// Reads and writes the socket while it is polled. It resolves only if the server sends something invalid.
@@ -91,7 +91,7 @@ impl LdapConnection {
         let settings = LdapConnSettings::new().set_std_stream(StdStream::Unix(far.into_std()?));
         let (connection, ldap) = LdapConnAsync::with_settings(settings, "ldapi://relay").await?;
         let driver = async move {
-            // The operation that waits learns of any other end by itself.
+            // If the connection ends in any other way, the pending operation notices that by itself.
             match try_join(transport::relay(server, near), connection.drive().map(Ok)).await {
                 Err(error) => error,
                 Ok(_) => pending().await,
@@ -173,7 +173,7 @@ impl LdapConnection {
         take: &mut impl FnMut(LdapEntry),
     ) -> Result<LdapResult, LdapCallError> {
         let attributes: Vec<String> =
-            attributes.iter().filter(|it| !it.is_empty()).map(|it| (*it).to_owned()).collect();
+            attributes.iter().filter(|name| !name.is_empty()).map(|name| (*name).to_owned()).collect();
         let page = async {
             let mut stream = ldap.streaming_search(base, scope, filter, attributes).await?;
             while let Some(item) = stream.next().await? {
@@ -203,7 +203,7 @@ impl LdapConnection {
     }
 }
 
-/// `ldap3` panics on some malformed answers. This makes that a failure of the server.
+/// `ldap3` panics on some malformed responses. This turns such a panic into a server error.
 async fn catch_panic<T>(work: impl Future<Output = T>) -> Result<T, LdapCallError> {
     let mut work = pin!(work);
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {

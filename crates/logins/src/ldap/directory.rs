@@ -1,4 +1,4 @@
-//! A directory: its servers, and the questions that any of them can answer.
+//! A directory: its servers, and the requests that any of them can serve.
 
 use std::fmt;
 use std::path::Path;
@@ -20,11 +20,11 @@ use crate::{
     ProviderUnavailableError, ProviderUserStatus,
 };
 
-/// See the module. It has at most one connection to each server for each question that is under way.
+/// A client for an LDAP directory. It has at most one connection to each server for each request in flight.
 pub struct LdapProvider {
     settings: LdapSettings,
     servers: Vec<LdapServer>,
-    /// The time for one question, at all servers together.
+    /// The timeout for one request, across all servers.
     timeout: Duration,
 }
 
@@ -55,7 +55,7 @@ impl LdapProvider {
             let tls = url.is_encrypted(settings.starttls).then(|| Arc::clone(&tls).into());
             LdapServer::new(url.clone(), tls, search_account.clone())
         });
-        // It ends before the caller's limit, so that the error can name the servers.
+        // The timeout is shorter than the caller's, so that the error can name the servers.
         Ok(Self { servers: servers.collect(), timeout: login.timeout().mul_f32(0.9), settings })
     }
 
@@ -64,7 +64,7 @@ impl LdapProvider {
         &self.settings
     }
 
-    /// The number of servers whose last question has failed.
+    /// The number of servers whose last request has failed.
     pub fn servers_down(&self) -> usize {
         self.servers.iter().filter(|server| server.is_down()).count()
     }
@@ -79,8 +79,9 @@ impl LdapProvider {
         login_trace: &mut LoginTrace,
     ) -> Result<ProviderIdentity, ProviderLoginError> {
         // RFC 4513 5.1.2: a server may take a name without a password as an anonymous bind, and report success.
-        let Some(user) = login.user.filter(|_| !login.secret.is_empty()) else {
-            return Err(ProviderLoginError::Denied("the name or the password is empty".to_owned()));
+        let user = match login.user {
+            Some(user) if !login.secret.is_empty() => user,
+            _ => return Err(ProviderLoginError::Denied("the name or the password is empty".to_owned())),
         };
         self.check_user(user, login.domain, Some(login.secret), login_trace).await
     }
@@ -102,7 +103,7 @@ impl LdapProvider {
         }
     }
 
-    /// Tries the servers in order. The first that answers decides.
+    /// Tries the servers in order. The first that responds decides.
     async fn check_user(
         &self,
         user: &str,
@@ -128,7 +129,7 @@ impl LdapProvider {
                             .await;
                     server.record(&result);
                     match result {
-                        Ok(answer) => return answer,
+                        Ok(verdict) => return verdict,
                         Err(failure) => failure.to_string(),
                     }
                 }
@@ -202,7 +203,7 @@ async fn check_at_server(
         schema.base,
         schema.users_filter(Some(user))
     ));
-    // A replica that is being filled, or lost rights, must not look like people who have left.
+    // A replica that is still being filled, or lost permissions, must not look as if the users were removed.
     let anybody =
         LdapSearch { base: &schema.base, filter: &schema.users_filter(None), attributes: NO_ATTRIBUTES };
     if status.is_none() && !connection.finds_any(anybody).await? {
@@ -211,7 +212,7 @@ async fn check_at_server(
             anybody.base, anybody.filter
         )));
     }
-    let mut answer = match status {
+    let mut verdict = match status {
         None => Err(ProviderLoginError::Denied("the directory has nobody with this name".to_owned())),
         Some(LdapUserStatus::Disabled) => {
             Err(ProviderLoginError::Denied("the person is disabled in the directory".to_owned()))
@@ -222,18 +223,18 @@ async fn check_at_server(
             Ok((identity, dn))
         }
     };
-    if let (Ok((_, dn)), Some(password)) = (&answer, password) {
+    if let (Ok((_, dn)), Some(password)) = (&verdict, password) {
         let result = connection.bind(dn, password).await?;
         if result.rc == SUCCESS {
             login_trace.record(format_args!("bound as {dn}"));
         } else if is_login_rejection(&result) {
-            answer = Err(ProviderLoginError::Denied(describe(&result)));
+            verdict = Err(ProviderLoginError::Denied(describe(&result)));
         } else {
             return Err(LdapCallError::Request(format!("the bind as {dn} failed: {}", describe(&result))));
         }
     }
     server.release(connection);
-    Ok(answer.map(|(identity, _)| identity))
+    Ok(verdict.map(|(identity, _)| identity))
 }
 
 async fn list_server(
@@ -260,8 +261,8 @@ async fn list_server(
     }
     let mut groups = None;
     if !schema.group_base.is_empty() {
-        let status = groups::list(&mut connection, schema, &users).await;
-        groups = Some(status.map_err(|error| ProviderUnavailableError(format!("{}: {error}", server.url))));
+        let listed = groups::list(&mut connection, schema, &users).await;
+        groups = Some(listed.map_err(|error| ProviderUnavailableError(format!("{}: {error}", server.url))));
     }
     Ok(LdapListing { server: server.url.to_string(), users, groups })
 }

@@ -3,7 +3,7 @@
 
 use ldap3::asn1::StructureTag;
 
-/// See the module.
+/// An entry in a search result: its DN and its attributes.
 #[derive(Debug, Default)]
 pub(super) struct LdapEntry {
     pub(super) dn: String,
@@ -32,7 +32,7 @@ impl LdapEntry {
         self.named(attribute).flat_map(|(_, values)| values).map(Vec::as_slice)
     }
 
-    /// Those that are text.
+    /// The values of an attribute that are valid UTF-8.
     pub(super) fn texts(&self, attribute: &str) -> impl Iterator<Item = &str> {
         self.values(attribute).filter_map(|value| str::from_utf8(value).ok())
     }
@@ -45,8 +45,9 @@ impl LdapEntry {
 
     fn named(&self, attribute: &str) -> impl Iterator<Item = (Option<&str>, &Vec<Vec<u8>>)> {
         self.attributes.iter().filter_map(move |(name, values)| {
-            let (name, range) =
-                name.split_once(";range=").map_or((&**name, None), |(it, range)| (it, Some(range)));
+            let (name, range) = name
+                .split_once(";range=")
+                .map_or((&**name, None), |(bare_name, range)| (bare_name, Some(range)));
             name.eq_ignore_ascii_case(attribute).then_some((range, values))
         })
     }

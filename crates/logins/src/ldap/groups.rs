@@ -18,7 +18,7 @@ pub struct LdapGroup {
     pub dn: String,
     /// Its name. It is empty if the entry shows none.
     pub name: String,
-    /// Its `id_attribute`, which outlives its name.
+    /// Its `id_attribute`, which stays the same if the group is renamed.
     pub id: Option<String>,
     /// The localparts of its enabled people.
     pub members: BTreeSet<String>,
@@ -118,7 +118,7 @@ impl<'a> LdapUserIndex<'a> {
         let mut index = Self { users, by_dn: HashMap::new(), by_primary_group: HashMap::new() };
         for (name, status) in &users.by_name {
             let LdapUserStatus::Enabled { dn, primary_group, .. } = status else { continue };
-            // Somebody with several names is in a group by the first.
+            // A user with several names is listed in groups under the first.
             let Some(dn) = normalised(dn).filter(|dn| !index.by_dn.contains_key(dn)) else { continue };
             index.by_dn.insert(dn, name);
             if let Some(number) = primary_group {
@@ -145,7 +145,9 @@ impl<'a> LdapUserIndex<'a> {
     fn add(&self, value: &str, members: &mut DirectMembers<'a>) -> Option<String> {
         let Some(dn) = normalised(without_uid(value)) else {
             let (name, status) = self.users.by_name.get_key_value(&*prepare_localpart(value).ok()?)?;
-            members.users.extend(matches!(status, LdapUserStatus::Enabled { .. }).then_some(name.as_str()));
+            if matches!(status, LdapUserStatus::Enabled { .. }) {
+                members.users.push(name.as_str());
+            }
             return None;
         };
         if let Some(name) = self.by_dn.get(&dn) {
@@ -166,7 +168,11 @@ fn flattened(groups: &HashMap<String, DirectMembers<'_>>, dn: &str) -> BTreeSet<
     while let Some(dn) = rest.pop() {
         let Some(members) = groups.get(dn) else { continue };
         users.extend(members.users.iter().map(|name| (*name).to_owned()));
-        rest.extend(members.others.iter().filter(|other| seen.insert(other)));
+        for other in &members.others {
+            if seen.insert(other) {
+                rest.push(other);
+            }
+        }
     }
     users
 }

@@ -7,7 +7,7 @@ use stentor_engine::Backoff;
 /// Bytes of one message. OpenLDAP sends a group with all its members, and a DN has about 60 bytes.
 pub(super) const MESSAGE_BYTES_MAX: usize = 32 << 20;
 
-/// The same for the answer to StartTLS, for which no certificate vouches.
+/// Bytes of the response to StartTLS, which no certificate authenticates.
 pub(super) const START_TLS_BYTES_MAX: usize = 16 << 10;
 
 /// Elements of one message. Each member of a group is one.
@@ -19,7 +19,7 @@ pub(super) const DEPTH_MAX: usize = 16;
 /// Entries that one page of a search asks for. OpenLDAP allows 500 by default, and Active Directory 1,000.
 pub(super) const PAGE_ENTRIES: i32 = 500;
 
-/// The time for one page of a listing. A filter without an index makes a large directory read all its entries.
+/// The timeout for one page of a listing. A filter without an index makes a large directory read all its entries.
 pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The entries of one listing. Each takes some hundred bytes of memory during a round.
@@ -34,8 +34,8 @@ pub(super) const MATCHES_MAX: usize = 100;
 /// The members that are looked up one by one in a listing, because they may be nested groups.
 pub(super) const LOOKUPS_MAX: usize = 200_000;
 
-/// How long an unused connection may be used again. Firewalls drop quiet connections without telling either side.
+/// How long an idle connection may be reused. Firewalls drop idle connections without notifying either side.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long logins skip a server after each failure. Then one login tries it, and may have to wait for its time limit.
+/// How long logins skip a server after each failure. Then one login tries it, and may have to wait for its timeout.
 pub(super) const BREAKER_BACKOFF: Backoff = Backoff::from_millis(1_000, 30_000);

@@ -27,7 +27,7 @@ const REASONS: &[(&str, &str)] = &[
 
 /// True if the result of a person's bind is about that person. Any other failure is one of the directory.
 pub(super) fn is_login_rejection(result: &LdapResult) -> bool {
-    // Some directories answer 19 for a locked account, 48 for one without a password, and 53 for an inactive one.
+    // Some directories return 19 for a locked account, 48 for one without a password, and 53 for an inactive one.
     matches!(result.rc, 19 | NO_SUCH_OBJECT | 48 | INVALID_CREDENTIALS | 50 | 53)
 }
 
@@ -52,7 +52,8 @@ pub(super) fn describe(result: &LdapResult) -> String {
         53 => "the directory is unwilling to do it",
         _ => "the directory reports an error",
     };
-    let text: String = result.text.chars().filter(|it| !it.is_control()).take(QUOTED_MAX).collect();
+    let text: String =
+        result.text.chars().filter(|character| !character.is_control()).take(QUOTED_MAX).collect();
     format!("{words} (result {}{}{text})", result.rc, if text.is_empty() { "" } else { ": " })
 }
 

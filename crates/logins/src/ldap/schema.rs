@@ -21,7 +21,7 @@ pub enum LdapPreset {
     PosixGroup,
 }
 
-/// See the module. Filters have the syntax of RFC 4515. An empty text turns its part off.
+/// The bases, filters and attributes of a directory. Filters follow RFC 4515. An empty string disables that part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LdapSchema {
     /// It decides how a person's primary group is found.
@@ -30,7 +30,7 @@ pub struct LdapSchema {
     pub base: String,
     /// Matches the people who get an account.
     pub user_filter: String,
-    /// Matches those of them who are disabled.
+    /// Matches the users who are disabled, among those that `user_filter` matches.
     pub disabled_filter: String,
     /// Holds the localpart.
     pub name_attribute: String,
@@ -109,8 +109,8 @@ impl LdapSchema {
         format!("(&{}({}={name}{}))", self.user_filter, self.name_attribute, ldap_escape(&self.name_suffix))
     }
 
-    /// The same for those who are disabled. They get a search of their own, because the negation of a filter matches
-    /// nobody if the directory does not know its attribute (RFC 4511 4.5.1.7).
+    /// The filter for the disabled user with this localpart, or for all disabled users. They need a separate search,
+    /// because a negated filter matches nobody if the directory does not know its attribute (RFC 4511 4.5.1.7).
     pub(super) fn disabled_users_filter(&self, localpart: Option<&str>) -> Option<String> {
         (!self.disabled_filter.is_empty())
             .then(|| format!("(&{}{})", self.users_filter(localpart), self.disabled_filter))
@@ -133,8 +133,8 @@ fn fill_placeholders(filter: &str, domain: &str) -> String {
     compact(filter).replace(NOW, &now.to_string()).replace(DOMAIN, &ldap_escape(domain))
 }
 
-/// The filter without blanks and line ends between its parts. Those in values stay, since a value has no bare
-/// parenthesis.
+/// Removes blanks and line ends between the parts of a filter. Blanks in values stay, since a value has no
+/// unescaped parenthesis.
 fn compact(filter: &str) -> String {
     let parts = filter.split_inclusive(['(', ')']).map(str::trim_start);
     parts

@@ -20,7 +20,7 @@ pub(super) struct SearchAccount {
     pub(super) password: SecretLine,
 }
 
-/// See the module.
+/// One server of a directory, with its idle connections and its circuit breaker.
 pub(super) struct LdapServer {
     pub(super) url: LdapUrl,
     /// `None`: connections are not encrypted.
@@ -28,7 +28,7 @@ pub(super) struct LdapServer {
     /// `None`: searches are anonymous.
     search_account: Option<Arc<SearchAccount>>,
     breaker: Mutex<CircuitBreaker>,
-    /// The newest is last. There are no more than there were questions at one time.
+    /// The newest is last. Their number never exceeds the peak number of concurrent requests.
     idle: Mutex<Vec<(Instant, LdapConnection)>>,
 }
 
@@ -72,7 +72,7 @@ impl LdapServer {
         }
     }
 
-    /// Keeps a connection for a later question.
+    /// Keeps a connection for a later request.
     pub(super) fn release(&self, connection: LdapConnection) {
         self.idle.lock().push((Instant::now(), connection));
     }
@@ -84,9 +84,9 @@ impl LdapServer {
     ) -> Result<(), LdapCallError> {
         let search_account = self.search_account.as_deref();
         let (dn, password) =
-            search_account.map_or(("", ""), |it| (it.dn.as_str(), it.password.plain.as_str()));
+            search_account.map_or(("", ""), |account| (account.dn.as_str(), account.password.plain.as_str()));
         let mut result = connection.bind(dn, password).await?;
-        if let Some(verbatim) = search_account.and_then(|it| it.password.verbatim.as_ref())
+        if let Some(verbatim) = search_account.and_then(|account| account.password.verbatim.as_ref())
             && result.rc == INVALID_CREDENTIALS
         {
             result = connection.bind(dn, verbatim).await?;
@@ -102,7 +102,7 @@ impl LdapServer {
         Ok(())
     }
 
-    /// True from a failure until the next answer.
+    /// True from a failure until the next response.
     pub(super) fn is_down(&self) -> bool {
         self.breaker.lock().is_open()
     }
@@ -112,7 +112,7 @@ impl LdapServer {
         self.breaker.lock().try_request(Instant::now(), time_max)
     }
 
-    /// Tells the breaker how a question has ended. One question that fails does not keep others from the server.
+    /// Reports the result of a request to the breaker. An error that concerns only this request does not open it.
     pub(super) fn record<T>(&self, result: &Result<T, LdapCallError>) {
         if let Err(LdapCallError::LdapConnection(reason) | LdapCallError::Server(reason)) = result {
             self.idle.lock().clear();

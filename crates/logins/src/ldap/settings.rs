@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::schema::{LdapPreset, LdapSchema};
 use super::url::{LdapUrl, StartTlsPolicy};
 
-/// See the module.
+/// The settings in `[host.login.ldap]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LdapSettings {
     /// Servers with the same content, the preferred one first.
@@ -20,7 +20,7 @@ pub struct LdapSettings {
     pub schema: LdapSchema,
     /// True if each group gets a room.
     pub group_rooms: bool,
-    /// The share of the enabled accounts that one round may disable.
+    /// The percentage of the enabled accounts that one sync round may disable.
     pub disable_percent_max: u64,
 }
 

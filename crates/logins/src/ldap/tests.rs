@@ -1,4 +1,4 @@
-//! Answers that OpenLDAP and Samba never give, from a server that follows a script.
+//! Responses that OpenLDAP and Samba never give, from a scripted server.
 
 use ldap3::asn1::parse_tag;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 use super::*;
 use crate::{LoginCredentials, LoginSettings, LoginTrace, ProviderLoginError};
 
-/// The operations that answer one request.
+/// The operations that respond to one request.
 type ScriptedResponse = Vec<Vec<u8>>;
 
 fn tag(id: u8, content: &[u8]) -> Vec<u8> {
@@ -41,8 +41,8 @@ fn found(entries: &[Vec<u8>]) -> ScriptedResponse {
     [entries, &[result(0x65, 0)]].concat()
 }
 
-/// The server closes the connection after its last answer. Its task returns the requests.
-async fn scripted(answers: Vec<ScriptedResponse>) -> (LdapProvider, JoinHandle<String>) {
+/// Starts a scripted server, which closes the connection after its last response. Its task returns the requests.
+async fn scripted(responses: Vec<ScriptedResponse>) -> (LdapProvider, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut login = LoginSettings { timeout_seconds: 120, ..LoginSettings::default() };
     login.ldap.servers.extend(LdapUrl::parse(&format!("ldap://{}", listener.local_addr().unwrap())));
@@ -51,13 +51,14 @@ async fn scripted(answers: Vec<ScriptedResponse>) -> (LdapProvider, JoinHandle<S
     let server = tokio::spawn(async move {
         let (mut socket, _) = listener.accept().await.unwrap();
         let mut requests = String::new();
-        for (id, response) in (1..).zip(answers) {
+        for (id, response) in (1..).zip(responses) {
             let mut request = Vec::new();
             while parse_tag(&request).is_err() {
                 request.push(socket.read_u8().await.unwrap());
             }
             requests += &String::from_utf8_lossy(&request);
-            let messages = response.into_iter().flat_map(|it| tag(0x30, &[tag(2, &[id]), it].concat()));
+            let messages =
+                response.into_iter().flat_map(|operation| tag(0x30, &[tag(2, &[id]), operation].concat()));
             socket.write_all(&messages.collect::<Vec<_>>()).await.unwrap();
         }
         requests
@@ -88,7 +89,7 @@ async fn ranges_of_members_are_read_to_the_end() {
 
 #[tokio::test]
 async fn listing_without_a_proper_end_is_an_error() {
-    for (answer, expected) in [
+    for (response, expected) in [
         (vec![user_entry("a")], "closed the connection"),
         (vec![user_entry("a"), result(0x65, 3)], "time limit"),
         (vec![result(0x65, 10)], "referrals are not followed"),
@@ -97,7 +98,7 @@ async fn listing_without_a_proper_end_is_an_error() {
         (found(&[user_entry("a"), tag(0x64, &[])]), "not valid LDAP"),
         (vec![user_entry("a"), tag(0x65, &[])], "not valid LDAP"),
     ] {
-        let (ldap, _) = scripted(vec![bound(0), answer]).await;
+        let (ldap, _) = scripted(vec![bound(0), response]).await;
         let failure = ldap.list("example.org").await.unwrap_err();
         assert!(failure.0.contains(expected), "{failure}");
     }
@@ -106,7 +107,7 @@ async fn listing_without_a_proper_end_is_an_error() {
 #[tokio::test]
 async fn only_the_directory_makes_a_password_wrong() {
     let search = || found(&[user_entry("a")]);
-    for (answers, secret, expected) in [
+    for (responses, secret, expected) in [
         (vec![bound(0), search(), bound(0)], "p", "yes"),
         (vec![bound(0), search(), bound(0)], "", "no"),
         (vec![bound(0), search(), bound(49)], "p", "no"),
@@ -118,19 +119,19 @@ async fn only_the_directory_makes_a_password_wrong() {
         (vec![bound(49)], "p", "later"),
         (vec![vec![tag(0x61, &[])]], "p", "later"),
     ] {
-        let (ldap, _) = scripted(answers).await;
-        let answer = ldap
+        let (ldap, _) = scripted(responses).await;
+        let verdict = ldap
             .verify(
                 LoginCredentials { user: Some("a"), domain: "example.org", secret },
                 &mut LoginTrace::default(),
             )
             .await;
-        let word = match &answer {
+        let word = match &verdict {
             Ok(_) => "yes",
             Err(ProviderLoginError::Denied(_)) => "no",
             Err(ProviderLoginError::ProviderUnavailableError(_)) => "later",
         };
-        assert_eq!(word, expected, "{answer:?}");
+        assert_eq!(word, expected, "{verdict:?}");
     }
 }
 

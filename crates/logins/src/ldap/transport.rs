@@ -1,4 +1,4 @@
-//! The way from `ldap3` to a directory server: TCP, StartTLS (RFC 4511 4.14) and TLS.
+//! The transport from `ldap3` to a directory server: TCP, StartTLS (RFC 4511 4.14) and TLS.
 //!
 //! `ldap3` takes only a socket, and its messages must be checked after TLS. So it gets one end of a local pair of
 //! sockets, and [`relay`] serves the other.
@@ -36,8 +36,8 @@ pub(super) async fn connect(
     let Some(tls) = tls else { return Ok(Box::new(socket)) };
     if !url.has_tls {
         socket.write_all(START_TLS).await?;
-        let answer = ber::read(&mut socket, START_TLS_BYTES_MAX).await?;
-        let result = parse_result(&answer).ok_or_else(malformed)?;
+        let response = ber::read(&mut socket, START_TLS_BYTES_MAX).await?;
+        let result = parse_result(&response).ok_or_else(malformed)?;
         if result.rc != SUCCESS {
             return Err(LdapCallError::Server(format!("the server refuses StartTLS: {}", describe(&result))));
         }
@@ -62,13 +62,13 @@ fn parse_result(message: &[u8]) -> Option<LdapResult> {
 pub(super) async fn relay(server: Box<dyn LdapIo>, mut library: UnixStream) -> Result<(), LdapCallError> {
     let (mut from_server, mut to_server) = tokio::io::split(BufReader::new(server));
     let (mut from_library, mut to_library) = library.split();
-    let answers = async {
+    let responses = async {
         loop {
             to_library.write_all(&ber::read(&mut from_server, MESSAGE_BYTES_MAX).await?).await?;
         }
     };
     let ended: io::Result<u64> = tokio::select! {
-        ended = answers => ended,
+        ended = responses => ended,
         ended = tokio::io::copy(&mut from_library, &mut to_server) => ended,
     };
     match ended {

@@ -1,6 +1,6 @@
 //! Finds people, and turns their entries into localparts. A login and a listing do that alike, so they never disagree.
 
-use std::collections::btree_map::Entry as Slot;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};
 
 use stentor_xmpp::prepare_localpart;
@@ -13,7 +13,7 @@ use crate::ProviderIdentity;
 /// The time of the last change of a password, by OpenLDAP's password policy and by Active Directory.
 const PASSWORD_CHANGED: [&str; 2] = ["pwdChangedTime", "pwdLastSet"];
 
-/// What a directory has under one localpart.
+/// The status of one localpart in a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LdapUserStatus {
     /// One person who may log in.
@@ -91,17 +91,17 @@ impl LdapUsers {
     }
 
     fn insert(&mut self, user: &str, status: LdapUserStatus) {
-        let mut slot = match self.by_name.entry(user.to_owned()) {
-            Slot::Vacant(slot) => {
-                slot.insert(status);
+        let mut entry = match self.by_name.entry(user.to_owned()) {
+            Entry::Vacant(entry) => {
+                entry.insert(status);
                 return;
             }
-            Slot::Occupied(slot) => slot,
+            Entry::Occupied(entry) => entry,
         };
-        let merged = match (slot.get(), status) {
+        let merged = match (entry.get(), status) {
             (_, LdapUserStatus::Disabled) => return,
             (LdapUserStatus::Disabled, status) => status,
-            // An entry that changes during a listing can come twice.
+            // An entry that changes during a listing can be returned twice.
             (LdapUserStatus::Enabled { dn: one, .. }, LdapUserStatus::Enabled { dn: other, .. })
                 if *one == other =>
             {
@@ -112,7 +112,7 @@ impl LdapUsers {
             }
             _ => LdapUserStatus::Ambiguous(format!("several entries have the name {user}")),
         };
-        slot.insert(merged);
+        entry.insert(merged);
     }
 }
 
