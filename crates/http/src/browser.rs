@@ -1,4 +1,4 @@
-//! What all pages for browsers share, the public ones and the console: their look, and their protection from other
+//! Code that all browser pages share, the public ones and the console: their style, and their protection from other
 //! sites.
 
 use actix_web::http::StatusCode;
@@ -10,10 +10,11 @@ use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
 /// The style sheet.
 pub const STYLE: &str = include_str!("look.css");
 
-/// The head of a page with this Content-Security-Policy. No cache keeps the page, and no other site learns its address.
+/// Starts a response for a page with this Content-Security-Policy. No cache keeps the page, and no other site learns
+/// its URL.
 pub fn html(status: StatusCode, policy: &str) -> HttpResponseBuilder {
-    let mut answer = HttpResponse::build(status);
-    answer
+    let mut builder = HttpResponse::build(status);
+    builder
         .insert_header((CONTENT_SECURITY_POLICY, policy))
         .insert_header((REFERRER_POLICY, "no-referrer"))
         .insert_header((CACHE_CONTROL, "no-store"))
@@ -21,7 +22,7 @@ pub fn html(status: StatusCode, policy: &str) -> HttpResponseBuilder {
         .insert_header((HeaderName::from_static("x-dns-prefetch-control"), "off"))
         .insert_header((HeaderName::from_static("cross-origin-opener-policy"), "same-origin"))
         .content_type("text/html; charset=utf-8");
-    answer
+    builder
 }
 
 /// True if the browser says that a page of another site made the request. Older browsers have only `Origin`. They send

@@ -1,5 +1,4 @@
-//! The server that answers the challenges of a certificate authority, by plain HTTP (RFC 8555 8.3). It serves nothing
-//! else.
+//! The server that responds to the ACME challenges of a CA, over plain HTTP (RFC 8555 8.3). It serves nothing else.
 
 use std::io;
 use std::net::TcpListener;
@@ -12,9 +11,9 @@ use crate::limits::{CHALLENGE_CONNECTIONS_MAX, LINGER_TIMEOUT, REQUEST_HEAD_TIME
 use crate::server::{TEXT, uncached_response, with_timeout};
 use crate::{LocalFuture, PlainHttpServer};
 
-/// The challenges that are open. It is called on the thread of this server, and must not block it.
+/// The source of pending challenges. It is called on the thread of this server, and must not block it.
 pub trait AcmeChallengeSource: Send + Sync + 'static {
-    /// The key authorization for a token, if an order waits for it.
+    /// The key authorization for a token, if an ACME order is waiting for it.
     fn key_authorization<'a>(&'a self, token: &'a str) -> LocalFuture<'a, Option<String>>;
 }
 
@@ -56,6 +55,6 @@ async fn challenge(source: web::Data<dyn AcmeChallengeSource>, token: web::Path<
         Ok(None) => {
             uncached_response(StatusCode::NOT_FOUND, TEXT, "no order waits for this challenge\n".to_owned())
         }
-        Err(why) => uncached_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
+        Err(reason) => uncached_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
     }
 }

@@ -1,11 +1,11 @@
-//! HTTP, on actix-web. [`PublicHttpServer`] is for everybody. It serves files, pages, and the addresses for connecting.
+//! HTTP, on actix-web. [`PublicHttpServer`] is for everybody. It serves files, pages, and the connection endpoints.
 //! [`PlainHttpServer`] is for administrators: `/health` (the process runs), `/ready` (clients should connect here),
 //! `/metrics` (the text format of Prometheus).
 //!
 //! [`PlainHttpServer`] has a thread of its own and one worker. So a slow or hostile client never blocks an arbiter with
 //! sessions. The number of connections is limited, and each step has a time limit. It uses plain HTTP without
 //! authentication. Its address must only be reachable for administrators and their tools: the loopback, or a separate
-//! network. A [`OpsSource`] provides its answers. It knows nothing of users, and no label names one.
+//! network. An [`OpsSource`] provides its responses. It knows nothing of users, and no label names one.
 //!
 //! The crate `net` handles TLS, WebSocket (RFC 7395) and BOSH sessions (XEP-0124). The crate `admin` has the API.
 

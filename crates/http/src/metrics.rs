@@ -28,8 +28,8 @@ pub struct Metric {
     pub help: &'static str,
     /// Its kind.
     pub kind: MetricKind,
-    /// The values. One with a label has the label's name and value. A label never names a user, because those who can
-    /// read metrics must not learn who is online.
+    /// The values, each with the name and value of its label if it has one. A label never names a user, because readers
+    /// of the metrics must not learn who is online.
     pub samples: Vec<(Option<(&'static str, String)>, f64)>,
 }
 
@@ -67,12 +67,12 @@ impl Metric {
 impl fmt::Display for Metric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, help, kind, samples } = self;
-        let (word, suffix) = match kind {
+        let (type_name, suffix) = match kind {
             MetricKind::Counter => ("counter", ""),
             MetricKind::Gauge => ("gauge", ""),
             MetricKind::Histogram { .. } => ("histogram", "_bucket"),
         };
-        writeln!(f, "# HELP {name} {help}\n# TYPE {name} {word}")?;
+        writeln!(f, "# HELP {name} {help}\n# TYPE {name} {type_name}")?;
         for (label, value) in samples {
             match label {
                 None => writeln!(f, "{name}{suffix} {value}")?,

@@ -21,14 +21,14 @@ use crate::{OpsSource, metrics};
 
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
-/// A server for plain HTTP: that of the administrators, or that for challenges. It has a thread of its own. End it with
-/// [`PlainHttpServer::stop`]. Dropping it ends it at once.
+/// A plain HTTP server on its own thread, for administrators or for challenges. [`PlainHttpServer::stop`] stops it
+/// gracefully. Dropping it stops it at once.
 pub struct PlainHttpServer {
     handle: ServerHandle,
 }
 
 impl PlainHttpServer {
-    /// Starts the server on these sockets, with the answers of the source.
+    /// Starts the server on these sockets. `source` provides the content of the responses.
     ///
     /// # Errors
     /// The thread could not be started, or a socket cannot be used.
@@ -41,23 +41,24 @@ impl PlainHttpServer {
         name: &str,
         build: impl FnOnce() -> io::Result<Server> + Send + 'static,
     ) -> io::Result<Self> {
-        let (tell, future) = sync_channel(1);
+        let (handle_sender, handle_receiver) = sync_channel(1);
         thread::Builder::new().name(name.to_owned()).spawn(move || {
             let ended = System::new().block_on(async {
                 let server = build()?;
                 // The caller waits for this.
-                let _ = tell.send(server.handle());
+                let _ = handle_sender.send(server.handle());
                 server.await
             });
             if let Err(error) = ended {
                 tracing::error!(%error, "the HTTP server failed");
             }
         })?;
-        let handle = future.recv().map_err(|_| io::Error::other("the thread of HTTP ended at once"))?;
+        let handle =
+            handle_receiver.recv().map_err(|_| io::Error::other("the thread of HTTP ended at once"))?;
         Ok(Self { handle })
     }
 
-    /// Ends the server. Requests under way have a moment to finish.
+    /// Stops the server. Requests in flight have a moment to finish.
     pub async fn stop(&self) {
         self.handle.stop(true).await;
     }
@@ -81,11 +82,11 @@ fn server(listeners: Vec<TcpListener>, source: Arc<dyn OpsSource>) -> io::Result
             .keep_alive(IDLE_TIMEOUT)
             .h1(map_config(app, |()| AppConfig::default()));
         let source = source.clone();
-        let greet = fn_service(move |mut socket: TcpStream| {
+        let preamble = fn_service(move |mut socket: TcpStream| {
             let source = source.clone();
             async move { source.read_preamble(&mut socket).await.then_some((socket, None)).ok_or(()) }
         });
-        greet.and_then(http.map_err(drop))
+        preamble.and_then(http.map_err(drop))
     };
     let mut server = Server::build()
         .workers(1)
@@ -104,7 +105,7 @@ fn routes(app: &mut web::ServiceConfig) {
         .service(web::resource("/metrics").route(web::get().to(metrics)).route(web::head().to(metrics)));
 }
 
-/// Any answer shows that the process runs.
+/// Any response shows that the process is running.
 async fn health() -> HttpResponse {
     uncached_response(StatusCode::OK, TEXT, "ok\n".to_owned())
 }
@@ -123,18 +124,15 @@ async fn metrics(source: web::Data<dyn OpsSource>) -> HttpResponse {
     }
 }
 
-/// The answer of the rest of the server, unless it takes too long.
+/// Awaits a result from the rest of the server, with a timeout.
 pub(crate) async fn with_timeout<T>(future: impl Future<Output = T>) -> Result<T, String> {
     timeout(SOURCE_TIMEOUT, future)
         .await
         .map_err(|_| format!("no answer within {} seconds", SOURCE_TIMEOUT.as_secs()))
 }
 
-/// The answer describes this moment, so no proxy may cache it.
+/// Builds a response that describes the current state, so no proxy may cache it.
 pub(crate) fn uncached_response(status: StatusCode, media_type: &str, body: String) -> HttpResponse {
-    let mut uncached_response = HttpResponse::build(status);
-    uncached_response
-        .insert_header((CONTENT_TYPE, media_type))
-        .insert_header((CACHE_CONTROL, "no-store"))
-        .body(body)
+    let mut response = HttpResponse::build(status);
+    response.insert_header((CONTENT_TYPE, media_type)).insert_header((CACHE_CONTROL, "no-store")).body(body)
 }

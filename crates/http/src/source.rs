@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 
 use crate::Metric;
 
-/// The future answer of a [`OpsSource`].
+/// The future that a method of an [`OpsSource`] returns.
 pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// The rest of the server, as this crate uses it. It is called on the HTTP thread, and must not block it.

@@ -6,7 +6,7 @@ use actix_web::http::header::USER_AGENT;
 
 use super::PageLayout;
 
-/// A system, the words by which its browsers identify it, and its apps.
+/// A platform, the `User-Agent` substrings that identify it, and its apps.
 type PlatformApps = (&'static str, &'static [&'static str], &'static [(&'static str, &'static str)]);
 
 const PLATFORMS: &[PlatformApps] = &[
@@ -31,7 +31,7 @@ const PLATFORMS: &[PlatformApps] = &[
     ("Linux", &["Linux"], &[("Gajim", "https://gajim.org/download/"), ("Dino", "https://dino.im/#download")]),
 ];
 
-/// The apps of all systems as an HTML list. The visitor's own system comes first.
+/// The apps of all platforms as an HTML list. The visitor's own platform comes first.
 pub(super) fn list(page_layout: &PageLayout<'_>) -> String {
     let agent = page_layout
         .request

@@ -12,10 +12,10 @@ use super::routes::{OPTIONS, cors_response, preflight};
 use super::{ConnectionPurpose, PublicSite};
 use crate::limits::BOSH_BYTES_MAX;
 
-/// The future answer to a request.
+/// A future that resolves to the body of a BOSH response.
 pub type BoshResponseFuture = Pin<Box<dyn Future<Output = String>>>;
 
-/// Answers BOSH requests. The function gets the client's address and the request's body.
+/// Handles BOSH requests. The function gets the client's address and the request's body.
 pub struct BoshHandler(pub Box<dyn Fn(IpAddr, Vec<u8>) -> BoshResponseFuture + Send + Sync>);
 
 impl fmt::Debug for BoshHandler {
@@ -36,14 +36,14 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
 
 async fn post(request: HttpRequest, body: web::Bytes, site: web::Data<PublicSite>) -> HttpResponse {
     let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-    let answer = (site.bosh.0)(address, body.to_vec()).await;
+    let response_body = (site.bosh.0)(address, body.to_vec()).await;
     let mut response = cors_response(StatusCode::OK);
     if request.app_data() == Some(&ConnectionPurpose::Pages) {
-        // The connection would keep a place of files and pages as long as the session. The next one counts as BOSH.
+        // The connection would hold a permit for files and pages for the whole session. The next one counts as BOSH.
         response.force_close();
     }
     // XEP-0124 5
-    response.content_type("text/xml; charset=utf-8").body(answer)
+    response.content_type("text/xml; charset=utf-8").body(response_body)
 }
 
 async fn page() -> HttpResponse {

@@ -1,5 +1,5 @@
-//! `/chat`: a chat for browsers. This server has the page. The page starts Converse.js, whose files are in a folder:
-//! the content of `dist` in the npm package `converse.js`.
+//! `/chat`: a chat for browsers. The page is built into this server. It starts Converse.js, whose files are in a
+//! folder: the content of `dist` in the npm package `converse.js`.
 //!
 //! The page is the same for everybody, and reads nothing from its address. Everything that differs is in a separate
 //! JSON file.
@@ -31,7 +31,8 @@ fn is_installed(site: &PublicSite) -> bool {
     site.chat.join(CONVERSE_SCRIPT).is_file()
 }
 
-/// A button for another page, which opens the chat. Empty if there is no chat. `root` is the way from that page to `/`.
+/// A button for another page, which opens the chat. Empty if there is no chat. `root` is the relative path from that
+/// page to `/`.
 pub(super) fn button(page_layout: &PageLayout<'_>, root: &str) -> String {
     if !is_installed(page_layout.site) {
         return String::new();
@@ -65,8 +66,9 @@ async fn page(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse
         .body(PAGE)
 }
 
-/// Scripts may only come from this server, and not from the page itself. The page may load nothing from another
-/// site, not even a picture that a contact has sent: that site would learn the reader's address.
+/// The Content-Security-Policy of the chat. Scripts may only come from this server, and not from the page itself. The
+/// page may load nothing from another site, not even a picture that a contact has sent: that site would learn the
+/// reader's address.
 fn policy(domain: &SiteDomain) -> String {
     let url = &domain.url;
     let websocket = domain.websocket_url();
@@ -97,20 +99,20 @@ async fn file(request: HttpRequest, path: web::Path<String>, site: web::Data<Pub
     let file = Some(site.chat.join(&*path)).filter(|path| is_plain && path.is_file());
     match file.and_then(|path| NamedFile::open(path).ok()) {
         Some(file) => {
-            let mut answer = file.into_response(&request);
+            let mut response = file.into_response(&request);
             let nosniff = actix_web::http::header::HeaderValue::from_static("nosniff");
-            answer.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, nosniff);
-            answer
+            response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, nosniff);
+            response
         }
         None => response_builder(StatusCode::NOT_FOUND).finish(),
     }
 }
 
 fn response_builder(status: StatusCode) -> HttpResponseBuilder {
-    let mut response_builder = HttpResponse::build(status);
-    response_builder
+    let mut builder = HttpResponse::build(status);
+    builder
         .insert_header((CACHE_CONTROL, "no-cache"))
         .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"))
         .insert_header((HeaderName::from_static("cross-origin-opener-policy"), "same-origin"));
-    response_builder
+    builder
 }

@@ -12,20 +12,21 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
 
 async fn home(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
-    let (Some(domain), words) = (page_layout.domain(), page_layout.language) else {
+    let language = page_layout.language;
+    let Some(domain) = page_layout.domain() else {
         return HttpResponse::NotFound().finish();
     };
-    let [heading, new, ask] = ["apps", "home-new", "home-ask"].map(|id| words.text(id));
-    let account = site
-        .account
-        .iter()
-        .map(|_| format!("<p><a href=\"account/\">{}</a></p>", words.text("home-account")));
-    let account: String = account.collect();
+    let [heading, new, ask] = ["apps", "home-new", "home-ask"].map(|id| language.text(id));
+    let account = if site.account.is_some() {
+        format!("<p><a href=\"account/\">{}</a></p>", language.text("home-account"))
+    } else {
+        String::new()
+    };
     let content = format!(
         "{}{account}<h2>{heading}</h2><p>{}</p>{}<h2>{new}</h2><p>{ask}</p>",
         chat::button(&page_layout, ""),
-        words.format("home-apps", &escaped(&format!("name@{domain}"))),
+        language.format("home-apps", &escaped(&format!("name@{domain}"))),
         apps::list(&page_layout),
     );
-    page_layout.page(StatusCode::OK, &words.format("home-title", &domain), &content)
+    page_layout.page(StatusCode::OK, &language.format("home-title", &domain), &content)
 }

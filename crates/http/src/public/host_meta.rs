@@ -7,7 +7,7 @@ use super::PublicSite;
 use super::routes::{OPTIONS, cors_response, preflight};
 use super::site::SiteDomain;
 
-/// The ways to connect to a domain, one in each line: relation and address.
+/// The connection methods of a domain, each as link relation and URL.
 fn links(domain: &SiteDomain) -> Vec<(&'static str, String)> {
     vec![
         ("urn:xmpp:alt-connections:websocket", domain.websocket_url()),
@@ -20,10 +20,10 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
         ("/.well-known/host-meta", xrd as fn(&SiteDomain) -> (&'static str, String)),
         ("/.well-known/host-meta.json", jrd),
     ] {
-        let answer = move |request: HttpRequest, site: web::Data<PublicSite>| async move {
+        let handler = move |request: HttpRequest, site: web::Data<PublicSite>| async move {
             respond(&request, &site, write)
         };
-        let resource = web::resource(path).route(web::get().to(answer)).route(web::head().to(answer));
+        let resource = web::resource(path).route(web::get().to(handler)).route(web::head().to(handler));
         app.service(resource.route(web::method(OPTIONS).to(|| async { preflight("GET, HEAD") })));
     }
 }
@@ -36,7 +36,7 @@ fn respond(
     match site.domain(request.connection_info().host()) {
         Some(domain) => {
             let (media_type, text) = write(&domain);
-            // The client opens a WebSocket next, which needs the first request of a connection.
+            // The client opens a WebSocket next, which must be the first request of a connection.
             cors_response(StatusCode::OK).force_close().content_type(media_type).body(text)
         }
         None => cors_response(StatusCode::NOT_FOUND).finish(),

@@ -2,7 +2,7 @@
 //! its form, or opens the invitation in an app.
 //!
 //! Anybody with the page's address can use the invitation, so no other site may learn the address. The form works
-//! without the page's script. The script only takes the guest on to the chat.
+//! without the page's script. The script only forwards the guest to the chat.
 
 use std::fmt;
 use std::future::Future;
@@ -21,19 +21,19 @@ use crate::browser::is_cross_site;
 use crate::limits::{FORM_BYTES_MAX, FORM_TIMEOUT};
 
 const SCRIPT: &str = include_str!("invite/form.js");
-/// The way from the page to `/`. A relative address also works behind a proxy.
+/// The relative path from the page to `/`. A relative URL also works behind a proxy.
 const ROOT: &str = "../../";
 
 /// A valid invitation.
 #[derive(Clone, Debug)]
 pub struct InvitationDetails {
-    /// The address that opens it in an app (XEP-0147).
+    /// The URI that opens the invitation in an app (XEP-0147).
     pub uri: String,
     /// The user who invites, if it is not the server.
     pub inviter: Option<String>,
     /// The localpart of the account, unless the guest may choose it.
     pub name: Option<String>,
-    /// The characters that the password needs.
+    /// The minimum length of the password, in characters.
     pub password_length_min: usize,
     /// The page's own address as a QR code: `<svg>`.
     pub qr_code: String,
@@ -53,7 +53,7 @@ pub struct SignupRequest {
     pub password: String,
 }
 
-/// The reason why a guest got no account, or a person no new password.
+/// Why an account could not be created or a password could not be reset.
 #[derive(Clone, Debug)]
 pub enum AccountLinkError {
     /// The link is unknown, was used, or has expired.
@@ -62,11 +62,12 @@ pub enum AccountLinkError {
     Rejected(String),
     /// A limit is reached. The guest can try again soon.
     Busy,
-    /// The server could not do it.
+    /// The server had an internal error.
     Internal,
 }
 
-/// A future answer of [`InvitationBackend`] or [`PasswordResetBackend`](super::PasswordResetBackend).
+/// A future that resolves to a result of [`InvitationBackend`] or
+/// [`PasswordResetBackend`](super::PasswordResetBackend).
 pub type AccountLinkFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, AccountLinkError>> + 'a>>;
 
 /// The invitations of all hosts.
@@ -74,7 +75,7 @@ pub trait InvitationBackend: Send + Sync {
     /// Finds a valid invitation.
     fn find<'a>(&'a self, host: &'a str, token: &'a str) -> AccountLinkFuture<'a, InvitationDetails>;
 
-    /// Creates the guest's account, and uses the invitation up. Returns the account's address.
+    /// Creates the guest's account, and consumes the invitation. Returns the account's address.
     fn accept(&self, signup_request: SignupRequest) -> AccountLinkFuture<'_, String>;
 }
 
@@ -131,10 +132,10 @@ async fn submit(
     site: web::Data<PublicSite>,
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
-    let words = page_layout.language;
+    let language = page_layout.language;
     if is_cross_site(&request) {
-        let content = format!("<p>{}</p>", words.text("foreign"));
-        return page_layout.page(StatusCode::FORBIDDEN, &words.text("invite-nothing"), &content);
+        let content = format!("<p>{}</p>", language.text("foreign"));
+        return page_layout.page(StatusCode::FORBIDDEN, &language.text("invite-nothing"), &content);
     }
     let signup_form =
         timeout(FORM_TIMEOUT, web::Form::<SignupForm>::from_request(&request, &mut body.into_inner())).await;
@@ -144,24 +145,25 @@ async fn submit(
         Err(error) => return unavailable(&page_layout, &error),
     };
     let Ok(Ok(web::Form(SignupForm { username, password, repeated }))) = signup_form else {
-        return page.render(StatusCode::BAD_REQUEST, "", &words.text("incomplete"));
+        return page.render(StatusCode::BAD_REQUEST, "", &language.text("incomplete"));
     };
     // The keyboards of phones add a space after a word.
     let username = username.trim();
     if password != repeated {
-        return page.render(StatusCode::BAD_REQUEST, username, &words.text("passwords-differ"));
+        return page.render(StatusCode::BAD_REQUEST, username, &language.text("passwords-differ"));
     }
     let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
     let signup_request =
         SignupRequest { address, host: host.clone(), token, username: username.to_owned(), password };
-    // A task of its own goes on if the browser disconnects. Otherwise, the invitation could outlive its use.
-    let own = site.clone();
-    let accepted = actix_web::rt::spawn(async move { own.invitations.accept(signup_request).await }).await;
+    // A separate task keeps running if the browser disconnects. Otherwise, a used invitation could stay valid.
+    let task_site = site.clone();
+    let accepted =
+        actix_web::rt::spawn(async move { task_site.invitations.accept(signup_request).await }).await;
     match accepted.unwrap_or(Err(AccountLinkError::Internal)) {
         Ok(account) => welcome(&page_layout, &account),
         Err(AccountLinkError::Invalid) => unavailable(&page_layout, &AccountLinkError::Invalid),
         Err(error) => {
-            page.render(error.status(), username, &error.text(words, page.invitation.password_length_min))
+            page.render(error.status(), username, &error.text(language, page.invitation.password_length_min))
         }
     }
 }
@@ -183,12 +185,12 @@ impl AccountLinkError {
         }
     }
 
-    pub(super) fn text(&self, words: &PageLanguage, length_min: usize) -> String {
+    pub(super) fn text(&self, language: &PageLanguage, length_min: usize) -> String {
         match self {
-            Self::Invalid => words.text("expired"),
-            Self::Rejected(text) => words.translate_rejection(text, length_min),
-            Self::Busy => words.text("busy"),
-            Self::Internal => words.text("fault"),
+            Self::Invalid => language.text("expired"),
+            Self::Rejected(text) => language.translate_rejection(text, length_min),
+            Self::Busy => language.text("busy"),
+            Self::Internal => language.text("fault"),
         }
     }
 }
@@ -201,28 +203,30 @@ struct InvitationPage<'a> {
 }
 
 impl InvitationPage<'_> {
-    /// `username` is what the guest has typed, and `problem` what was wrong. A password is never sent back.
+    /// Renders the page with the `username` that the guest has typed, and the error text `problem`. A password is never
+    /// sent back.
     fn render(&self, status: StatusCode, username: &str, problem: &str) -> HttpResponse {
         let InvitationDetails { uri, inviter, name, password_length_min, qr_code } = &self.invitation;
-        let words = self.frame.language;
+        let language = self.frame.language;
         let host = escaped(self.host);
         let title = match inviter {
-            Some(inviter) => words.format("invite-by", inviter),
-            None => words.format("invite-to", self.host),
+            Some(inviter) => language.format("invite-by", inviter),
+            None => language.format("invite-to", self.host),
         };
         let (username, readonly, hint) = match name.as_deref().map(escaped) {
             Some(name) => {
-                (name.clone(), " readonly", words.format("invite-fixed", &format!("{name}@{host}")))
+                (name.clone(), " readonly", language.format("invite-fixed", &format!("{name}@{host}")))
             }
-            None => (escaped(username), "", words.format("invite-free", &format!("@{host}"))),
+            None => (escaped(username), "", language.format("invite-free", &format!("@{host}"))),
         };
-        let terms = self.frame.terms().map(|link| format!("<p>{}</p>", words.format("invite-terms", &link)));
+        let terms =
+            self.frame.terms().map(|link| format!("<p>{}</p>", language.format("invite-terms", &link)));
         let [heading, silent, name, password, again, create] =
             ["invite-form", "silent", "invite-username", "password", "password-again", "invite-create"]
-                .map(|id| words.text(id));
+                .map(|id| language.text(id));
         let [app, install, then, open, scan] =
             ["invite-app", "invite-install", "invite-then", "invite-open", "invite-scan"]
-                .map(|id| words.text(id));
+                .map(|id| language.text(id));
         let content = format!(
             "<h2>{heading}</h2><form method=\"post\"><p id=\"problem\" role=\"alert\">{problem}</p>\
              <p id=\"silent\" hidden>{silent}</p>\
@@ -238,7 +242,7 @@ impl InvitationPage<'_> {
              <p><a class=\"button second\" href=\"{uri}\">{open}</a></p><p>{scan}</p>{qr_code}\
              <script type=\"module\" src=\"../form.js\"></script>",
             problem = escaped(problem),
-            length = words.format("length", &password_length_min.to_string()),
+            length = language.format("length", &password_length_min.to_string()),
             terms = terms.unwrap_or_default(),
             apps = apps::list(self.frame),
             uri = escaped(uri),
@@ -249,16 +253,16 @@ impl InvitationPage<'_> {
 
 /// The page after the account was created.
 fn welcome(page_layout: &PageLayout<'_>, account: &str) -> HttpResponse {
-    let words = page_layout.language;
+    let language = page_layout.language;
     let address = format!("<strong id=\"address\">{}</strong>", escaped(account));
     let content = format!(
         "<p>{}</p>{}<h2>{}</h2>{}",
-        words.format("invite-address", &address),
+        language.format("invite-address", &address),
         chat::button(page_layout, ROOT),
-        words.text("apps"),
+        language.text("apps"),
         apps::list(page_layout),
     );
-    page_layout.page(StatusCode::OK, &words.text("invite-ready"), &content)
+    page_layout.page(StatusCode::OK, &language.text("invite-ready"), &content)
 }
 
 /// The page without an invitation. A guest who opens the link a second time finds the chat there.

@@ -23,7 +23,7 @@ static LANGUAGES: LazyLock<[PageLanguage; FILES.len()]> = LazyLock::new(|| FILES
 
 /// The messages in one language.
 pub struct PageLanguage {
-    /// Its tag (BCP 47).
+    /// The language tag (BCP 47).
     pub(super) code: &'static str,
     /// True if it is written from right to left.
     pub(super) is_right_to_left: bool,
@@ -49,22 +49,23 @@ impl PageLanguage {
         english
     }
 
-    /// The language that the browser likes best, or else English.
+    /// The browser's preferred language, or else English.
     pub(super) fn from_request(request: &HttpRequest) -> &'static Self {
-        let liked = AcceptLanguage::parse(request).map(|header| header.ranked()).unwrap_or_default();
-        let mut tags = liked.iter().filter_map(|liked| Some(liked.item()?.primary_language()));
-        tags.find_map(|tag| LANGUAGES.iter().find(|it| it.code.eq_ignore_ascii_case(tag)))
+        let preferences = AcceptLanguage::parse(request).map(|header| header.ranked()).unwrap_or_default();
+        let mut tags =
+            preferences.iter().filter_map(|preference| Some(preference.item()?.primary_language()));
+        tags.find_map(|tag| LANGUAGES.iter().find(|language| language.code.eq_ignore_ascii_case(tag)))
             .unwrap_or_else(Self::english)
     }
 
-    /// A message.
+    /// The text of the message with this id.
     pub fn text(&self, id: &str) -> String {
         self.format(id, "")
     }
 
     /// A message with a value for its variable. It is HTML if the value is.
     pub fn format(&self, id: &str, value: &str) -> String {
-        // Invisible marks keep an address in its own direction.
+        // Unicode isolate characters keep an address in its own text direction.
         let variable =
             if self.is_right_to_left { format!("\u{2068}{value}\u{2069}") } else { value.to_owned() };
         let parts =
@@ -75,7 +76,7 @@ impl PageLanguage {
         parts.collect()
     }
 
-    /// Translates a refusal that the server has given in English. One without a message stays as it is.
+    /// Translates a rejection that the server has given in English. A text that matches no message stays as it is.
     pub(super) fn translate_rejection(&self, english: &str, length_min: usize) -> String {
         let text = |language: &Self, id: &str| language.format(id, &length_min.to_string());
         let mut refusals = self.messages.keys().filter(|id| id.starts_with("refused-"));

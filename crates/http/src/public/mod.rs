@@ -54,17 +54,17 @@ pub trait HttpIo: AsyncRead + AsyncWrite + Unpin {}
 
 impl<C: AsyncRead + AsyncWrite + Unpin> HttpIo for C {}
 
-/// A connection on its way to another thread. The function is called on that thread.
+/// Moves a connection to another thread. The function is called on that thread, and returns the connection.
 pub type ConnectionFactory = Box<dyn FnOnce() -> io::Result<Box<dyn HttpIo>> + Send>;
 
-/// The use of a connection. It decides whether the connection stays open after an answer.
+/// The purpose of a connection. It decides whether the connection stays open after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionPurpose {
-    /// It comes from a proxy. It ends after its answer, because the next request may open a stream.
+    /// The connection comes from a proxy. It is closed after one response, because the next request may open a stream.
     Proxied,
-    /// It began with a request of BOSH.
+    /// The connection began with a BOSH request.
     Bosh,
-    /// It began with a request for a file or a page.
+    /// The connection began with a request for a file or a page.
     Pages,
 }
 
@@ -89,20 +89,22 @@ impl PublicHttpServer {
     /// # Errors
     /// The thread could not be started.
     pub fn start(site: PublicSite) -> io::Result<Self> {
-        let (connections, waiting) = mpsc::channel(PUBLIC_QUEUE_MAX);
+        let (connections, queue) = mpsc::channel(PUBLIC_QUEUE_MAX);
         let (removed, accounts) = mpsc::channel(REMOVED_ACCOUNTS_MAX);
         let (upload_admin, jobs) = mpsc::channel(FILE_JOBS_MAX);
-        let (tell, told) = sync_channel(1);
+        let (started_sender, started_receiver) = sync_channel(1);
         thread::Builder::new().name("web".to_owned()).spawn(move || {
             System::new().block_on(async {
                 let upload_manager =
                     site.uploads.clone().map(|settings| UploadManager::start(settings, accounts, jobs));
                 // The caller waits for this.
-                let _ = tell.send(());
-                serve(site, upload_manager, waiting).await;
+                let _ = started_sender.send(());
+                serve(site, upload_manager, queue).await;
             });
         })?;
-        told.recv().map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
+        started_receiver
+            .recv()
+            .map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
         Ok(Self { connections, removed, files: UploadAdmin(upload_admin) })
     }
 
@@ -113,11 +115,11 @@ impl PublicHttpServer {
 
     /// Deletes the files of an account that was removed. This does not wait for it.
     pub fn on_account_removed(&self, account: &str) {
-        // Without room in the queue, the next cleaning deletes them.
+        // If the queue is full, the next cleanup deletes the files.
         let _ = self.removed.try_send(account.to_owned());
     }
 
-    /// Accepts a connection of the client with this address. If too many wait, it is closed.
+    /// Accepts a connection of the client with this address. If the queue is full, the connection is closed.
     pub fn accept(&self, address: IpAddr, purpose: ConnectionPurpose, connect: ConnectionFactory) {
         if self.connections.try_send(QueuedConnection { connect, address, purpose }).is_err() {
             tracing::warn!(%address, "too many requests at the public HTTP port; closed a connection");
@@ -128,18 +130,19 @@ impl PublicHttpServer {
 async fn serve(
     site: PublicSite,
     upload_manager: Option<web::Data<UploadManager>>,
-    mut waiting: mpsc::Receiver<QueuedConnection>,
+    mut queue: mpsc::Receiver<QueuedConnection>,
 ) {
     let site = web::Data::new(site);
-    let of = |purpose| service(site.clone(), upload_manager.clone(), purpose);
+    let service_for = |purpose| service(site.clone(), upload_manager.clone(), purpose);
     let (Ok(proxied), Ok(bosh), Ok(pages)) = (
-        of(ConnectionPurpose::Proxied).await,
-        of(ConnectionPurpose::Bosh).await,
-        of(ConnectionPurpose::Pages).await,
+        service_for(ConnectionPurpose::Proxied).await,
+        service_for(ConnectionPurpose::Bosh).await,
+        service_for(ConnectionPurpose::Pages).await,
     ) else {
-        return tracing::error!("could not start the public HTTP port");
+        tracing::error!("could not start the public HTTP port");
+        return;
     };
-    while let Some(QueuedConnection { connect, address, purpose }) = waiting.recv().await {
+    while let Some(QueuedConnection { connect, address, purpose }) = queue.recv().await {
         let connection = match connect() {
             Ok(connection) => connection,
             Err(error) => {
@@ -165,7 +168,7 @@ async fn serve(
     }
 }
 
-/// The service that answers the requests of a connection.
+/// The service that handles the requests of a connection.
 async fn service(
     site: web::Data<PublicSite>,
     upload_manager: Option<web::Data<UploadManager>>,
@@ -179,7 +182,11 @@ async fn service(
     } else {
         KeepAlive::Timeout(IDLE_TIMEOUT)
     };
-    let account = |app: &mut web::ServiceConfig| site.account.iter().for_each(|pages| pages.0(app));
+    let account = |app: &mut web::ServiceConfig| {
+        if let Some(pages) = &site.account {
+            pages.0(app);
+        }
+    };
     let mut app = App::new()
         .app_data(site.clone())
         .app_data(purpose)

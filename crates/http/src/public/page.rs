@@ -1,5 +1,5 @@
-//! The frame of the pages for users: `/`, invitations, password resets and accounts. They load nothing from other
-//! sites, and tell them nothing.
+//! The layout of the pages for users: `/`, invitations, password resets and accounts. They load nothing from other
+//! sites, and reveal nothing to them.
 
 use std::sync::LazyLock;
 
@@ -32,7 +32,7 @@ pub struct OperatorBranding {
     pub terms: Option<String>,
 }
 
-/// Makes the pages for one request.
+/// Renders the pages for one request.
 pub struct PageLayout<'a> {
     /// The browser's language.
     pub language: &'static PageLanguage,
@@ -41,12 +41,12 @@ pub struct PageLayout<'a> {
 }
 
 impl<'a> PageLayout<'a> {
-    /// The frame for a request to this site.
+    /// The layout for a request to this site.
     pub fn new(request: &'a HttpRequest, site: &'a web::Data<PublicSite>) -> Self {
         Self { language: PageLanguage::from_request(request), request, site }
     }
 
-    /// The domain to which the request has come.
+    /// The domain to which the request is addressed.
     pub fn domain(&self) -> Option<String> {
         self.site.domain(self.request.connection_info().host()).map(|domain| domain.name)
     }
@@ -78,7 +78,7 @@ impl<'a> PageLayout<'a> {
     }
 }
 
-/// Text for an element, or for an attribute in double quotes.
+/// Escapes text for an element, or for an attribute in double quotes.
 pub(super) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

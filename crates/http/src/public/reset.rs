@@ -1,5 +1,5 @@
 //! `/reset/ACCOUNT/TOKEN`: the page behind a link to reset a password. Opening it changes nothing, so the preview of a
-//! chat app does not use the link up.
+//! chat app does not consume the link.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -14,10 +14,10 @@ use super::{AccountLinkError, AccountLinkFuture, PageLayout, PublicSite, chat};
 use crate::browser::is_cross_site;
 use crate::limits::{FORM_BYTES_MAX, FORM_TIMEOUT};
 
-/// The way from the page to `/`. A relative address also works behind a proxy.
+/// The relative path from the page to `/`. A relative URL also works behind a proxy.
 const ROOT: &str = "../../";
 
-/// A link to reset a password, as somebody has opened it.
+/// A request for a password reset link.
 pub struct PasswordResetRequest {
     /// The address of the browser.
     pub address: IpAddr,
@@ -29,10 +29,10 @@ pub struct PasswordResetRequest {
 
 /// The links to reset passwords.
 pub trait PasswordResetBackend: Send + Sync {
-    /// Checks that the link is valid. Returns the characters that the password needs.
+    /// Checks that the link is valid. Returns the minimum length of the password, in characters.
     fn check<'a>(&'a self, link: &'a PasswordResetRequest) -> AccountLinkFuture<'a, usize>;
 
-    /// Sets the password, and uses the link up.
+    /// Sets the password, and consumes the link.
     fn reset<'a>(&'a self, link: &'a PasswordResetRequest, password: String) -> AccountLinkFuture<'a, ()>;
 }
 
@@ -84,10 +84,10 @@ async fn submit(
     site: web::Data<PublicSite>,
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
-    let words = page_layout.language;
+    let language = page_layout.language;
     if is_cross_site(&request) {
-        let content = format!("<p>{}</p>", words.text("foreign"));
-        return page_layout.page(StatusCode::FORBIDDEN, &words.text("reset-nothing"), &content);
+        let content = format!("<p>{}</p>", language.text("foreign"));
+        return page_layout.page(StatusCode::FORBIDDEN, &language.text("reset-nothing"), &content);
     }
     let fields =
         timeout(FORM_TIMEOUT, web::Form::<PasswordResetForm>::from_request(&request, &mut body.into_inner()))
@@ -97,25 +97,25 @@ async fn submit(
         Ok(length_min) => length_min,
         Err(error) => return unavailable(&page_layout, &error),
     };
-    let again = |status, problem: String| form(&page_layout, status, &link, length_min, &problem);
+    let render_form = |status, problem: String| form(&page_layout, status, &link, length_min, &problem);
     let Ok(Ok(web::Form(PasswordResetForm { password, repeated }))) = fields else {
-        return again(StatusCode::BAD_REQUEST, words.text("incomplete"));
+        return render_form(StatusCode::BAD_REQUEST, language.text("incomplete"));
     };
     if password != repeated {
-        return again(StatusCode::BAD_REQUEST, words.text("passwords-differ"));
+        return render_form(StatusCode::BAD_REQUEST, language.text("passwords-differ"));
     }
     match site.resets.reset(&link, password).await {
         Ok(()) => {
-            let done = words.format("reset-done", &format!("<strong>{}</strong>", escaped(&link.account)));
+            let done = language.format("reset-done", &format!("<strong>{}</strong>", escaped(&link.account)));
             let content = format!("<p>{done}</p>{}", chat::button(&page_layout, ROOT));
-            page_layout.page(StatusCode::OK, &words.text("password-changed"), &content)
+            page_layout.page(StatusCode::OK, &language.text("password-changed"), &content)
         }
         Err(AccountLinkError::Invalid) => unavailable(&page_layout, &AccountLinkError::Invalid),
-        Err(error) => again(error.status(), error.text(words, length_min)),
+        Err(error) => render_form(error.status(), error.text(language, length_min)),
     }
 }
 
-/// The field with the address tells a password manager whose password this is.
+/// Renders the form. The field with the address tells a password manager whose password this is.
 fn form(
     page_layout: &PageLayout<'_>,
     status: StatusCode,

@@ -9,7 +9,7 @@ use actix_web::{HttpResponse, HttpResponseBuilder, web};
 
 use super::{bosh, chat, home, host_meta, invite, reset, upload, ws};
 
-/// One entry for each file.
+/// The functions that add the routes, one for each module.
 const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
     host_meta::routes,
     ws::routes,
@@ -19,7 +19,7 @@ const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
     invite::routes,
     reset::routes,
     home::routes,
-    // Last, because it takes any path of its form.
+    // Last, because it matches any path of its form.
     upload::legacy_routes,
 ];
 
@@ -29,18 +29,18 @@ pub(super) fn configure_all(app: &mut web::ServiceConfig) {
     }
 }
 
-/// An answer that pages of all origins may read. Browsers then send no cookies, so such pages see only what
+/// Starts a response that pages of all origins may read. Browsers then send no cookies, so such pages see only what
 /// everybody sees.
 pub(super) fn cors_response(status: StatusCode) -> HttpResponseBuilder {
-    let mut answer = HttpResponse::build(status);
-    answer
+    let mut builder = HttpResponse::build(status);
+    builder
         .insert_header((ACCESS_CONTROL_ALLOW_ORIGIN, "*"))
         .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"));
-    answer
+    builder
 }
 
-/// The answer to a browser that asks whether a page of another origin may send a request (Fetch standard,
-/// CORS-preflight).
+/// The response to a CORS preflight request (Fetch standard), with which a browser checks whether a page of another
+/// origin may send a request.
 pub(super) fn preflight(methods: &'static str) -> HttpResponse {
     cors_response(StatusCode::NO_CONTENT)
         .insert_header((ACCESS_CONTROL_ALLOW_METHODS, methods))

@@ -12,7 +12,7 @@ use super::{BoshHandler, InvitationBackend, OperatorBranding, PasswordResetBacke
 pub struct PublicSite {
     /// Finds the domains of this server.
     pub domains: Box<dyn SiteDomainSource>,
-    /// Answers BOSH requests.
+    /// Handles BOSH requests.
     pub bosh: BoshHandler,
     /// Finds invitations, and creates their accounts.
     pub invitations: Box<dyn InvitationBackend>,
@@ -28,7 +28,7 @@ pub struct PublicSite {
     pub uploads: Option<UploadSettings>,
 }
 
-/// Adds the routes of pages that another crate makes.
+/// Adds the routes of pages that another crate provides.
 pub struct ExtraRoutes(pub Box<dyn Fn(&mut web::ServiceConfig) + Send + Sync>);
 
 impl fmt::Debug for ExtraRoutes {
@@ -65,7 +65,7 @@ impl PublicSite {
 }
 
 impl SiteDomain {
-    /// The address for streams.
+    /// The URL for streams over WebSocket.
     pub(super) fn websocket_url(&self) -> String {
         format!("{}/ws", self.url.replacen("https://", "wss://", 1))
     }

@@ -1,5 +1,5 @@
-//! Finds connections on which no byte moves. A phone that loses its network sends no end of the connection, and
-//! actix-web limits only the time for the head of a request.
+//! Detects stalled connections. A phone that loses its network does not close the connection, and actix-web limits
+//! only the time for the head of a request.
 
 use std::cell::Cell;
 use std::io;
@@ -17,14 +17,14 @@ use super::HttpIo;
 #[derive(Clone)]
 pub(super) struct ActivityTracker(Rc<Cell<Instant>>);
 
-/// The same connection, and its progress.
-pub(super) fn watch(http_io: Box<dyn HttpIo>) -> (Box<dyn HttpIo>, ActivityTracker) {
+/// Wraps a connection to record its activity. Returns the wrapped connection and its tracker.
+pub(super) fn watch(connection: Box<dyn HttpIo>) -> (Box<dyn HttpIo>, ActivityTracker) {
     let tracker = ActivityTracker(Rc::new(Cell::new(Instant::now())));
-    (Box::new(TrackedConnection { connection: http_io, progress: tracker.clone() }), tracker)
+    (Box::new(TrackedConnection { connection, progress: tracker.clone() }), tracker)
 }
 
 impl ActivityTracker {
-    /// Resolves once no byte has moved for this time.
+    /// Resolves once no byte has been read or written for this time.
     pub(super) async fn stalled(self, time: Duration) {
         while self.0.get().elapsed() < time {
             sleep_until(self.0.get() + time).await;

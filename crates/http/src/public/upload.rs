@@ -11,8 +11,8 @@ use actix_web::{HttpMessage as _, HttpRequest, HttpResponse, guard, web};
 use super::routes::{OPTIONS, cors_response, preflight};
 use super::uploads::{UploadError, UploadManager};
 
-/// The types that browsers may display, by the ending of the file name. None of them can contain scripts. All other
-/// files are downloaded.
+/// The types that browsers may display, by file extension. None of them can contain scripts. All other files are
+/// downloaded.
 const INLINE_TYPES: &[(&str, &str)] = &[
     ("3gp", "video/3gpp"),
     ("aac", "audio/aac"),
@@ -100,7 +100,7 @@ async fn put(
     // XEP-0363 7: "MUST reject the file upload if the Content-Length does not match the size of the slot request".
     let length =
         request.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-    // A file that is sent in chunks has no such header. Its bytes are counted, as those of all files.
+    // A chunked upload has no such header. Its bytes are counted, like those of all files.
     let is_chunked = length.is_none() && request.chunked().unwrap_or(false);
     if length != Some(slot.bytes) && !is_chunked {
         return reject(
@@ -108,7 +108,7 @@ async fn put(
             "Content-Length is not the size that the slot was asked for.",
         );
     }
-    // As a task of its own, the upload cleans up after itself even if its connection ends.
+    // As a separate task, the upload cleans up after itself even if its connection ends.
     let stored = actix_web::rt::spawn(async move { upload_manager.store(slot, name, body).await });
     match stored.await.unwrap_or(Err(UploadError::Interrupted)) {
         Ok(()) => cors_response(StatusCode::CREATED).finish(),
@@ -126,18 +126,20 @@ async fn get(
         Some(upload_manager) => upload_manager.serve(&name, &request).await,
         None => Err(UploadError::NotFound),
     };
-    let mut answer = match served {
-        Ok(answer) => answer,
+    let mut response = match served {
+        Ok(response) => response,
         Err(error) => return error_response(&error, "could not read an uploaded file"),
     };
-    let ending = file.rsplit_once('.').map(|(_, ending)| ending.to_ascii_lowercase()).unwrap_or_default();
-    let among =
-        |types: &[(&str, &'static str)]| types.iter().find(|(known, _)| *known == ending).map(|it| it.1);
-    let (media_type, disposition) = match among(INLINE_TYPES) {
-        Some(media_type) => (media_type, "inline"),
-        None => (among(DOWNLOAD_TYPES).unwrap_or("application/octet-stream"), "attachment"),
+    let extension =
+        file.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase()).unwrap_or_default();
+    let find_type = |types: &[(&str, &'static str)]| {
+        types.iter().find(|(known, _)| *known == extension).map(|(_, media_type)| *media_type)
     };
-    let headers = answer.headers_mut();
+    let (media_type, disposition) = match find_type(INLINE_TYPES) {
+        Some(media_type) => (media_type, "inline"),
+        None => (find_type(DOWNLOAD_TYPES).unwrap_or("application/octet-stream"), "attachment"),
+    };
+    let headers = response.headers_mut();
     for (name, value) in cors_response(StatusCode::OK).finish().headers() {
         headers.insert(name.clone(), value.clone());
     }
@@ -151,18 +153,18 @@ async fn get(
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    answer
+    response
 }
 
-/// The answer to a request that failed. Faults of the server are logged.
+/// The response to a request that failed. Server errors are logged.
 fn error_response(error: &UploadError, event: &'static str) -> HttpResponse {
-    let (status, why) = error.status_and_text();
+    let (status, reason) = error.status_and_text();
     if matches!(error, UploadError::Disk(_) | UploadError::Bucket(_)) {
         tracing::error!(error = %error, "{event}");
     }
-    reject(status, why)
+    reject(status, reason)
 }
 
-fn reject(status: StatusCode, why: &'static str) -> HttpResponse {
-    cors_response(status).content_type("text/plain; charset=utf-8").body(format!("{why}\n"))
+fn reject(status: StatusCode, reason: &'static str) -> HttpResponse {
+    cors_response(status).content_type("text/plain; charset=utf-8").body(format!("{reason}\n"))
 }

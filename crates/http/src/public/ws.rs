@@ -12,7 +12,7 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
 
 async fn page(request: HttpRequest) -> HttpResponse {
     if request.head().upgrade() && request.headers().contains_key(SEC_WEBSOCKET_KEY) {
-        // Only the first request of a connection can open a WebSocket. So the client must ask on a new one.
+        // Only the first request of a connection can open a WebSocket, so the client must retry on a new one.
         return cors_response(StatusCode::TEMPORARY_REDIRECT)
             .insert_header((LOCATION, "ws"))
             .force_close()

@@ -9,7 +9,7 @@ use std::time::Duration;
 use stentor_http::limits::CONNECTIONS_MAX;
 use stentor_http::{LocalFuture, Metric, OpsSource, PlainHttpServer};
 
-/// Only a limit against hanging.
+/// Only keeps a test from hanging.
 const DEADLINE: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
@@ -57,14 +57,14 @@ fn send(address: SocketAddr, request: &str) -> String {
 }
 
 fn rest(stream: &mut TcpStream) -> String {
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 fn get(address: SocketAddr, path: &str) -> (u16, String, String) {
-    let answer = send(address, &format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"));
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let response = send(address, &format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"));
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     let status = head.strip_prefix("HTTP/1.1 ").unwrap()[..3].parse().unwrap();
     (status, head.to_ascii_lowercase(), body.to_owned())
 }
@@ -86,18 +86,18 @@ fn health_and_readiness_are_reported() {
     server.never_responds.store(true, Ordering::SeqCst);
     let (status, _, body) = get(address, "/ready");
     assert_eq!((status, body.as_str()), (503, "no answer within 5 seconds\n"));
-    // The process still answers.
+    // The process still responds.
     assert_eq!(get(address, "/health").0, 200);
 }
 
 #[test]
 fn metrics_are_current() {
     let (_http, _, address) = start();
-    for asked in 0..2 {
+    for count in 0..2 {
         let (status, head, body) = get(address, "/metrics");
         assert_eq!(status, 200);
         assert!(head.contains("content-type: text/plain; version=0.0.4; charset=utf-8"), "{head}");
-        assert_eq!(body, format!("# HELP asked How often\n# TYPE asked gauge\nasked {asked}\n"));
+        assert_eq!(body, format!("# HELP asked How often\n# TYPE asked gauge\nasked {count}\n"));
     }
 }
 
@@ -105,8 +105,8 @@ fn metrics_are_current() {
 fn unsupported_request_is_refused() {
     let (_http, _, address) = start();
     let check = |request: &str, expected: &str| {
-        let answer = send(address, request);
-        assert!(answer.starts_with(&format!("HTTP/1.1 {expected}")), "{request:?}: {answer:?}");
+        let response = send(address, request);
+        assert!(response.starts_with(&format!("HTTP/1.1 {expected}")), "{request:?}: {response:?}");
     };
     check("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n", "404");
     check("GET /health/ HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n", "404");
@@ -121,17 +121,17 @@ fn too_long_request_head_is_refused() {
     let (_http, _, address) = start();
     for fields in ["a".repeat(1 << 20), "b\r\na: ".repeat(1_000)] {
         let mut stream = connect(address);
-        // The server may close before it has read everything. Its answer is then lost.
+        // The server may close before it has read everything. Its response is then lost.
         let _ =
             stream.write_all(format!("GET /health HTTP/1.1\r\nHost: a\r\na: {fields}\r\n\r\n").as_bytes());
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer);
-        assert!(!answer.starts_with(b"HTTP/1.1 2"), "{}", String::from_utf8_lossy(&answer));
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response);
+        assert!(!response.starts_with(b"HTTP/1.1 2"), "{}", String::from_utf8_lossy(&response));
     }
     assert_eq!(get(address, "/health").0, 200);
 }
 
-/// Two requests on one connection, sent in one write, get two answers.
+/// Two requests on one connection, sent in one write, get two responses.
 #[test]
 fn connection_serves_several_requests() {
     let (_http, _, address) = start();
@@ -143,8 +143,8 @@ fn connection_serves_several_requests() {
 #[test]
 fn incomplete_request_times_out() {
     let (_http, _, address) = start();
-    let answer = send(address, "GET /health HTTP/1.1\r\nHost:");
-    assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 408"), "{answer}");
+    let response = send(address, "GET /health HTTP/1.1\r\nHost:");
+    assert!(response.is_empty() || response.starts_with("HTTP/1.1 408"), "{response}");
 }
 
 /// There are more connections than the limit. The last one is served only after another has ended.
@@ -152,7 +152,7 @@ fn incomplete_request_times_out() {
 fn number_of_connections_is_limited() {
     let (_http, server, address) = start();
     server.never_responds.store(true, Ordering::SeqCst);
-    // Each connection holds its place until its time runs out.
+    // Each connection counts against the limit until it times out.
     let mut holding: Vec<_> = (0..CONNECTIONS_MAX).map(|_| connect(address)).collect();
     for stream in &mut holding {
         stream.write_all(b"GET /ready HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
@@ -161,11 +161,11 @@ fn number_of_connections_is_limited() {
     late.write_all(b"GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
     assert!(rest(&mut late).starts_with("HTTP/1.1 200"));
     // At least one earlier connection has ended.
-    let given_up = holding.into_iter().filter(|stream| {
+    let timed_out = holding.into_iter().filter(|stream| {
         stream.set_nonblocking(true).unwrap();
         stream.peek(&mut [0; 16]).is_ok()
     });
-    assert!(given_up.count() > 0);
+    assert!(timed_out.count() > 0);
 }
 
 #[test]

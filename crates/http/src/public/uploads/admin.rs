@@ -1,5 +1,5 @@
-//! What operators do with uploaded files: list those of an account, rank the accounts, delete, import and export. The
-//! work runs on the thread of the files, beside the requests of users.
+//! Admin operations on uploaded files: list those of an account, rank the accounts, delete, import and export. The
+//! work runs on the upload thread, alongside the requests of users.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -15,21 +15,21 @@ use super::storage::StorageFuture;
 use super::{UploadError, UploadManager, UploadedFile, expiry_index, transfer};
 use crate::limits::{FILE_JOBS_MAX, OWNER_DOMAINS_MAX};
 
-/// A piece of work for the thread of the files.
+/// A job for the upload thread.
 pub(in crate::public) type UploadAdminJob =
     Box<dyn FnOnce(Data<UploadManager>) -> LocalBoxFuture<'static, ()> + Send>;
 
-/// The uploaded files, for any thread.
+/// A handle for admin operations on the uploaded files, usable from any thread.
 #[derive(Clone, Debug)]
 pub struct UploadAdmin(pub(in crate::public) mpsc::Sender<UploadAdminJob>);
 
-/// Why the files could not be read or deleted. The work can be repeated.
+/// Why the files could not be read or deleted. The operation can be retried.
 #[derive(Debug, thiserror::Error)]
 pub enum UploadAdminError {
     /// No domain has uploads.
     #[error("no domain of this server has uploads")]
     Disabled,
-    /// Nothing was done.
+    /// The job queue is full. Nothing was done.
     #[error("too much work with the uploaded files is under way; try again")]
     Busy,
     /// The disk or the S3 server failed. A part of the work may be done.
@@ -40,7 +40,7 @@ pub enum UploadAdminError {
 /// The files of one account, or of many.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccountFileUsage {
-    /// The account. It is empty for a sum.
+    /// The account. It is empty for a total.
     pub account: String,
     /// The number of files.
     pub files: u64,
@@ -55,7 +55,7 @@ pub struct UsageRanking {
     pub largest: Vec<AccountFileUsage>,
     /// The number of accounts that have files.
     pub accounts: u64,
-    /// The files of all of them.
+    /// The total of all accounts.
     pub all: AccountFileUsage,
 }
 
@@ -143,7 +143,7 @@ impl UploadAdmin {
         .await
     }
 
-    /// Notes what this process has stored, and reads what the other members have.
+    /// Records the bytes that this process has stored, and reads those of the other members.
     pub async fn sync_usage(&self) -> Result<(), UploadAdminError> {
         self.run(|uploads| {
             Box::pin(async move {
@@ -162,17 +162,17 @@ impl UploadAdmin {
         self.run(|uploads| Box::pin(async move { uploads.clean().await })).await
     }
 
-    /// Runs work on the thread of the files. It ends when this future is dropped.
+    /// Runs work on the upload thread. The work is cancelled when this future is dropped.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(Data<UploadManager>) -> StorageFuture<'static, T> + Send + 'static,
     ) -> Result<T, UploadAdminError> {
-        let (mut answer, answered) = oneshot::channel();
+        let (mut result_sender, result_receiver) = oneshot::channel();
         let job: UploadAdminJob = Box::new(move |upload_manager| {
             Box::pin(async move {
                 tokio::select! {
-                    result = work(upload_manager) => drop(answer.send(result.map_err(|error| error.to_string()))),
-                    () = answer.closed() => {}
+                    result = work(upload_manager) => drop(result_sender.send(result.map_err(|error| error.to_string()))),
+                    () = result_sender.closed() => {}
                 }
             })
         });
@@ -180,11 +180,11 @@ impl UploadAdmin {
             mpsc::error::TrySendError::Full(_) => UploadAdminError::Busy,
             mpsc::error::TrySendError::Closed(_) => UploadAdminError::Disabled,
         })?;
-        answered.await.map_err(|_| UploadAdminError::Disabled)?.map_err(UploadAdminError::Storage)
+        result_receiver.await.map_err(|_| UploadAdminError::Disabled)?.map_err(UploadAdminError::Storage)
     }
 }
 
-/// Does the jobs, several at a time.
+/// Runs the jobs, several at a time.
 pub(super) async fn work(upload_manager: Data<UploadManager>, mut jobs: mpsc::Receiver<UploadAdminJob>) {
     let jobs = stream::poll_fn(|context| jobs.poll_recv(context));
     jobs.for_each_concurrent(FILE_JOBS_MAX, |job| job(upload_manager.clone())).await;
@@ -194,7 +194,7 @@ fn is_in_domain(domain: Option<&str>, file: &UploadedFile) -> bool {
     domain.is_none_or(|domain| expiry_index::domain(&file.account) == domain)
 }
 
-/// The files without further attempts to upload them.
+/// Keeps one entry for each file name, and drops those of further upload attempts.
 fn distinct(mut files: Vec<UploadedFile>) -> Vec<UploadedFile> {
     let mut names = HashSet::new();
     files.retain(|file| names.insert(file.name.clone()));
@@ -203,7 +203,7 @@ fn distinct(mut files: Vec<UploadedFile>) -> Vec<UploadedFile> {
 
 impl AccountFileUsage {
     fn add(&mut self, file: &UploadedFile) {
-        self.files = self.files + 1;
+        self.files += 1;
         self.bytes = self.bytes.saturating_add(file.bytes);
     }
 }
@@ -218,7 +218,7 @@ impl UploadManager {
         let mut batches = self.storage.all_files();
         while let Some(files) = batches.try_next().await? {
             for file in distinct(files).iter().filter(|file| is_in_domain(domain, file)) {
-                // The files of an account follow each other, also across portions. So only the last one is incomplete.
+                // The files of an account are consecutive, also across batches. So only the last entry is incomplete.
                 if ranking.largest.last().is_none_or(|last| last.account != file.account) {
                     keep_largest(&mut ranking.largest);
                     ranking.largest.push(AccountFileUsage {
@@ -227,9 +227,10 @@ impl UploadManager {
                     });
                     ranking.accounts += 1;
                 }
-                for it in ranking.largest.last_mut().into_iter().chain([&mut ranking.all]) {
-                    it.add(file);
+                if let Some(last) = ranking.largest.last_mut() {
+                    last.add(file);
                 }
+                ranking.all.add(file);
             }
         }
         keep_largest(&mut ranking.largest);
@@ -243,8 +244,8 @@ impl UploadManager {
         Ok(files)
     }
 
-    /// The same for an unknown account. A name does not show its owner, but the notes say who has uploaded something in
-    /// the file's hour. Only if that fails are all files listed.
+    /// The upload attempts for the file with this name, whose account is unknown. A name does not show its owner, but
+    /// the expiry notes say who has uploaded something in the file's hour. Only if that fails are all files listed.
     async fn find(&self, name: &str, domain: Option<&str>) -> Result<Vec<UploadedFile>, UploadError> {
         let Some(hour) = self.storage.upload_time(name).await?.map(expiry_index::hour) else {
             return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! The bytes of a file as they arrive from its client.
+//! The bytes of a file as they are received from its client.
 
 use std::sync::Arc;
 
@@ -13,15 +13,15 @@ use tokio::sync::Notify;
 use super::UploadError;
 use crate::limits::STALL_TIMEOUT;
 
-/// The parts of a file, from a request or from an import.
+/// The chunks of a file, from a request or from an import.
 pub(super) type UploadPayload = LocalBoxStream<'static, Result<Bytes, PayloadError>>;
 
-/// The body of an upload. It never gives more bytes than its slot has, and ends without an error only after all.
+/// The body of an upload. It never yields more bytes than its slot allows, and fails if it ends before all of them.
 pub(super) struct UploadBody {
     payload: UploadPayload,
     bytes: u64,
     received: u64,
-    /// The last part. It is held back until the request has ended, so that a longer body never looks complete.
+    /// The last chunk. It is held back until the request has ended, so that a longer body never looks complete.
     last: Option<Bytes>,
     space: Arc<UploadSpace>,
     /// Notified when a newer attempt begins.
@@ -38,31 +38,33 @@ impl UploadBody {
         Self { payload, bytes, received: 0, last: None, space, replaced }
     }
 
-    /// True once all bytes have arrived and were given out.
+    /// True once all bytes were received and returned to the caller.
     pub(super) fn is_complete(&self) -> bool {
         self.received == self.bytes && self.last.is_none()
     }
 
-    /// The next part. Dropping the future loses none.
+    /// The next chunk. Dropping the future loses no data.
     pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>, UploadError> {
         while !self.is_complete() {
-            let part = tokio::select! {
-                part = timeout(STALL_TIMEOUT, self.payload.next()) => part.map_err(|_| UploadError::Interrupted)?,
+            let chunk = tokio::select! {
+                chunk = timeout(STALL_TIMEOUT, self.payload.next()) => chunk.map_err(|_| UploadError::Interrupted)?,
                 () = self.replaced.notified() => return Err(UploadError::Interrupted),
             };
-            let Some(part) = part else { return self.last.take().map(Some).ok_or(UploadError::Interrupted) };
-            let part = part.map_err(|_| UploadError::Interrupted)?;
-            // Other uploads take room at the same time.
+            let Some(chunk) = chunk else {
+                return self.last.take().map(Some).ok_or(UploadError::Interrupted);
+            };
+            let chunk = chunk.map_err(|_| UploadError::Interrupted)?;
+            // Other uploads use up space concurrently.
             if !self.space.admit(self.bytes, self.received) {
                 return Err(UploadError::Full);
             }
-            self.received += part.len() as u64;
+            self.received += chunk.len() as u64;
             if self.received > self.bytes {
                 return Err(UploadError::Interrupted);
             } else if self.received < self.bytes {
-                return Ok(Some(part));
+                return Ok(Some(chunk));
             }
-            self.last.get_or_insert(part);
+            self.last.get_or_insert(chunk);
         }
         Ok(None)
     }

@@ -21,14 +21,14 @@ use super::body::UploadBody;
 use super::s3::{BucketError, S3Client, body};
 use super::storage::{NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile, path};
 
-/// The headers of a request that the S3 server obeys.
+/// The request headers that are forwarded to the S3 server.
 const FORWARDED_REQUEST_HEADERS: [&str; 5] =
     ["range", "if-match", "if-none-match", "if-modified-since", "if-unmodified-since"];
 
-/// The headers of its answer that are passed on.
+/// The headers of the S3 server's response that are forwarded to the client.
 const FORWARDED_RESPONSE_HEADERS: [&str; 4] = ["accept-ranges", "content-range", "etag", "last-modified"];
 
-/// The bucket.
+/// Stores uploaded files in an S3 bucket.
 pub(super) struct BucketStorage {
     pub(super) s3: S3Client,
     pub(super) read_key: Option<AccessKeyReader>,
@@ -46,13 +46,15 @@ impl UploadStorage for BucketStorage {
     fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>> {
         Box::pin(async move {
             let Some(object) = path(name) else { return Ok(None) };
-            let answer = self.s3.head(&object, &[]).await?;
-            if answer.status() == StatusCode::NOT_FOUND {
+            let response = self.s3.head(&object, &[]).await?;
+            if response.status() == StatusCode::NOT_FOUND {
                 return Ok(None);
             }
-            let answer = self.s3.check_status(answer).await?;
-            let time =
-                answer.headers().get(LAST_MODIFIED).and_then(|it| it.to_str().ok()?.parse::<HttpDate>().ok());
+            let response = self.s3.check_status(response).await?;
+            let time = response
+                .headers()
+                .get(LAST_MODIFIED)
+                .and_then(|value| value.to_str().ok()?.parse::<HttpDate>().ok());
             let since = |time| SystemTime::from(time).duration_since(SystemTime::UNIX_EPOCH).ok();
             Ok(Some(time.and_then(since).unwrap_or_default()))
         })
@@ -62,13 +64,13 @@ impl UploadStorage for BucketStorage {
         Box::pin(async move {
             let range = format!("bytes={offset}-{}", offset.saturating_add(CHUNK_BYTES as u64 - 1));
             let object = path(name).ok_or(UploadError::NotFound)?;
-            let answer = self.s3.get(&object, &[("range", range.as_bytes())]).await?;
-            match answer.status() {
+            let response = self.s3.get(&object, &[("range", range.as_bytes())]).await?;
+            match response.status() {
                 StatusCode::NOT_FOUND => Err(UploadError::NotFound),
                 StatusCode::RANGE_NOT_SATISFIABLE => Ok(Vec::new()),
                 _ => {
-                    let parts = body(self.s3.check_status(answer).await?).map_ok(Vec::from);
-                    parts.try_concat().await.map_err(|_| UploadError::Interrupted)
+                    let chunks = body(self.s3.check_status(response).await?).map_ok(Vec::from);
+                    chunks.try_concat().await.map_err(|_| UploadError::Interrupted)
                 }
             }
         })
@@ -84,9 +86,10 @@ impl UploadStorage for BucketStorage {
 
     fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()> {
         Box::pin(async {
-            for object in path(&file.name).into_iter().chain([marker(file)]) {
+            if let Some(object) = path(&file.name) {
                 self.s3.remove(&object).await?;
             }
+            self.s3.remove(&marker(file)).await?;
             Ok(())
         })
     }
@@ -137,47 +140,48 @@ impl BucketStorage {
 
     async fn serve(&self, name: &str, request: &HttpRequest) -> Result<HttpResponse, UploadError> {
         let object = path(name).ok_or(UploadError::NotFound)?;
-        let asked = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-        let asked: Vec<_> = asked.filter(|(name, _)| FORWARDED_REQUEST_HEADERS.contains(name)).collect();
-        let answer = match *request.method() {
-            Method::HEAD => self.s3.head(&object, &asked).await?,
-            _ => self.s3.get(&object, &asked).await?,
+        let headers = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let headers: Vec<_> = headers.filter(|(name, _)| FORWARDED_REQUEST_HEADERS.contains(name)).collect();
+        let s3_response = match *request.method() {
+            Method::HEAD => self.s3.head(&object, &headers).await?,
+            _ => self.s3.get(&object, &headers).await?,
         };
-        let status = answer.status();
-        // actix-web has its own version of the types of HTTP.
-        let passed_on = http::StatusCode::from_u16(status.as_u16()).unwrap_or(http::StatusCode::BAD_GATEWAY);
-        let mut response = HttpResponse::build(passed_on);
+        let status = s3_response.status();
+        // actix-web uses its own version of the HTTP types.
+        let forwarded_status =
+            http::StatusCode::from_u16(status.as_u16()).unwrap_or(http::StatusCode::BAD_GATEWAY);
+        let mut response = HttpResponse::build(forwarded_status);
         for name in FORWARDED_RESPONSE_HEADERS {
-            if let Some(value) = answer.headers().get(name) {
+            if let Some(value) = s3_response.headers().get(name) {
                 response.insert_header((name, value.as_bytes()));
             }
         }
         let length =
-            answer.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+            s3_response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         match status {
             StatusCode::NOT_FOUND => Err(UploadError::NotFound),
             StatusCode::NOT_MODIFIED
             | StatusCode::PRECONDITION_FAILED
             | StatusCode::RANGE_NOT_SATISFIABLE => Ok(response.finish()),
             _ => {
-                let answer = self.s3.check_status(answer).await?;
+                let s3_response = self.s3.check_status(s3_response).await?;
                 Ok(match length {
-                    Some(length) => response.body(SizedStream::new(length, body(answer))),
-                    None => response.streaming(body(answer)),
+                    Some(length) => response.body(SizedStream::new(length, body(s3_response))),
+                    None => response.streaming(body(s3_response)),
                 })
             }
         }
     }
 
-    /// What `read` finds in the names of the objects that begin with `prefix`, page by page. The list ends at the first
-    /// error.
+    /// Lists the objects whose names begin with `prefix`, page by page, and parses each name with `read`. The list ends
+    /// at the first error.
     fn list<T: 'static>(
         &self,
         prefix: String,
         read: impl Fn(&str) -> Option<T> + 'static,
     ) -> LocalBoxStream<'_, Result<Vec<T>, UploadError>> {
-        let pages = stream::try_unfold(Some((prefix, None::<String>)), move |asked| async move {
-            let Some((prefix, next)) = asked else { return Ok(None) };
+        let pages = stream::try_unfold(Some((prefix, None::<String>)), move |cursor| async move {
+            let Some((prefix, next)) = cursor else { return Ok(None) };
             let page = self.s3.list(&prefix, next.as_deref()).await?;
             Ok(Some((page.objects, page.next.map(|next| (prefix, Some(next))))))
         });
@@ -187,7 +191,7 @@ impl BucketStorage {
 
 const OWNERS: &str = "owners/";
 
-/// The beginning of the names of an account's uploads.
+/// The prefix of the object names of an account's uploads.
 fn owner(account: &str) -> String {
     format!("{OWNERS}{}/", URL_SAFE_NO_PAD.encode(account))
 }
@@ -198,7 +202,7 @@ fn marker(file: &UploadedFile) -> String {
     format!("{}{:020}-{bytes}-{name}", owner(account), time.as_nanos())
 }
 
-/// Reads the name of an object. `None` if it is no marker.
+/// Parses the name of an object. `None` if it is not a marker.
 fn parse_marker(object: &str) -> Option<UploadedFile> {
     let (account, upload) = object.strip_prefix(OWNERS)?.split_once('/')?;
     let account = String::from_utf8(URL_SAFE_NO_PAD.decode(account).ok()?).ok()?;

@@ -1,7 +1,7 @@
-//! Deletes files that have expired, exceed their account's share, or belong to a removed account.
+//! Deletes files that have expired, exceed their account's quota, or belong to a removed account.
 //!
-//! One member deletes expired files, which it finds by their notes (`expiry_index.rs`). Now and then it takes a census instead,
-//! which looks at all files. That corrects the count (`usage.rs`), and finds what a crash has left behind.
+//! One member deletes expired files, which it finds by their notes (`expiry_index.rs`). Occasionally it runs a full
+//! scan of all files. That corrects the usage count (`usage.rs`), and finds files that a crash has left behind.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -33,7 +33,9 @@ pub(super) async fn clean_after_removals(
 ) {
     while let Some(account) = removed.recv().await {
         match upload_manager.storage.account_files(&account).await {
-            Ok(files) => drop(upload_manager.remove_due_files(&files).await),
+            Ok(files) => {
+                upload_manager.remove_due_files(&files).await;
+            }
             Err(error) => {
                 tracing::error!(target: LOG_TARGET, %account, %error, "could not look for the uploads of a removed account")
             }
@@ -64,8 +66,8 @@ pub(super) async fn watch_space(upload_manager: Data<UploadManager>) {
 impl UploadManager {
     /// Deletes the files that are due.
     pub(super) async fn clean(&self) -> Result<(), UploadError> {
-        let is_census_due = self.usage.full_scan().is_none_or(|census| census.is_outdated());
-        if is_census_due {
+        let is_full_scan_due = self.usage.full_scan().is_none_or(|scan| scan.is_outdated());
+        if is_full_scan_due {
             self.run_full_scan().await?;
         }
         for domain in self.quotas.domains() {
@@ -75,10 +77,10 @@ impl UploadManager {
             )
             .await?;
         }
-        self.storage.clean_up(is_census_due).await
+        self.storage.clean_up(is_full_scan_due).await
     }
 
-    /// Looks at the accounts of a domain that have uploaded a file in this hour or before.
+    /// Deletes the due files of the domain's accounts that have uploaded a file in the hour `last` or before.
     async fn expire(&self, domain: &str, last: u64) -> Result<(), UploadError> {
         let mut batches = self.storage.list_notes(expiry_index::folder(domain));
         while let Some(notes) = batches.next().await {
@@ -87,9 +89,8 @@ impl UploadManager {
                     return Ok(());
                 }
                 let files = self.storage.account_files(&account).await?;
-                if self.remove_due_files(&files).await.iter().all(|kept| expiry_index::hour(kept.time) > hour)
-                    && hour < last
-                {
+                let kept = self.remove_due_files(&files).await;
+                if kept.iter().all(|file| expiry_index::hour(file.time) > hour) && hour < last {
                     self.storage.remove_note(expiry_index::path(&account, hour)).await?;
                 }
             }
@@ -97,8 +98,8 @@ impl UploadManager {
         Ok(())
     }
 
-    /// Looks at all files, and counts those that stay. The first census also writes the notes of their hours, which an
-    /// older version has not done. An account that cannot be listed does not stop the others.
+    /// Scans all files, and counts those that are kept. The first full scan also writes the notes for their hours,
+    /// which an older version has not done. An account that cannot be listed does not stop the others.
     async fn run_full_scan(&self) -> Result<(), UploadError> {
         let is_first = self.usage.full_scan().is_none();
         let mut count = 0;
@@ -107,22 +108,31 @@ impl UploadManager {
         self.added.set(0);
         let mut batches = self.storage.all_files();
         while let Some(files) = batches.next().await {
-            let files = files.map_err(|error| result = Err(error)).unwrap_or_default();
+            let files = match files {
+                Ok(files) => files,
+                Err(error) => {
+                    result = Err(error);
+                    continue;
+                }
+            };
             for files in files.chunk_by(|one, next| one.account == next.account) {
                 let kept = self.remove_due_files(files).await;
                 count += kept.len() as u64;
                 bytes = kept.iter().fold(bytes, |bytes, file| bytes.saturating_add(file.bytes));
-                let notes = kept
-                    .iter()
-                    .filter(|_| is_first)
-                    .map(|file| expiry_index::path(&file.account, expiry_index::hour(file.time)));
+                if !is_first {
+                    continue;
+                }
+                let notes =
+                    kept.iter().map(|file| expiry_index::path(&file.account, expiry_index::hour(file.time)));
                 for note in notes.collect::<BTreeSet<_>>() {
-                    // Without its note, a later census deletes the file.
-                    self.storage.create_note(note).await.unwrap_or_else(failed);
+                    // Without its note, a later full scan deletes the file.
+                    if let Err(error) = self.storage.create_note(note).await {
+                        failed(error);
+                    }
                 }
             }
         }
-        // A file that was stored meanwhile may count twice, until the next census.
+        // A file that was stored meanwhile may count twice, until the next full scan.
         let bytes = bytes.saturating_add(self.added.get());
         if result.is_err() {
             self.space.set_used(bytes.max(self.space.used()));
@@ -141,15 +151,19 @@ impl UploadManager {
         for file in files {
             let is_gone = if removed >= Some(file.time) {
                 self.remove(file, ACCOUNT_IS_REMOVED).await
+            } else if unix_time().saturating_sub(file.time) > retention {
+                self.remove(file, IS_TOO_OLD).await
             } else {
-                unix_time().saturating_sub(file.time) > retention && self.remove(file, IS_TOO_OLD).await
+                false
             };
-            kept.extend((!is_gone).then_some(file));
+            if !is_gone {
+                kept.push(file);
+            }
         }
         kept
     }
 
-    /// Deletes the oldest files of an account until its share is large enough. The new file stays.
+    /// Deletes the oldest files of an account until it is within its quota. The new file is kept.
     pub(super) async fn enforce_quota(&self, new: &UploadedFile) -> Result<(), UploadError> {
         let mut files = self.storage.account_files(&new.account).await?;
         files.sort_by_key(|file| (file.name == new.name, file.time));
@@ -170,7 +184,7 @@ impl UploadManager {
         removed.is_ok()
     }
 
-    /// The same, but the caller deals with a failure.
+    /// Deletes a file and logs the deletion. A failure is returned to the caller.
     pub(super) async fn try_remove(&self, file: &UploadedFile, why: &'static str) -> Result<(), UploadError> {
         let UploadedFile { account, name, bytes, .. } = file;
         self.storage.remove(file).await?;
@@ -180,8 +194,8 @@ impl UploadManager {
     }
 }
 
-/// The names of the files that are too much for an account, out of all its files with the oldest first. The last one
-/// is never among them.
+/// The names of the files that exceed an account's quota. `files` are all its files, the oldest first. The last one is
+/// never included.
 fn files_over_quota(files: &[UploadedFile], bytes_max: u64) -> HashSet<&str> {
     // If the server died during an upload, there may be another attempt with the same file.
     let mut names = HashSet::new();

@@ -1,5 +1,6 @@
-//! Notes that find expired files without a list of all: `hours/DOMAIN/HOUR/ACCOUNT` says that the account has uploaded
-//! a file in this hour since 1970. They name no limit, so a changed `keep_days` applies to all files.
+//! An index for finding expired files without listing all files. Its entries are called notes:
+//! `hours/DOMAIN/HOUR/ACCOUNT` says that the account has uploaded a file in this hour since 1970. Notes contain no
+//! retention time, so a changed `keep_days` applies to all files.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! The folder of uploaded files, which the members of a cluster share. `files/` has them by name. `owners/` has a
-//! link to each file by account, which is no copy. `incoming/` has incomplete files, and `notes/` the notes.
+//! hard link to each file by account. `incoming/` has incomplete files, and `notes/` the notes.
 
 use std::fs;
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -19,7 +19,7 @@ use super::body::UploadBody;
 use super::storage::{self, NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile};
 use crate::limits::{INCOMPLETE_UPLOAD_TTL, RESERVE_BYTES, RESERVE_DIVISOR};
 
-/// The folder.
+/// Stores uploaded files in a folder.
 #[derive(Debug)]
 pub(super) struct FolderStorage {
     pub(super) path: PathBuf,
@@ -42,7 +42,7 @@ impl Drop for PartialFile {
     }
 }
 
-/// Creates the folder and its parts.
+/// Creates the folder and its subfolders.
 pub(super) fn create_all(path: &Path) -> io::Result<()> {
     ["files", "owners", "incoming"].iter().try_for_each(|part| create(&path.join(part)))
 }
@@ -53,9 +53,9 @@ impl UploadStorage for Arc<FolderStorage> {
             let begun = file.clone();
             let finished = file.clone();
             let mut incoming = blocking(self, move |folder| folder.begin(&begun)).await?;
-            while let Some(part) = body.next_chunk().await? {
+            while let Some(chunk) = body.next_chunk().await? {
                 incoming = blocking(self, move |folder| {
-                    incoming.content.write_all(&part)?;
+                    incoming.content.write_all(&chunk)?;
                     folder.measure_free_space();
                     Ok(incoming)
                 })
@@ -86,13 +86,14 @@ impl UploadStorage for Arc<FolderStorage> {
     fn read<'a>(&'a self, name: &'a str, offset: u64) -> StorageFuture<'a, Vec<u8>> {
         let path = self.file_path(name);
         Box::pin(blocking(self, move |_| {
-            let (mut part, mut file) = match fs::File::open(path?) {
+            let mut file = match fs::File::open(path?) {
                 Err(error) if error.kind() == ErrorKind::NotFound => return Err(UploadError::NotFound),
-                file => (Vec::new(), file?),
+                file => file?,
             };
+            let mut chunk = Vec::new();
             io::Seek::seek(&mut file, io::SeekFrom::Start(offset))?;
-            io::Read::take(file, CHUNK_BYTES as u64).read_to_end(&mut part)?;
-            Ok(part)
+            io::Read::take(file, CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+            Ok(chunk)
         }))
     }
 
@@ -116,9 +117,10 @@ impl UploadStorage for Arc<FolderStorage> {
         let published = self.file_path(&file.name);
         let link = self.owner_path(&file.account).join(&file.name);
         Box::pin(blocking(self, move |folder| {
-            for path in published.into_iter().chain([link]) {
-                ignoring(ErrorKind::NotFound, fs::remove_file(path))?;
+            if let Ok(published) = published {
+                ignoring(ErrorKind::NotFound, fs::remove_file(published))?;
             }
+            ignoring(ErrorKind::NotFound, fs::remove_file(link))?;
             folder.measure_free_space();
             Ok(())
         }))
@@ -127,7 +129,9 @@ impl UploadStorage for Arc<FolderStorage> {
     fn create_note(&self, path: String) -> StorageFuture<'_, ()> {
         Box::pin(blocking(self, move |folder| {
             let path = folder.path.join(NOTES).join(path);
-            path.parent().map_or(Ok(()), create)?;
+            if let Some(parent) = path.parent() {
+                create(parent)?;
+            }
             fs::File::create(&path)?;
             Ok(sync_name(&path)?)
         }))
@@ -137,8 +141,10 @@ impl UploadStorage for Arc<FolderStorage> {
         Box::pin(blocking(self, move |folder| {
             let path = folder.path.join(NOTES).join(path);
             ignoring(ErrorKind::NotFound, fs::remove_file(&path))?;
-            // This fails if it has further notes.
-            let _ = path.parent().map(fs::remove_dir);
+            if let Some(parent) = path.parent() {
+                // This fails if the folder has further notes.
+                let _ = fs::remove_dir(parent);
+            }
             Ok(())
         }))
     }
@@ -164,7 +170,10 @@ impl UploadStorage for Arc<FolderStorage> {
     fn clean_up(&self, is_thorough: bool) -> StorageFuture<'_, ()> {
         Box::pin(blocking(self, move |folder| {
             folder.remove_incomplete()?;
-            Ok(if is_thorough { folder.remove_empty_owners() } else { Ok(()) }?)
+            if is_thorough {
+                folder.remove_empty_owners()?;
+            }
+            Ok(())
         }))
     }
 
@@ -237,7 +246,7 @@ impl FolderStorage {
     fn remove_empty_owners(&self) -> io::Result<()> {
         for owner in entries(&self.path.join("owners"))? {
             // A new folder is about to get its first file.
-            let changed = owner.metadata().and_then(|about| about.modified());
+            let changed = owner.metadata().and_then(|metadata| metadata.modified());
             if changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|age| age > INCOMPLETE_UPLOAD_TTL)) {
                 // This fails if it has files.
                 let _ = fs::remove_dir(owner);
@@ -272,9 +281,9 @@ fn files(owner: &Path) -> io::Result<Vec<UploadedFile>> {
     let mut files = Vec::new();
     for path in entries(owner)? {
         // Another member may have removed it meanwhile.
-        let Ok(about) = path.metadata() else { continue };
-        let time = about.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        files.push(UploadedFile { account: name(owner), name: name(&path), bytes: about.len(), time });
+        let Ok(metadata) = path.metadata() else { continue };
+        let time = metadata.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        files.push(UploadedFile { account: name(owner), name: name(&path), bytes: metadata.len(), time });
     }
     Ok(files)
 }
@@ -298,10 +307,10 @@ mod tests {
 
     #[test]
     fn first_complete_attempt_is_the_file() {
-        let place = tempfile::tempdir().expect("a folder");
-        create_all(place.path()).expect("a folder");
+        let directory = tempfile::tempdir().expect("a folder");
+        create_all(directory.path()).expect("a folder");
         let folder =
-            FolderStorage { path: place.path().to_owned(), reserve_bytes: None, space: Arc::default() };
+            FolderStorage { path: directory.path().to_owned(), reserve_bytes: None, space: Arc::default() };
         let attempt = |seconds| UploadedFile {
             account: "romeo@montague.lit".to_owned(),
             name: "a".repeat(32),
@@ -315,7 +324,7 @@ mod tests {
         assert!(matches!(folder.begin(&attempt(3)), Err(UploadError::AlreadyExists)));
         drop((older, newer));
         assert_eq!(fs::read(folder.file_path(&attempt(1).name).expect("a name")).expect("a file"), b"n");
-        assert!(entries(&place.path().join("incoming")).expect("a folder").is_empty());
+        assert!(entries(&directory.path().join("incoming")).expect("a folder").is_empty());
         assert!(folder.file_path("../../../../../../../etc/passwd..").is_err());
     }
 }

@@ -43,9 +43,9 @@ use s3::S3Client;
 use storage::UploadStorage;
 use usage::UsageTracker;
 
-/// The uploaded files. They are used by one thread.
+/// Manages the uploaded files. It is used by one thread only.
 pub(super) struct UploadManager {
-    /// The file that an import is storing. Requests of imports and exports take turns.
+    /// The file that an import is storing. The lock serializes the requests of imports and exports.
     current_import: Mutex<Option<transfer::FileImport>>,
     key: UploadSigningKey,
     storage: Box<dyn UploadStorage>,
@@ -54,15 +54,15 @@ pub(super) struct UploadManager {
     slots: UploadSlotCheck,
     space: Arc<UploadSpace>,
     usage: UsageTracker,
-    /// The bytes that were stored since the last count of all files began.
+    /// The bytes that were stored since the last full scan began.
     added: Cell<u64>,
-    /// The uploads under way by their names, each with the signal that ends it.
+    /// The uploads in flight by name, each with the signal that aborts it.
     attempts: RefCell<HashMap<String, Arc<Notify>>>,
 }
 
 impl UploadManager {
     /// Opens the storage, and starts the tasks that delete files. `removed` receives accounts that were removed,
-    /// and `jobs` the work of operators.
+    /// and `jobs` the admin jobs.
     pub(super) fn start(
         settings: UploadSettings,
         removed: mpsc::Receiver<String>,
@@ -95,12 +95,12 @@ impl UploadManager {
         uploads
     }
 
-    /// Checks a signed permission for a file with this name. Returns its content.
+    /// Verifies the signed ticket for a file with this name. Returns the upload slot that it encodes.
     pub(super) fn verify_ticket(&self, ticket: &str, name: &str) -> Option<UploadSlot> {
         UploadSlot::verify(ticket, name, &self.key, unix_time())
     }
 
-    /// Stores the body as the file of a slot, and deletes the account's oldest files if its share is used up.
+    /// Stores the body as the file of a slot, and deletes the account's oldest files if its quota is exceeded.
     pub(super) async fn store(
         &self,
         slot: UploadSlot,
@@ -110,7 +110,7 @@ impl UploadManager {
         let file = UploadedFile { account: slot.account, name, bytes: slot.bytes, time: unix_time() };
         self.receive(&file, Box::pin(payload)).await?;
         self.record_new_file(&file);
-        // This is asked last, because the account can be removed during the upload.
+        // This is checked last, because the account can be removed during the upload.
         if (self.removed.0)(&file.account).await >= Some(Duration::from_millis(slot.issued_at)) {
             self.remove(&file, cleanup::ACCOUNT_IS_REMOVED).await;
             return Err(UploadError::AccountRemoved);
@@ -119,7 +119,7 @@ impl UploadManager {
             self.remove(&file, "its slot has ended").await;
             return Err(UploadError::SlotRevoked);
         }
-        // The storage may have given the file a later time than that of its beginning.
+        // The storage may have given the file a later timestamp than the start of the upload.
         if let Err(error) =
             self.storage.create_note(expiry_index::path(&file.account, expiry_index::hour(unix_time()))).await
         {
@@ -143,7 +143,7 @@ impl UploadManager {
         self.usage.add(bytes);
     }
 
-    /// Receives a file. This ends an older attempt, whose client has probably lost its network.
+    /// Receives a file. This aborts an older attempt, whose client has probably lost its network.
     async fn receive(&self, file: &UploadedFile, payload: body::UploadPayload) -> Result<(), UploadError> {
         if !self.space.admit(file.bytes, 0) {
             return Err(UploadError::Full);
@@ -161,7 +161,7 @@ impl UploadManager {
         stored
     }
 
-    /// Answers a request for the file whose address has this random part, also if it was another server's.
+    /// Serves the file whose URL has this random part, even if the URL was issued by another server.
     pub(super) async fn serve(&self, slot: &str, request: &HttpRequest) -> Result<HttpResponse, UploadError> {
         self.storage.serve(&transfer::file_name(slot), request).await
     }

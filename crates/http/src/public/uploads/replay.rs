@@ -12,9 +12,9 @@ use crate::limits::{BUCKET_COPIES_BYTES_MAX, BUCKET_COPY_BYTES_MAX, REPLAY_CHUNK
 /// A body that can be read again from its beginning, as long as the limits leave room for its copy.
 pub(super) struct ReplayableBody<'a> {
     body: &'a mut UploadBody,
-    /// All bytes that the body has given. `None` once they were too many.
+    /// All bytes that the body has yielded. `None` once they have exceeded a limit.
     copy: Option<Vec<u8>>,
-    /// The bytes of the copy that were given since the last rewind.
+    /// The bytes of the copy that were returned since the last rewind.
     position: usize,
     /// The bytes of all copies.
     copied: &'a Cell<usize>,
@@ -31,29 +31,30 @@ impl<'a> ReplayableBody<'a> {
         self.copy.is_some()
     }
 
-    /// The next part. Dropping the future loses none.
+    /// The next chunk. Dropping the future loses no data.
     pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>, UploadError> {
         let rest = self.copy.as_deref().and_then(|copy| copy.get(self.position..)).unwrap_or_default();
-        if let Some(part) = rest.chunks(REPLAY_CHUNK_BYTES).next() {
-            self.position += part.len();
-            return Ok(Some(Bytes::copy_from_slice(part)));
+        if let Some(chunk) = rest.chunks(REPLAY_CHUNK_BYTES).next() {
+            self.position += chunk.len();
+            return Ok(Some(Bytes::copy_from_slice(chunk)));
         }
-        let Some(part) = self.body.next_chunk().await? else { return Ok(None) };
-        let own = self.position + part.len();
-        let all = self.copied.get() + part.len();
+        let Some(chunk) = self.body.next_chunk().await? else { return Ok(None) };
+        let copy_bytes = self.position + chunk.len();
+        let total_bytes = self.copied.get() + chunk.len();
         match &mut self.copy {
-            Some(copy) if own <= BUCKET_COPY_BYTES_MAX && all <= BUCKET_COPIES_BYTES_MAX => {
-                copy.extend_from_slice(&part);
-                self.position = own;
-                self.copied.set(all);
+            Some(copy) if copy_bytes <= BUCKET_COPY_BYTES_MAX && total_bytes <= BUCKET_COPIES_BYTES_MAX => {
+                copy.extend_from_slice(&chunk);
+                self.position = copy_bytes;
+                self.copied.set(total_bytes);
             }
             _ => self.discard_copy(),
         }
-        Ok(Some(part))
+        Ok(Some(chunk))
     }
 
     fn discard_copy(&mut self) {
-        self.copied.set(self.copied.get() - self.copy.take().map_or(0, |copy| copy.len()));
+        let released = self.copy.take().map_or(0, |copy| copy.len());
+        self.copied.set(self.copied.get() - released);
     }
 }
 

@@ -1,7 +1,7 @@
 //! A client for one bucket of an S3 server. The server gets a file in one request, so it never has a part of a file.
 //!
-//! A request is sent again after a fault of the server or of the connection. It is not sent again if the server is
-//! silent, because the user's client would give up meanwhile.
+//! A request is retried after a server error or a connection error. It is not retried after a timeout, because the
+//! user's client would give up meanwhile.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -23,22 +23,22 @@ use crate::limits::{BUCKET_RESPONSE_BYTES_MAX, BUCKET_RETRY_DELAYS, BUCKET_TIMEO
 /// Why a request to an S3 server failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BucketError {
-    /// The server cannot be reached, did not answer in time, or has a fault. It may have carried out the request.
+    /// The server is unreachable, did not respond in time, or has an error. It may have carried out the request.
     #[error("cannot use the S3 server {endpoint}: {why}")]
     Unavailable {
-        /// Its address.
+        /// The server's address.
         endpoint: String,
-        /// The error, or its status.
+        /// The error, or the HTTP status.
         why: String,
     },
     /// The server did not carry out the request.
     #[error("the S3 server {endpoint} refuses access to the bucket {bucket:?}: {why}")]
     Rejected {
-        /// Its address.
+        /// The server's address.
         endpoint: String,
         /// The bucket's name.
         bucket: String,
-        /// Its status, and the code of the error if there is one.
+        /// The HTTP status, and the error code if there is one.
         why: String,
     },
     /// The bucket is in another region. The server did not carry out the request.
@@ -46,27 +46,27 @@ pub enum BucketError {
     WrongRegion {
         /// The bucket's name.
         bucket: String,
-        /// Its region.
+        /// The bucket's region.
         region: String,
     },
 }
 
-/// The head of an answer. Its body may still arrive.
+/// The head of a response. Its body may still be in flight.
 type S3Response = Response<ResponseBody>;
 
 /// Names and values of headers that are not signed.
 type UnsignedHeaders<'a> = &'a [(&'a str, &'a [u8])];
 
-/// The result of one attempt to send a request. `None` if there was no answer in time.
+/// The result of one attempt to send a request. `None` if there was no response in time.
 type S3AttemptResult = Option<Result<S3Response, HttpCallError>>;
 
 /// Why a request failed after [`BUCKET_TIMEOUT`].
 const NO_RESPONSE: &str = "it does not answer";
 
-/// The same for the body of an answer.
+/// The error for a response body that stalls for `BUCKET_TIMEOUT`.
 const BODY_TIMEOUT_ERROR: HttpCallError = HttpCallError::TimedOut(BUCKET_TIMEOUT);
 
-/// The client.
+/// A client for one S3 bucket.
 pub(super) struct S3Client {
     bucket: RefCell<S3Bucket>,
     client: HttpClient,
@@ -76,7 +76,7 @@ pub(super) struct S3Client {
 
 impl S3Client {
     pub(super) fn new(bucket: S3Bucket) -> Self {
-        // It has no limit on connections. Each visitor of the public port uses one at most, so those are the limit.
+        // The client has no connection limit. Each connection to the public port uses at most one, which bounds them.
         let client = HttpClient::new(None).expect("only a file of authorities can be unusable");
         Self { bucket: RefCell::new(bucket), client, copied: Cell::default() }
     }
@@ -110,7 +110,7 @@ impl S3Client {
             .ok_or_else(|| self.rejected(response.status(), Some("no list of objects")))
     }
 
-    /// Asks for an object, with these headers.
+    /// Requests an object, with these headers.
     pub(super) async fn get(
         &self,
         object: &str,
@@ -119,7 +119,7 @@ impl S3Client {
         self.send(Method::GET, object, &[], headers).await
     }
 
-    /// The same without its content.
+    /// Requests the head of an object without its content, with these headers.
     pub(super) async fn head(
         &self,
         object: &str,
@@ -171,10 +171,10 @@ impl S3Client {
         bytes: u64,
         body: &mut ReplayableBody<'_>,
     ) -> Result<S3AttemptResult, UploadError> {
-        let (parts, waiting) = mpsc::channel(1);
-        let request = self.request(&Method::PUT, object, &[], &[], true)?.map(|()| waiting);
+        let (chunks, receiver) = mpsc::channel(1);
+        let request = self.request(&Method::PUT, object, &[], &[], true)?.map(|()| receiver);
         let response = pin!(self.client.send_streaming(request, bytes));
-        let feeding = pin!(self.feed(body, &parts));
+        let feeding = pin!(self.feed(body, &chunks));
         let mut attempt = match select(feeding, response).await {
             // If the body broke off, this drops the request, and the server drops what it has.
             Either::Left((fed, response)) => {
@@ -183,30 +183,31 @@ impl S3Client {
             }
             Either::Right((response, _)) => Some(response),
         };
-        // A server may refuse before it has the body. The connection must stay until its reason is read.
+        // A server may refuse before it has the body. The connection must stay open until its reason is read.
         if let Some(Ok(response)) = &mut attempt {
-            response.extensions_mut().insert(parts.clone());
+            response.extensions_mut().insert(chunks.clone());
         }
         Ok(attempt)
     }
 
-    /// Passes on the body. It ends early if the request has ended.
+    /// Feeds the body into the request. Returns early if the request has ended.
     async fn feed(
         &self,
         body: &mut ReplayableBody<'_>,
-        parts: &mpsc::Sender<Bytes>,
+        chunks: &mpsc::Sender<Bytes>,
     ) -> Result<(), UploadError> {
-        while let Some(part) = body.next_chunk().await? {
-            let taken =
-                timeout(BUCKET_TIMEOUT, parts.send(part)).await.map_err(|_| self.unavailable(NO_RESPONSE))?;
-            if taken.is_err() {
+        while let Some(chunk) = body.next_chunk().await? {
+            let sent = timeout(BUCKET_TIMEOUT, chunks.send(chunk))
+                .await
+                .map_err(|_| self.unavailable(NO_RESPONSE))?;
+            if sent.is_err() {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Sends a request without a body, and waits for the head of its answer.
+    /// Sends a request without a body, and waits for the head of its response.
     async fn send(
         &self,
         method: Method,
@@ -218,9 +219,9 @@ impl S3Client {
         loop {
             let request = self.request(&method, object, parameters, headers, false)?.map(|()| Bytes::new());
             let attempt = timeout(BUCKET_TIMEOUT, self.client.send(request)).await.ok();
-            match pauses.next().filter(|_| is_retryable(&attempt)) {
-                Some(pause) => sleep(pause).await,
-                None => return self.attempt_result(attempt),
+            match pauses.next() {
+                Some(pause) if is_retryable(&attempt) => sleep(pause).await,
+                _ => return self.attempt_result(attempt),
             }
         }
     }
@@ -247,21 +248,21 @@ impl S3Client {
         attempt.ok_or_else(|| self.unavailable(NO_RESPONSE))?.map_err(|error| self.unavailable(error))
     }
 
-    /// The answer to a request that was carried out.
+    /// Returns the response if the request was carried out, and otherwise the error.
     pub(super) async fn check_status(&self, mut response: S3Response) -> Result<S3Response, BucketError> {
         let status = response.status();
         if status.is_success() {
             return Ok(response);
         }
-        if let Some(elsewhere) = self.wrong_region(&response) {
-            return Err(elsewhere);
+        if let Some(error) = self.wrong_region(&response) {
+            return Err(error);
         }
         let code = text(&mut response).await.ok().and_then(|text| error_code(&text));
         Err(self.rejected(status, code.as_deref()))
     }
 
-    /// The error for a refusal that names another region than that of the settings. Amazon answers 301 at the wrong
-    /// endpoint, and 400 to a signature for the wrong region.
+    /// The error for a refusal that names a region other than the configured one. Amazon responds with 301 at the wrong
+    /// endpoint, and with 400 to a signature for the wrong region.
     fn wrong_region(&self, response: &S3Response) -> Option<BucketError> {
         let bucket = self.bucket.borrow();
         let region = response.headers().get("x-amz-bucket-region")?.to_str().ok()?;
@@ -297,15 +298,15 @@ fn is_retryable(attempt: &S3AttemptResult) -> bool {
     }
 }
 
-/// The body of an answer. It fails if the server sends nothing for some time.
+/// The body of a response. It fails if the server sends nothing for some time.
 pub(super) fn body(response: S3Response) -> impl Stream<Item = Result<Bytes, HttpCallError>> {
     stream::try_unfold(response.into_body(), |mut body| async {
-        let part = timeout(BUCKET_TIMEOUT, body.next_chunk()).await.map_err(|_| BODY_TIMEOUT_ERROR)?;
-        Ok(part.transpose()?.map(|part| (part, body)))
+        let chunk = timeout(BUCKET_TIMEOUT, body.next_chunk()).await.map_err(|_| BODY_TIMEOUT_ERROR)?;
+        Ok(chunk.transpose()?.map(|chunk| (chunk, body)))
     })
 }
 
-/// The whole text of an answer that is no file.
+/// The whole text of a response that is not a file.
 async fn text(response: &mut S3Response) -> Result<String, HttpCallError> {
     let body = timeout(BUCKET_TIMEOUT, response.body_mut().read_all(BUCKET_RESPONSE_BYTES_MAX)).await;
     Ok(String::from_utf8_lossy(&body.map_err(|_| BODY_TIMEOUT_ERROR)??).into_owned())

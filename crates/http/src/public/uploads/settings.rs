@@ -23,20 +23,20 @@ pub struct UploadSettings {
     pub domains: Arc<dyn UploadQuotaSource>,
     /// The size of all files together, in bytes. `None`: no limit.
     pub bytes_max: Option<u64>,
-    /// The bytes that stay free on the disk of a folder. `None`: as many as suit the size of the disk.
+    /// The bytes to keep free on the disk of a folder. `None`: derived from the size of the disk.
     pub reserve_bytes: Option<u64>,
     /// Receives the used and the free space.
     pub space: Arc<UploadSpace>,
     /// Finds out which files belong to removed accounts.
     pub removed: RemovedAccountLookup,
-    /// Finds out whether a slot still holds.
+    /// Checks whether an upload slot is still valid.
     pub slots: UploadSlotCheck,
     /// Reads the access key of a bucket again. A temporary key is replaced while the server runs.
     pub read_key: Option<AccessKeyReader>,
 }
 
-/// Looks up an address. The answer is the time since 1970 up to which its files are those of a removed account. It is
-/// `None` if no account was removed, or if that is not known.
+/// Looks up a JID. Returns the Unix time up to which its files belong to a removed account, or `None` if no account
+/// was removed or that is not known.
 #[derive(Clone)]
 pub struct RemovedAccountLookup(pub Arc<RemovalLookupFn>);
 
@@ -48,7 +48,7 @@ impl fmt::Debug for RemovedAccountLookup {
     }
 }
 
-/// Says whether the slot holds that an address was given at a time, in milliseconds since 1970 UTC.
+/// Checks whether the upload slot issued to a JID at a given time (milliseconds since 1970 UTC) is still valid.
 #[derive(Clone)]
 pub struct UploadSlotCheck(pub Arc<SlotCheckFn>);
 
@@ -70,7 +70,7 @@ impl fmt::Debug for AccessKeyReader {
     }
 }
 
-/// A place for uploaded files.
+/// Where uploaded files are stored.
 #[derive(Clone, Debug)]
 pub enum UploadLocation {
     /// A folder.
@@ -92,10 +92,10 @@ impl UploadLocation {
     }
 }
 
-/// Lists the bucket, and writes, reads and deletes an object in it. This blocks the thread until the answer.
+/// Lists the bucket, and writes, reads and deletes an object in it. Blocks the thread until the check has finished.
 ///
 /// # Errors
-/// The server refused, or did not answer in time.
+/// The server refused, or did not respond in time.
 pub fn check_bucket(bucket: S3Bucket) -> Result<(), BucketError> {
     System::new().block_on(async { S3Client::new(bucket).check().await })
 }

@@ -1,5 +1,5 @@
 //! Requests to an S3 server, signed with AWS Signature Version 4 (Amazon S3 API Reference, "Signature Calculations for
-//! the Authorization Header: Transferring Payload in a Single Chunk"), and its answers. The bucket's name is in the
+//! the Authorization Header: Transferring Payload in a Single Chunk"), and its responses. The bucket's name is in the
 //! path, which all S3 servers understand.
 
 use std::fmt;
@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use stentor_upload::percent_encode;
 use zeroize::Zeroizing;
 
-/// The place of the body's hash, if the body is not part of the signature.
+/// Replaces the body's hash if the body is not signed.
 const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 
 /// A bucket of an S3 server.
@@ -46,10 +46,10 @@ impl fmt::Debug for S3AccessKey {
     }
 }
 
-/// A request's address and its headers.
+/// A request's URL and its headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SignedRequest {
-    /// The address.
+    /// The URL.
     pub(super) url: String,
     /// The names and values of the headers.
     pub(super) headers: Vec<(&'static str, String)>,
@@ -118,11 +118,13 @@ pub(super) struct ObjectListPage {
 }
 
 impl ObjectListPage {
-    /// Reads an answer. `None` if it is no such list.
+    /// Parses a response. `None` if it is not an object list.
     pub(super) fn parse(response: &str) -> Option<Self> {
         let document = Document::parse(response).ok()?;
-        let root =
-            Some(document.root_element()).filter(|root| root.tag_name().name() == "ListBucketResult")?;
+        let root = document.root_element();
+        if root.tag_name().name() != "ListBucketResult" {
+            return None;
+        }
         let texts = |name| {
             let named = root.descendants().filter(move |element| element.tag_name().name() == name);
             named.filter_map(|element| element.text())
@@ -132,7 +134,7 @@ impl ObjectListPage {
     }
 }
 
-/// The code in the answer to a refused request, such as `NoSuchBucket`.
+/// The error code in the response to a refused request, such as `NoSuchBucket`.
 pub(super) fn error_code(response: &str) -> Option<String> {
     let document = Document::parse(response).ok()?;
     let code = document.descendants().find(|element| element.tag_name().name() == "Code")?.text()?;

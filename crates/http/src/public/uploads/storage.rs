@@ -1,4 +1,4 @@
-//! The interface to a place for uploaded files, and its errors.
+//! The interface to a storage backend for uploaded files, and its errors.
 
 use std::io;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use futures_util::stream::LocalBoxStream;
 use super::BucketError;
 use super::body::UploadBody;
 
-/// The folder of notes, within the place for files.
+/// The folder of notes, relative to the storage root.
 pub(super) const NOTES: &str = "notes";
 
-/// The future result of a storage.
+/// The future that a storage operation returns.
 pub(super) type StorageFuture<'a, T> = LocalBoxFuture<'a, Result<T, UploadError>>;
 
 /// A stored file.
@@ -30,52 +30,55 @@ pub struct UploadedFile {
     pub time: Duration,
 }
 
-/// A kind of storage for uploaded files. It knows no limits.
+/// A storage backend for uploaded files. It enforces no limits.
 pub(super) trait UploadStorage {
-    /// Stores the body as this file. The file is safe when this returns. An incomplete body leaves no file.
+    /// Stores the body as this file. The file is durable when this returns. An incomplete body leaves no file.
     fn store<'a>(&'a self, file: &'a UploadedFile, body: UploadBody) -> StorageFuture<'a, ()>;
 
-    /// Answers a request for a file, or for a part of it.
+    /// Responds to a request for a file, or for a range of it.
     fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> StorageFuture<'a, HttpResponse>;
 
     /// When the file with this name was stored, since 1970. `None` if it does not exist.
     fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>>;
 
-    /// A part of a file from this byte on, for an export. It is empty behind the end.
+    /// Reads a chunk of a file from `offset`, for an export. It is empty past the end of the file.
     fn read<'a>(&'a self, name: &'a str, offset: u64) -> StorageFuture<'a, Vec<u8>>;
 
     /// The files of an account. A file is listed once for each attempt to upload it that was not cleaned up.
     fn account_files<'a>(&'a self, account: &'a str) -> StorageFuture<'a, Vec<UploadedFile>>;
 
-    /// The files of all accounts, in portions. Those of one account follow each other.
+    /// The files of all accounts, in batches. The files of one account are consecutive.
     fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<UploadedFile>, UploadError>>;
 
     /// Removes a file. It need not exist.
     fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()>;
 
-    /// Creates a note: an empty file below [`NOTES`] whose path says something. A crash may lose it.
+    /// Creates a note: an empty file below [`NOTES`] whose path encodes the data. A crash may lose it.
     fn create_note(&self, path: String) -> StorageFuture<'_, ()>;
 
     /// Removes a note. It need not exist.
     fn remove_note(&self, path: String) -> StorageFuture<'_, ()>;
 
-    /// The paths of the notes within a folder and its direct subfolders, in portions. Subfolders come in the order of
-    /// their names, and are read only when their turn comes.
+    /// The paths of the notes within a folder and its direct subfolders, in batches. Subfolders are read lazily, in
+    /// the order of their names.
     fn list_notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, UploadError>>;
 
-    /// Removes what uploads have left behind, apart from files. With `is_thorough`, this may look at every account.
+    /// Removes the leftovers of uploads, but no stored files. With `is_thorough`, this may scan every account.
     fn clean_up(&self, _is_thorough: bool) -> StorageFuture<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Takes note of changes that others have made: to the free space of a disk, or to an access key.
+    /// Picks up external changes to the free space of a disk or to an access key.
     fn refresh(&self);
 }
 
-/// The path of a file within its place. `None` if the name is invalid.
+/// The path of a file, relative to the storage root. `None` if the name is invalid.
 pub(super) fn path(name: &str) -> Option<String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-    let shard = name.get(..2).filter(|_| name.len() == 32 && name.bytes().all(is_plain))?;
+    if name.len() != 32 || !name.bytes().all(is_plain) {
+        return None;
+    }
+    let shard = name.get(..2)?;
     Some(format!("files/{shard}/{name}"))
 }
 
@@ -97,13 +100,13 @@ pub(in crate::public) enum UploadError {
     /// The slot is that of a removed account. The file was deleted again.
     #[error("the account was removed")]
     AccountRemoved,
-    /// The body had another size than its slot, fell silent, or was replaced by a newer attempt. Nothing was stored.
+    /// The body's size differed from the slot's, or the upload stalled or was replaced by a retry. Nothing was stored.
     #[error("the upload broke off")]
     Interrupted,
     /// The disk failed.
     #[error(transparent)]
     Disk(#[from] io::Error),
-    /// The S3 server refused, or did not answer.
+    /// The S3 server refused, or did not respond.
     #[error(transparent)]
     Bucket(#[from] BucketError),
 }

@@ -1,7 +1,7 @@
-//! Files that come from another server, or go into an export.
+//! Import of files from another server, and export of files.
 //!
-//! An imported file keeps its address, because that is inside encrypted messages. Its name here follows from the random
-//! part of that address, so no table is needed to find it.
+//! An imported file keeps its URL, because the URL is inside encrypted messages. Its local name is derived from the
+//! random part of that URL, so no table is needed to find it.
 
 use actix_web::rt::spawn;
 use actix_web::rt::task::JoinHandle;
@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use super::storage::{self, UploadedFile};
 use super::{UploadError, UploadManager, expiry_index};
 
-/// The name of the file whose address has this random part. Those of this server are their own names.
+/// The name of the file whose URL has this random part. In this server's own URLs, that part is the name.
 pub(super) fn file_name(slot: &str) -> String {
     match storage::path(slot) {
         Some(_) => slot.to_owned(),
@@ -33,7 +33,7 @@ pub(super) struct FileImport {
     stored: JoinHandle<Result<(), UploadError>>,
 }
 
-/// Answers a request of an import or an export.
+/// Handles a request of an import or an export.
 pub(super) async fn handle_request(
     upload_manager: &Data<UploadManager>,
     import: &mut Option<FileImport>,
@@ -42,7 +42,13 @@ pub(super) async fn handle_request(
     let (account, slot, bytes, offset, part) = match request {
         FileRequest::List(account) => {
             return Ok(FileResponse::Slots(
-                upload_manager.storage.account_files(&account).await?.into_iter().map(|it| it.name).collect(),
+                upload_manager
+                    .storage
+                    .account_files(&account)
+                    .await?
+                    .into_iter()
+                    .map(|file| file.name)
+                    .collect(),
             ));
         }
         FileRequest::Read { slot, offset } => {
@@ -58,7 +64,7 @@ pub(super) async fn handle_request(
     }
     let mut file = import
         .take()
-        .filter(|it| it.slot == slot && it.received == offset)
+        .filter(|file| file.slot == slot && file.received == offset)
         .ok_or(UploadError::Interrupted)?;
     let part = STANDARD.decode(part).map_err(|_| UploadError::Interrupted)?;
     file.received += part.len() as u64;
@@ -73,11 +79,11 @@ pub(super) async fn handle_request(
     }
 }
 
-/// Begins to store a file. Its days count from now. It displaces no other, even if the account's share is used up.
+/// Starts storing a file. Its retention starts now. It evicts no other file, even if the account's quota is used up.
 fn begin(upload_manager: Data<UploadManager>, account: String, slot: &str, bytes: u64) -> FileImport {
     let file = UploadedFile { account, name: file_name(slot), bytes, time: unix_time() };
-    let (parts, mut waiting) = mpsc::channel(1);
-    let body = stream::poll_fn(move |context| waiting.poll_recv(context)).map(Ok).boxed_local();
+    let (parts, mut receiver) = mpsc::channel(1);
+    let body = stream::poll_fn(move |context| receiver.poll_recv(context)).map(Ok).boxed_local();
     let stored = spawn(async move {
         upload_manager.receive(&file, body).await?;
         upload_manager.record_new_file(&file);

@@ -1,10 +1,10 @@
-//! The size of all files, as notes that the members of a cluster share. A census counts the files. Each process then
-//! notes what it has added and removed since, so that nobody has to count again soon.
+//! The total size of all files, kept in notes that the members of a cluster share. A full scan counts the files. Each
+//! process then records what it has added and removed since, so that full scans are rarely needed.
 //!
 //! | note in `usage/` | meaning |
 //! |---|---|
-//! | `TIME_census_FILES_BYTES` | the census that ended at this time, in nanoseconds since 1970 |
-//! | `TIME_PROCESS_NUMBER_BYTES` | the change by a process since that census; its highest number counts |
+//! | `TIME_census_FILES_BYTES` | the full scan that ended at this time, in nanoseconds since 1970 |
+//! | `TIME_PROCESS_NUMBER_BYTES` | the change by a process since that scan; the note with the highest number applies |
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -29,19 +29,19 @@ pub(super) struct FullScanResult {
 }
 
 impl FullScanResult {
-    /// True if it is time for the next one. The more files there are, the longer that takes.
+    /// True if the next full scan is due. The interval grows with the number of files.
     pub(super) fn is_outdated(&self) -> bool {
         let pause = Duration::from_secs((self.files / FULL_SCAN_FILES_PER_HOUR).saturating_mul(3_600));
-        // After the clock was set back, a census seems to be from the future.
+        // After the clock was set back, a scan seems to be from the future.
         unix_time().abs_diff(self.time) >= pause.min(FULL_SCAN_INTERVAL_MAX)
     }
 }
 
-/// This process's part in the count.
+/// Tracks this process's contribution to the total size.
 pub(super) struct UsageTracker {
     /// The name of this process in notes.
     process: String,
-    /// The census that this process knows.
+    /// The newest full scan that this process knows.
     full_scan: Cell<Option<FullScanResult>>,
     /// The bytes that this process has added since, less those that it has removed.
     change: Cell<i64>,
@@ -49,7 +49,7 @@ pub(super) struct UsageTracker {
     last_recorded: Cell<(u64, i64)>,
 }
 
-/// A note, see the module.
+/// A parsed note in `usage/`: the result of a full scan, or one process's change since that scan.
 struct UsageNote<'a> {
     full_scan: Duration,
     source: &'a str,
@@ -80,23 +80,23 @@ impl UsageTracker {
         Self { process, full_scan: Cell::default(), change: Cell::default(), last_recorded: Cell::default() }
     }
 
-    /// The newest census that this process has seen.
+    /// The newest full scan that this process has seen.
     pub(super) fn full_scan(&self) -> Option<FullScanResult> {
         self.full_scan.get()
     }
 
-    /// This process has stored a file, or removed one.
+    /// Records that this process has stored a file (positive `bytes`) or removed one (negative).
     pub(super) fn add(&self, bytes: i64) {
         self.change.set(self.change.get().saturating_add(bytes));
     }
 
-    /// Notes the change by this process, and reads those of the others. Returns the size of all files, if there has
-    /// been a census.
+    /// Records this process's change, and reads the changes of the others. Returns the size of all files, if there has
+    /// been a full scan.
     pub(super) async fn sync(&self, storage: &dyn UploadStorage) -> Result<Option<u64>, UploadError> {
         let names = storage.list_notes(USAGE.to_owned()).try_concat().await?;
         let notes = || names.iter().filter_map(|name| UsageNote::parse(name));
-        let censuses = notes().filter(|note| note.source == FULL_SCAN);
-        let full_scan = censuses.map(|note| FullScanResult {
+        let scan_notes = notes().filter(|note| note.source == FULL_SCAN);
+        let full_scan = scan_notes.map(|note| FullScanResult {
             time: note.full_scan,
             files: note.number,
             bytes: note.bytes.unsigned_abs(),
@@ -106,7 +106,7 @@ impl UsageTracker {
             return Ok(None);
         };
         if self.full_scan.replace(Some(full_scan)).is_some_and(|known| known != full_scan) {
-            // The new census has counted nearly all of the change.
+            // The new scan has counted nearly all of the change.
             self.change.set(0);
             self.last_recorded.set((self.last_recorded.get().0, 0));
         }
@@ -140,7 +140,7 @@ impl UsageTracker {
         Ok(())
     }
 
-    /// Replaces all notes by that of a census, which this process has just ended.
+    /// Replaces all notes by the result of a full scan that this process has just finished.
     pub(super) async fn publish(
         &self,
         storage: &dyn UploadStorage,

@@ -34,29 +34,29 @@ fn only_accounts_with_expired_files_are_read() {
     for others in [1_000, 2_000] {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path();
-        let place = UploadLocation::Folder(folder.path().to_owned());
+        let location = UploadLocation::Folder(folder.path().to_owned());
         for number in 0..others {
             store_old(path, &format!("u{}@example.org", number / 10), number, HOUR);
         }
         store_old(path, "juliet@example.org", others, 50 * HOUR);
-        let first = with(settings(place.clone(), 100 * HOUR));
+        let first = with(settings(location.clone(), 100 * HOUR));
         wait_for("the first census ends", || count(path, "notes/usage") == 1);
         drop(first);
         let hours = count(path, HOURS);
 
-        // The server starts again, with a shorter time. It asks about each account whose files it reads.
-        let asked = Arc::new(AtomicUsize::new(0));
-        let counter = Arc::clone(&asked);
+        // The server restarts with a shorter retention. It looks up each account whose files it reads.
+        let lookups = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&lookups);
         let removed = RemovedAccountLookup(Arc::new(move |_| {
             counter.fetch_add(1, Ordering::Relaxed);
             Box::pin(async { None })
         }));
-        let shorter = UploadSettings { removed, ..settings(place, 24 * HOUR) };
+        let shorter = UploadSettings { removed, ..settings(location, 24 * HOUR) };
         let space = Arc::clone(&shorter.space);
         let _web = with(shorter);
         wait_for("the file and its note are deleted", || count(path, HOURS) < hours);
         assert_eq!(count(path, "owners/juliet@example.org"), 0);
-        assert_eq!((asked.load(Ordering::Relaxed), space.used()), (1, 5 * others as u64));
+        assert_eq!((lookups.load(Ordering::Relaxed), space.used()), (1, 5 * others as u64));
     }
 }
 
@@ -64,19 +64,20 @@ fn only_accounts_with_expired_files_are_read() {
 fn other_members_only_read_the_count() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path();
-    let place = UploadLocation::Folder(folder.path().to_owned());
+    let location = UploadLocation::Folder(folder.path().to_owned());
     store_old(path, "juliet@example.org", 1, HOUR);
-    let _in_charge = with(settings(place.clone(), 24 * HOUR));
+    let _in_charge = with(settings(location.clone(), 24 * HOUR));
     wait_for("the first census ends", || count(path, "notes/usage") == 1);
     // A third process has stored seven bytes since, and then removed four.
-    let census = fs::read_dir(path.join("notes/usage")).expect("notes").flatten().next().expect("a census");
-    let census = census.file_name().into_string().expect("text");
-    let time = census.split('_').next().expect("a time");
+    let scan_note =
+        fs::read_dir(path.join("notes/usage")).expect("notes").flatten().next().expect("a census");
+    let scan_note = scan_note.file_name().into_string().expect("text");
+    let time = scan_note.split('_').next().expect("a time");
     for note in [format!("{time}_third_9_7"), format!("{time}_third_10_3"), "1_fourth_1_100".to_owned()] {
         fs::write(path.join("notes/usage").join(note), "").expect("room");
     }
 
-    let other = settings(place, Duration::ZERO);
+    let other = settings(location, Duration::ZERO);
     let space = Arc::clone(&other.space);
     let web = TestWebServer::without_cleaning(tempfile::tempdir().expect("a folder"), other);
     System::new().block_on(web.server.files().sync_usage()).expect("the count");

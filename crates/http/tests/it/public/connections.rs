@@ -12,9 +12,12 @@ fn streams_begin_on_a_new_connection() {
     let check = |request: &str, expected: &str| {
         let mut client = web.connect_for(ConnectionPurpose::Pages);
         client.write_all(request.replace('\n', "\r\n").as_bytes()).expect("sent");
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).expect("an answer");
-        assert!(answer.contains(expected) && answer.contains("connection: close"), "{request}: {answer}");
+        let mut response = String::new();
+        client.read_to_string(&mut response).expect("an answer");
+        assert!(
+            response.contains(expected) && response.contains("connection: close"),
+            "{request}: {response}"
+        );
     };
     check("GET /.well-known/host-meta HTTP/1.1\nHost: a\n\n", "200 OK");
     check("POST /bosh HTTP/1.1\nHost: a\nContent-Length: 1\n\na", "200 OK");

@@ -1,4 +1,4 @@
-//! Uploads to an imitation of an S3 server, which fails on demand.
+//! Uploads to a fake S3 server that fails on demand.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -16,7 +16,7 @@ use super::uploads::{HOUR, on, slot, wait_for, with};
 #[derive(Default)]
 struct FakeBucketState {
     objects: BTreeMap<String, Vec<u8>>,
-    /// Answers that are each given once: the beginning of the request, and the status with further headers.
+    /// Injected responses, each used once: the prefix of the request, and the status with further headers.
     faults: Vec<(String, &'static str)>,
     /// The head of the last request.
     head: String,
@@ -39,7 +39,9 @@ impl FaultyBucket {
         let state = Arc::<Mutex<FakeBucketState>>::default();
         let shared = Arc::clone(&state);
         std::thread::spawn(move || {
-            listener.incoming().flatten().for_each(|socket| respond(&socket, &shared))
+            for socket in listener.incoming().flatten() {
+                respond(&socket, &shared);
+            }
         });
         Self { bucket, state }
     }
@@ -79,9 +81,10 @@ fn respond(mut socket: &TcpStream, state: &Mutex<FakeBucketState>) {
         }
         (None, "PUT") => ("200 OK", state.objects.insert(object, body).unwrap_or_default()),
         (None, "DELETE") => ("200 OK", state.objects.remove(&object).unwrap_or_default()),
-        (None, _) => {
-            state.objects.get(&object).map_or(("404 Not Found", Vec::new()), |it| ("200 OK", it.clone()))
-        }
+        (None, _) => state
+            .objects
+            .get(&object)
+            .map_or(("404 Not Found", Vec::new()), |content| ("200 OK", content.clone())),
     };
     let head = format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", body.len());
     // The client does not wait for every body.
@@ -113,7 +116,7 @@ fn refused_deletion_does_not_end_the_cleaning() {
     });
     server.fail("DELETE /b/files", "403 Forbidden");
     let _strict = on(&server.location(), Duration::ZERO);
-    // The note of its hour makes the server try the first file again.
+    // The expiry index entry for its hour makes the server retry the first file.
     wait_for("both files are deleted", || !web.has(&other) && !web.has(&refused));
     assert!(server.state().faults.is_empty());
 }

@@ -1,4 +1,4 @@
-//! What operators do with uploaded files, in a folder and in a bucket.
+//! Operator commands for uploaded files, in a folder and in a bucket.
 
 use std::time::{Duration, SystemTime};
 
@@ -18,13 +18,13 @@ fn upload(web: &TestWebServer, account: &str, bytes: u64) -> String {
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970").as_millis() as u64;
     let slot = UploadSlot { account: account.to_owned(), bytes, issued_at, number: bytes };
     let name = slot.name(&key());
-    let answer = web.put(&format!("/upload/{name}/a?slot={}", slot.ticket()), &vec![b'a'; bytes as usize]);
-    assert_eq!(answer, "http/1.1 201 created");
+    let response = web.put(&format!("/upload/{name}/a?slot={}", slot.ticket()), &vec![b'a'; bytes as usize]);
+    assert_eq!(response, "http/1.1 201 created");
     name
 }
 
-fn files_are_ranked_and_deleted(place: &UploadLocation) {
-    let web = on(place, HOUR);
+fn files_are_ranked_and_deleted(location: &UploadLocation) {
+    let web = on(location, HOUR);
     let uploads = [(ROMEO, 10), (ROMEO, 20), (JULIET, 25), (JULIET, 1), ("nurse@example.org", 2)];
     let names = uploads.map(|(account, bytes)| upload(&web, account, bytes));
     let files = web.server.files();
@@ -53,7 +53,7 @@ fn files_are_ranked_and_deleted(place: &UploadLocation) {
         assert_eq!(names.each_ref().map(|name| web.has(name)), [false, true, true, false, true]);
         assert_eq!(files.list(ROMEO.to_owned()).await.expect("a list").len(), 1);
 
-        if let UploadLocation::Folder(folder) = place {
+        if let UploadLocation::Folder(folder) = location {
             std::fs::rename(folder.join("notes/hours"), folder.join("lost")).expect("moved");
             assert!(
                 files.delete(names[4].clone(), None, None).await.expect("an answer").is_some(),

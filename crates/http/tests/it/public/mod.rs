@@ -31,7 +31,7 @@ fn key() -> UploadSigningKey {
     UploadSigningKey::derive(b"secret")
 }
 
-/// Settings that keep uploaded files there for this time.
+/// Settings that keep uploaded files at `location` for `retention`.
 fn settings(location: UploadLocation, retention: Duration) -> UploadSettings {
     UploadSettings {
         location,
@@ -46,17 +46,17 @@ fn settings(location: UploadLocation, retention: Duration) -> UploadSettings {
     }
 }
 
-/// The share of `example.org`, if that is served.
+/// The quota of `example.org`, if that domain is served.
 #[derive(Debug)]
 struct SingleQuota(Option<UploadQuota>);
 
 impl stentor_http::UploadQuotaSource for SingleQuota {
     fn quota(&self, domain: &str) -> Option<UploadQuota> {
-        self.0.filter(|_| domain == "example.org")
+        if domain == "example.org" { self.0 } else { None }
     }
 
     fn domains(&self) -> Vec<String> {
-        self.0.iter().map(|_| "example.org".to_owned()).collect()
+        if self.0.is_some() { vec!["example.org".to_owned()] } else { Vec::new() }
     }
 }
 
@@ -65,7 +65,8 @@ struct TwoDomains;
 
 impl stentor_http::SiteDomainSource for TwoDomains {
     fn find(&self, name: &str) -> Option<SiteDomain> {
-        let name = ["example.org", "example.net"].into_iter().find(|it| it.eq_ignore_ascii_case(name))?;
+        let name =
+            ["example.org", "example.net"].into_iter().find(|domain| domain.eq_ignore_ascii_case(name))?;
         Some(SiteDomain { name: name.to_owned(), url: format!("https://{name}:5443") })
     }
 
@@ -77,11 +78,11 @@ impl stentor_http::SiteDomainSource for TwoDomains {
 impl TestWebServer {
     fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let place = UploadLocation::Folder(folder.path().join("uploads"));
-        Self::with_uploads(folder, settings(place, Duration::from_secs(3_600)))
+        let location = UploadLocation::Folder(folder.path().join("uploads"));
+        Self::with_uploads(folder, settings(location, Duration::from_secs(3_600)))
     }
 
-    /// A member that is in charge of the files. It cleans them once, beside the test.
+    /// A member that is in charge of the files. It cleans them once, in the background.
     fn with_uploads(folder: tempfile::TempDir, settings: UploadSettings) -> Self {
         let web = Self::without_cleaning(folder, settings);
         let files = web.server.files();
@@ -125,19 +126,19 @@ impl TestWebServer {
         client
     }
 
-    /// Sends a request. Returns the head of the answer in lower case, and its body.
+    /// Sends a request. Returns the head of the response in lower case, and its body.
     fn request(&self, request: &str, body: &[u8]) -> (String, Vec<u8>) {
         let mut client = self.connect();
         client.write_all(request.replace('\n', "\r\n").as_bytes()).expect("sent");
         client.write_all(b"\r\n\r\n").and_then(|()| client.write_all(body)).expect("sent");
-        let mut answer = Vec::new();
-        client.read_to_end(&mut answer).expect("an answer");
-        let end = answer.windows(4).position(|end| end == b"\r\n\r\n").expect("a head");
-        let body = answer.split_off(end + 4);
-        (String::from_utf8(answer).expect("text").to_ascii_lowercase(), body)
+        let mut response = Vec::new();
+        client.read_to_end(&mut response).expect("an answer");
+        let end = response.windows(4).position(|end| end == b"\r\n\r\n").expect("a head");
+        let body = response.split_off(end + 4);
+        (String::from_utf8(response).expect("text").to_ascii_lowercase(), body)
     }
 
-    /// Sends a request without a body. Checks that the head of the answer has all these parts, and returns the body.
+    /// Sends a request without a body. Checks that the response head has all these parts, and returns the body.
     fn check(&self, request: &str, expected: &[&str]) -> Vec<u8> {
         let (head, body) = self.request(request, b"");
         for expected in expected {

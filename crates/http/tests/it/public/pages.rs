@@ -87,8 +87,8 @@ fn invitation_page_leads_to_an_app() {
     let page = String::from_utf8(web.check(request, &headers)).expect("text");
     assert!(page.contains("href=\"xmpp:example.org?register;preauth=good\""), "{page}");
     assert!(page.contains("&lt;romeo&gt; invites you") && !page.contains("<romeo>"), "{page}");
-    let place = |text: &str| page.find(text).expect("it is there");
-    assert!(place("iPhone, iPad") < place("Android"), "the guest's own system comes first");
+    let position = |text: &str| page.find(text).expect("it is there");
+    assert!(position("iPhone, iPad") < position("Android"), "the guest's own system comes first");
     web.check("GET /invite/example.org/used HTTP/1.1\nHost: example.org", &["404 not found"]);
     web.check("GET /invite/elsewhere.example/good HTTP/1.1\nHost: example.org", &["404 not found"]);
 }

@@ -15,10 +15,10 @@ use super::{ANY_ORIGIN, TestWebServer, key, settings};
 
 pub(super) const HOUR: Duration = Duration::from_secs(3_600);
 
-/// The time for something that happens soon.
+/// The timeout for something that should happen soon.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A slot that was given now, as the file's name and the path for the upload.
+/// Issues a slot now. Returns the file's name and the path for the upload.
 pub(super) fn slot(number: u64, bytes: u64) -> (String, String) {
     let issued_at =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970").as_millis() as u64;
@@ -28,30 +28,30 @@ pub(super) fn slot(number: u64, bytes: u64) -> (String, String) {
     (name, path)
 }
 
-pub(super) fn on(place: &UploadLocation, keep: Duration) -> TestWebServer {
-    with(settings(place.clone(), keep))
+pub(super) fn on(location: &UploadLocation, retention: Duration) -> TestWebServer {
+    with(settings(location.clone(), retention))
 }
 
 pub(super) fn with(settings: UploadSettings) -> TestWebServer {
     TestWebServer::with_uploads(tempfile::tempdir().expect("a folder"), settings)
 }
 
-pub(super) fn wait_for(what: &str, is_so: impl Fn() -> bool) {
+pub(super) fn wait_for(what: &str, condition: impl Fn() -> bool) {
     let start = Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(start.elapsed() < DEADLINE, "{what}");
         std::thread::yield_now();
     }
 }
 
 impl TestWebServer {
-    /// The first line of the answer to an upload.
+    /// Uploads `body`. Returns the status line of the response.
     pub(super) fn put(&self, path: &str, body: &[u8]) -> String {
         let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nContent-Length: {}", body.len());
         self.request(&request, body).0.split("\r\n").next().expect("a line").to_owned()
     }
 
-    /// The head and the body of the answer to a download.
+    /// Downloads a file. Returns the head and the body of the response.
     pub(super) fn get(&self, name: &str) -> (String, Vec<u8>) {
         self.request(&format!("GET /upload/{name}/a.html HTTP/1.1\nHost: example.org"), b"")
     }
@@ -61,7 +61,7 @@ impl TestWebServer {
     }
 }
 
-/// Defines a test for each kind of storage. It calls `fn $test(place: &UploadPlace)`.
+/// Defines a test for each kind of storage. It calls `fn $test(location: &UploadLocation)`.
 macro_rules! test_each_place {
     ($test:ident) => {
         mod $test {
@@ -85,36 +85,36 @@ macro_rules! test_each_place {
 }
 pub(super) use test_each_place;
 
-fn file_is_uploaded_once_and_served_safely(place: &UploadLocation) {
-    let web = on(place, HOUR);
+fn file_is_uploaded_once_and_served_safely(location: &UploadLocation) {
+    let web = on(location, HOUR);
     let (name, path) = slot(1, 5);
     assert_eq!(web.put(&format!("/upload/{name}/a.html"), b"hello"), "http/1.1 403 forbidden");
     assert_eq!(web.put(&path, b"hello!"), "http/1.1 400 bad request");
     assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
     assert_eq!(web.put(&path, b"hallo"), "http/1.1 409 conflict");
     // Another member of the cluster.
-    let web = on(place, HOUR);
+    let web = on(location, HOUR);
     assert_eq!(web.put(&path, b"hallo"), "http/1.1 409 conflict");
-    let ask = |method: &str, file: &str, more: &str, expected: &[&str]| {
+    let fetch = |method: &str, file: &str, more: &str, expected: &[&str]| {
         let request = format!("{method} /upload/{name}/{file} HTTP/1.1\nHost: example.org{more}");
         web.check(&request, &[&[ANY_ORIGIN, "nosniff", "default-src 'none'", "sandbox"], expected].concat())
     };
     let download = ["200 ok", "octet-stream", "attachment", "content-length: 5\r\n"];
-    assert_eq!(ask("GET", "a.html", "", &download), b"hello");
-    assert_eq!(ask("HEAD", "a.html", "", &download), b"");
-    assert_eq!(ask("GET", "a.PNG", "", &["200 ok", "image/png", "inline"]), b"hello");
-    ask("HEAD", "IMG%201.HEIC", "", &["image/heic", "inline"]);
-    ask("HEAD", "a.pdf", "", &["application/pdf", "attachment"]);
+    assert_eq!(fetch("GET", "a.html", "", &download), b"hello");
+    assert_eq!(fetch("HEAD", "a.html", "", &download), b"");
+    assert_eq!(fetch("GET", "a.PNG", "", &["200 ok", "image/png", "inline"]), b"hello");
+    fetch("HEAD", "IMG%201.HEIC", "", &["image/heic", "inline"]);
+    fetch("HEAD", "a.pdf", "", &["application/pdf", "attachment"]);
     let part = ["206 partial content", "content-range: bytes 1-3/5", "etag"];
-    assert_eq!(ask("GET", "a.mp4", "\nRange: bytes=1-3", &part), b"ell");
-    ask("GET", "a.mp4", "\nRange: bytes=9-", &["416 range not satisfiable"]);
+    assert_eq!(fetch("GET", "a.mp4", "\nRange: bytes=1-3", &part), b"ell");
+    fetch("GET", "a.mp4", "\nRange: bytes=9-", &["416 range not satisfiable"]);
     web.check("GET /upload/../../secret HTTP/1.1\nHost: example.org", &["404 not found"]);
     assert!(!web.has(&"a".repeat(32)));
 }
 test_each_place!(file_is_uploaded_once_and_served_safely);
 
-fn upload_that_breaks_off_leaves_no_file(place: &UploadLocation) {
-    let web = on(place, HOUR);
+fn upload_that_breaks_off_leaves_no_file(location: &UploadLocation) {
+    let web = on(location, HOUR);
     let body = vec![b'a'; 900];
     let (first, path) = slot(1, 900);
     assert_eq!(web.put(&path, &body), "http/1.1 201 created");
@@ -132,23 +132,23 @@ fn upload_that_breaks_off_leaves_no_file(place: &UploadLocation) {
 }
 test_each_place!(upload_that_breaks_off_leaves_no_file);
 
-fn newer_attempt_replaces_a_silent_one(place: &UploadLocation) {
-    let web = on(place, HOUR);
+fn newer_attempt_replaces_a_silent_one(location: &UploadLocation) {
+    let web = on(location, HOUR);
     let (name, path) = slot(1, 5);
     let mut silent = web.connect();
     let head =
         format!("PUT {path} HTTP/1.1\r\nContent-Length: 5\r\nHost: a\r\nExpect: 100-continue\r\n\r\nxx");
     silent.write_all(head.as_bytes()).and_then(|()| silent.read_exact(&mut [0; 25])).expect("it has begun");
     assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
-    let mut answer = String::new();
-    silent.read_to_string(&mut answer).expect("an answer");
-    assert!(answer.starts_with("HTTP/1.1 4"), "{answer}");
+    let mut response = String::new();
+    silent.read_to_string(&mut response).expect("an answer");
+    assert!(response.starts_with("HTTP/1.1 4"), "{response}");
     assert_eq!(web.get(&name).1, b"hello");
 }
 test_each_place!(newer_attempt_replaces_a_silent_one);
 
-fn file_in_chunks_must_have_its_size(place: &UploadLocation) {
-    let web = on(place, HOUR);
+fn file_in_chunks_must_have_its_size(location: &UploadLocation) {
+    let web = on(location, HOUR);
     let (name, path) = slot(1, 5);
     let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nTransfer-Encoding: chunked");
     for (rest, status) in [("", "400"), ("3\r\nllo\r\n1\r\n!\r\n", "400"), ("3\r\nllo\r\n", "201")] {
@@ -160,14 +160,14 @@ fn file_in_chunks_must_have_its_size(place: &UploadLocation) {
 }
 test_each_place!(file_in_chunks_must_have_its_size);
 
-fn files_of_all_members_count_for_the_limit(place: &UploadLocation) {
+fn files_of_all_members_count_for_the_limit(location: &UploadLocation) {
     let (first, path) = slot(1, 6);
-    assert_eq!(on(place, HOUR).put(&path, b"hello!"), "http/1.1 201 created");
+    assert_eq!(on(location, HOUR).put(&path, b"hello!"), "http/1.1 201 created");
     // A host that is left out of the configuration by mistake keeps its files, too.
     let limited = UploadSettings {
         bytes_max: Some(10),
         domains: Arc::new(super::SingleQuota(None)),
-        ..settings(place.clone(), HOUR)
+        ..settings(location.clone(), HOUR)
     };
     let space = Arc::clone(&limited.space);
     let web = with(limited);
@@ -182,18 +182,19 @@ test_each_place!(files_of_all_members_count_for_the_limit);
 #[test]
 fn reserve_of_the_disk_is_not_used() {
     let folder = tempfile::tempdir().expect("a folder");
-    let place = UploadLocation::Folder(folder.path().to_owned());
-    let web = with(UploadSettings { reserve_bytes: Some(1 << 60), ..settings(place, HOUR) });
+    let location = UploadLocation::Folder(folder.path().to_owned());
+    let web = with(UploadSettings { reserve_bytes: Some(1 << 60), ..settings(location, HOUR) });
     assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 507 insufficient storage");
 }
 
-fn files_go_with_their_account(place: &UploadLocation) {
+fn files_go_with_their_account(location: &UploadLocation) {
     let until = Arc::new(OnceLock::new());
-    let told = Arc::clone(&until);
-    let removed = RemovedAccountLookup(Arc::new(move |_| Box::pin(std::future::ready(told.get().copied()))));
-    let settings = UploadSettings { removed, ..settings(place.clone(), HOUR) };
+    let shared_until = Arc::clone(&until);
+    let removed =
+        RemovedAccountLookup(Arc::new(move |_| Box::pin(std::future::ready(shared_until.get().copied()))));
+    let settings = UploadSettings { removed, ..settings(location.clone(), HOUR) };
     let web = with(settings.clone());
-    let unaware = on(place, HOUR);
+    let unaware = on(location, HOUR);
     let [(first, path), (late, late_path), (missed, missed_path)] = [1, 2, 3].map(|number| slot(number, 5));
     assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
     until.set(Duration::MAX).expect("once");
@@ -208,8 +209,8 @@ fn files_go_with_their_account(place: &UploadLocation) {
 }
 test_each_place!(files_go_with_their_account);
 
-fn large_file_arrives_whole(place: &UploadLocation) {
-    let web = on(place, HOUR);
+fn large_file_arrives_whole(location: &UploadLocation) {
+    let web = on(location, HOUR);
     let body: Vec<u8> = (0..3_000_000_u32).map(|number| (number % 251) as u8).collect();
     let (name, path) = slot(1, body.len() as u64);
     assert_eq!(web.put(&path, &body), "http/1.1 201 created");
@@ -217,11 +218,11 @@ fn large_file_arrives_whole(place: &UploadLocation) {
 }
 test_each_place!(large_file_arrives_whole);
 
-fn expired_file_is_deleted(place: &UploadLocation) {
-    let web = on(place, HOUR);
+fn expired_file_is_deleted(location: &UploadLocation) {
+    let web = on(location, HOUR);
     let (name, path) = slot(1, 5);
     assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
-    let _strict = on(place, Duration::ZERO);
+    let _strict = on(location, Duration::ZERO);
     wait_for("it is deleted", || !web.has(&name));
 }
 test_each_place!(expired_file_is_deleted);
@@ -257,7 +258,7 @@ fn unusable_bucket_gives_a_clear_error() {
 
 #[test]
 fn client_gets_an_error_if_the_store_hangs() {
-    // It accepts connections, and never answers.
+    // The listener accepts connections, and never responds.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let bucket = S3Bucket {
         endpoint: format!("http://{}", listener.local_addr().expect("an address")),
