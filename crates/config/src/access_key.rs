@@ -5,7 +5,7 @@ use std::env;
 use stentor_http::S3AccessKey;
 use zeroize::Zeroizing;
 
-/// The names of the key's parts in a file. Those of the variables are the same in upper case.
+/// The names of the key's parts in a file. The environment variables have these names in upper case.
 const ID: &str = "aws_access_key_id";
 const SECRET: &str = "aws_secret_access_key";
 const TOKEN: &str = "aws_session_token";
@@ -21,7 +21,8 @@ pub(super) fn key_in_file(text: &[u8]) -> Result<S3AccessKey, &'static str> {
         || profiles.iter().filter(|(_, settings)| settings.iter().any(|(name, _)| is_key_field(name)));
     let profile = with_key().find(|(name, _)| *name == "default").or_else(|| with_key().next());
     let settings = profile.map(|(_, settings)| &**settings).unwrap_or_default();
-    let value = |wanted| settings.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|it| it.1);
+    let value =
+        |wanted| settings.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|setting| setting.1);
     let id = value(ID).ok_or("has no aws_access_key_id")?;
     let secret = value(SECRET).ok_or("has no aws_secret_access_key")?;
     access_key(id, secret, value(TOKEN)).ok_or("has an access key with blanks or letters beyond ASCII")

@@ -10,20 +10,21 @@ use super::rule::{BoolRule, ContactUriRule, IntegerRule, ListRule, OptionalRule,
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
 use super::tree::{ConfigNode, ConfigTable};
 
-/// See the module. Without a `directory`, the server opens no port for it, and calls nobody.
+/// The settings for ordering certificates by ACME. Without a `directory`, the server opens no port for ACME, and
+/// contacts no CA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcmeConfig {
-    /// The URL of the authority's directory.
+    /// The URL of the CA's directory.
     pub directory: Option<String>,
-    /// True if the operator agrees to the authority's terms of service.
+    /// True if the operator agrees to the CA's terms of service.
     pub terms_agreed: bool,
-    /// Where the authority can reach the operator.
+    /// The addresses at which the CA can reach the operator.
     pub contact: Vec<String>,
-    /// The addresses that answer the authority's challenges, by plain HTTP.
+    /// The addresses that serve the CA's challenges, by plain HTTP.
     pub listen: Vec<SocketAddr>,
-    /// PEM file of the authorities for the directory's own certificate. `None`: those of the system.
+    /// PEM file of the CAs for the directory's own certificate. `None`: those of the system.
     pub authority: Option<PathBuf>,
-    /// The orders of an hour, for the whole cluster.
+    /// The maximum number of certificate orders per hour, for the whole cluster.
     pub orders_per_hour_max: u64,
 }
 
@@ -146,13 +147,16 @@ mod tests {
 
     fn parse(text: &str, of_host: &str) -> Result<Config, String> {
         let text = format!("{text}\n[[host]]\ndomain = 'example.org'\n{of_host}");
-        Config::parse(Path::new("/s.toml"), &text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+        Config::parse(Path::new("/s.toml"), &text, &[])
+            .map(|loaded| loaded.config)
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn port_opens_only_with_a_directory() {
-        let is_open =
-            |text| parse(text, "").unwrap().listeners().iter().any(|it| it.setting == "acme.listen");
+        let is_open = |text| {
+            parse(text, "").unwrap().listeners().iter().any(|listener| listener.setting == "acme.listen")
+        };
         assert!(is_open(ON) && !is_open("") && !is_open("acme.listen = ['127.0.0.1:80']"));
     }
 

@@ -11,7 +11,7 @@ use super::web::{PROXIES, PublicUrlRule};
 /// The port for administration. It is off if there is no address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdminConfig {
-    /// The addresses to listen on. All but those of loopback use TLS.
+    /// The addresses to listen on. All except loopback addresses use TLS.
     pub listen: Vec<SocketAddr>,
     /// True if the port has the API.
     pub api: bool,
@@ -21,7 +21,7 @@ pub struct AdminConfig {
     pub second_factor_required: bool,
     /// The address by which browsers reach the port, if a proxy or a load balancer is in front of it.
     pub public_url: Option<String>,
-    /// The reverse proxies whose `X-Forwarded-For` counts. Without any, those of `[web]` do.
+    /// The reverse proxies whose `X-Forwarded-For` is trusted. If it is empty, those of `[web]` are used.
     pub proxies: Vec<TrustedProxy>,
     /// The requests that one token, or one domain, may send to one member.
     pub requests_per_second_max: u64,

@@ -33,7 +33,7 @@ pub struct AuthConfig {
     pub mechanisms: Vec<MechanismSetting>,
     /// PBKDF2 rounds of newly set passwords.
     pub scram_iterations: u64,
-    /// The characters that every new password needs. 0 names no length.
+    /// The minimum length of a new password, in characters. 0 means no minimum.
     pub password_length_min: u64,
     /// Failed attempts on one stream before it is closed.
     pub attempts_max: u64,

@@ -1,4 +1,4 @@
-//! `[[block_list]]`: lists of spammers that others keep.
+//! `[[block_list]]`: lists of spammers that third parties maintain.
 
 use super::named::{NamedSection, SectionNameRule};
 use super::rule::{DomainRule, IntegerRule};
@@ -33,10 +33,10 @@ const REFRESH: IntegerRule = IntegerRule { min: 10, max: 7 * 86_400, unit: "seco
 
 impl ConfigSection for BlockListConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
-        live("service", &FieldBinding(|it: &mut Self| &mut it.service, DomainRule)),
-        live("node", &FieldBinding(|it: &mut Self| &mut it.node, NodeNameRule)),
-        live("refresh_seconds", &FieldBinding(|it: &mut Self| &mut it.refresh_seconds, REFRESH)),
+        live("name", &FieldBinding(|config: &mut Self| &mut config.name, SectionNameRule)),
+        live("service", &FieldBinding(|config: &mut Self| &mut config.service, DomainRule)),
+        live("node", &FieldBinding(|config: &mut Self| &mut config.node, NodeNameRule)),
+        live("refresh_seconds", &FieldBinding(|config: &mut Self| &mut config.refresh_seconds, REFRESH)),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "service"];
 }

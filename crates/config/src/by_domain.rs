@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::setting::{ConfigReader, ValueRule};
 use super::tree::{ConfigNode, ConfigValue};
 
-/// The rule for such a table. `allowed` describes it for error messages, with an example. `item` is the rule for each
-/// value.
+/// The rule for a table with domains as keys. `allowed` describes it for error messages, with an example. `item` is
+/// the rule for each value.
 pub(super) struct DomainMapRule<R> {
     pub(super) item: R,
     pub(super) allowed: &'static str,
@@ -27,7 +27,8 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule
             reader.within(&entry.key, |reader| {
                 let Ok(domain) = stentor_xmpp::prepare_domainpart(&entry.key) else {
                     let what = format!("{:?} is no domain", entry.key);
-                    return reader.report(&entry.key_location, what, self.allowed());
+                    reader.report(&entry.key_location, what, self.allowed());
+                    return;
                 };
                 if let Some(value) = self.item.read(&entry.node, reader) {
                     values.insert(domain.into_owned(), value);

@@ -35,15 +35,18 @@ const TRANSFERS: IntegerRule = IntegerRule { min: 1, max: 1_000, unit: "transfer
 
 impl ConfigSection for BytestreamsConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        restart("listen", &FieldBinding(|it: &mut Self| &mut it.listen, LISTEN)),
+        restart("listen", &FieldBinding(|config: &mut Self| &mut config.listen, LISTEN)),
         restart(
             "public_address",
-            &FieldBinding(|it: &mut Self| &mut it.public_address, OptionalRule(HostPortRule)),
+            &FieldBinding(|config: &mut Self| &mut config.public_address, OptionalRule(HostPortRule)),
         ),
-        restart("bytes_per_second_max", &FieldBinding(|it: &mut Self| &mut it.bytes_per_second_max, SPEED)),
+        restart(
+            "bytes_per_second_max",
+            &FieldBinding(|config: &mut Self| &mut config.bytes_per_second_max, SPEED),
+        ),
         restart(
             "transfers_per_account_max",
-            &FieldBinding(|it: &mut Self| &mut it.transfers_per_account_max, TRANSFERS),
+            &FieldBinding(|config: &mut Self| &mut config.transfers_per_account_max, TRANSFERS),
         ),
     ];
 }

@@ -28,7 +28,7 @@ const PEM: &str = "a PEM file";
 /// The keys with which ring can sign.
 const KEYS: &str = "RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519";
 
-/// See [`KEYS`].
+/// The sizes of RSA keys with which ring can sign.
 const RSA_BITS: RangeInclusive<usize> = 2_048..=4_096;
 
 /// `id-on-dnsSRV` (RFC 4985).
@@ -37,7 +37,7 @@ const SRV_NAME: &str = "1.3.6.1.5.5.7.8.7";
 /// `id-on-xmppAddr` (RFC 6120 13.7.1.4).
 const XMPP_ADDRESS: &str = "1.3.6.1.5.5.7.8.5";
 
-/// The mistakes in the files of `host`. Its settings begin with `name`, and are in `table`.
+/// Returns the diagnostics for the files of `host`. Its settings begin with `name`, and are in `table`.
 pub(super) fn check(
     host: &HostConfig,
     tls: &TlsConfig,
@@ -94,7 +94,7 @@ pub(super) enum FileSensitivity {
     Private,
 }
 
-/// Collects the mistakes in the files of one table.
+/// Collects the diagnostics for the files of one table.
 pub(super) struct FileChecker<'a> {
     name: &'a str,
     table: Option<&'a ConfigNode>,
@@ -109,7 +109,7 @@ impl<'a> FileChecker<'a> {
         Self { name, table, item: None, diagnostics: Vec::new() }
     }
 
-    /// The place where the file is named.
+    /// The location of the setting that names the file.
     fn location(&self, key: &str) -> SourceLocation {
         let setting = self.table.and_then(|table| table.get(key));
         let item = self.item.and_then(|index| setting?.item(index));
@@ -130,12 +130,16 @@ impl<'a> FileChecker<'a> {
 
     pub(super) fn read_chain(&mut self, key: &str, path: &Path) -> Option<Vec<CertificateDer<'static>>> {
         let text = self.read(key, path, FileSensitivity::Public, PEM)?;
-        stentor_files::certificates(&text)
-            .map_err(|error| self.report_invalid(key, path, &error.to_string()))
-            .ok()
+        match stentor_files::certificates(&text) {
+            Ok(chain) => Some(chain),
+            Err(error) => {
+                self.report_invalid(key, path, &error.to_string());
+                None
+            }
+        }
     }
 
-    /// Checks files with authorities for the certificates of others. Without any, it checks those of the system.
+    /// Checks the CA files for the certificates of peers. If there are none, checks the system's trust store.
     pub(super) fn check_ca_files(&mut self, key: &str, paths: &[PathBuf]) {
         for (index, path) in paths.iter().enumerate() {
             self.item = Some(index);
@@ -177,15 +181,15 @@ impl<'a> FileChecker<'a> {
         let Some(text) = self.read(key, path, FileSensitivity::Public, PEM) else { return };
         let crls = match stentor_files::revocation_lists(&text) {
             Ok(crls) => crls,
-            Err(error) => return self.report_invalid(key, path, &error.to_string()),
+            Err(error) => {
+                self.report_invalid(key, path, &error.to_string());
+                return;
+            }
         };
         for crl in crls {
             let Ok((_, crl)) = CertificateRevocationList::from_der(&crl) else {
-                return self.report_invalid(
-                    key,
-                    path,
-                    "has something in it that is no revocation list (RFC 5280 5)",
-                );
+                self.report_invalid(key, path, "has something in it that is no revocation list (RFC 5280 5)");
+                return;
             };
             let file = path.display();
             match crl.next_update() {
@@ -207,9 +211,13 @@ impl<'a> FileChecker<'a> {
     fn read_key(&mut self, path: &Path) -> Option<PrivateKeyDer<'static>> {
         // The group may read it, as Debian's ssl-cert does.
         let text = self.read("key", path, FileSensitivity::Private, PEM)?;
-        stentor_files::private_key(&text)
-            .map_err(|error| self.report_invalid("key", path, &error.to_string()))
-            .ok()
+        match stentor_files::private_key(&text) {
+            Ok(key) => Some(key),
+            Err(error) => {
+                self.report_invalid("key", path, &error.to_string());
+                None
+            }
+        }
     }
 
     fn report_invalid(&mut self, key: &str, path: &Path, what: &str) {
@@ -254,7 +262,8 @@ impl<'a> FileChecker<'a> {
     /// A server whose certificate has expired still runs. Refusing to start would cause an outage.
     pub(super) fn check_dates(&mut self, path: &Path, leaf: &CertificateDer<'_>, now: SystemTime) {
         let Ok((_, certificate)) = X509Certificate::from_der(leaf) else {
-            return self.report_invalid("certificate", path, "is no X.509 certificate");
+            self.report_invalid("certificate", path, "is no X.509 certificate");
+            return;
         };
         if let Some(what) = validity_problem(path, &certificate, now) {
             self.report(DiagnosticSeverity::Warning, "certificate", what, "");
@@ -300,12 +309,8 @@ impl<'a> FileChecker<'a> {
         if let Err(error) = provider.key_provider.load_private_key(key.clone_key()) {
             let bits = chain.first().and_then(rsa_bits).filter(|bits| !RSA_BITS.contains(bits));
             let why = bits.map_or_else(|| error.to_string(), |bits| format!("RSA of {bits} bits"));
-            return self.report(
-                DiagnosticSeverity::Error,
-                "key",
-                format!("{key_file} cannot be used: {why}"),
-                KEYS,
-            );
+            self.report(DiagnosticSeverity::Error, "key", format!("{key_file} cannot be used: {why}"), KEYS);
+            return;
         }
         if let Err(error) = CertifiedKey::from_der(chain, key, &provider) {
             let what = format!("{certificate} and {key_file} do not belong together: {error}");

@@ -34,8 +34,8 @@ pub fn sort_chain(
     ordered
 }
 
-/// The name of an issuer whose certificate clients need and do not get. The last certificate of the chain must say
-/// where its issuer's can be downloaded (RFC 5280 4.2.2.1), as those of public authorities do. And the issuer must
+/// The name of an issuer whose certificate clients need, but which the chain lacks. The last certificate of the chain
+/// must say where its issuer's can be downloaded (RFC 5280 4.2.2.1), as those of public CAs do. And the issuer must
 /// not be a root that this system trusts.
 pub(super) fn missing_issuer(chain: &[CertificateDer<'_>]) -> Option<String> {
     let last = parsed(chain.last()?)?;

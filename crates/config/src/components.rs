@@ -38,7 +38,7 @@ pub struct ComponentsConfig {
     pub privileged: Vec<String>,
     /// The single rights of other components.
     pub rights: BTreeMap<String, ComponentPrivileges>,
-    /// The namespaces whose requests each component answers.
+    /// The namespaces whose requests each component handles.
     pub delegated: BTreeMap<String, Vec<String>>,
 }
 
@@ -50,11 +50,14 @@ impl ComponentsConfig {
 
     /// All domains of the connection that has this domain.
     pub fn domains_of_connection(&self, domain: &str) -> impl Iterator<Item = &String> {
-        let is_it = move |(first, others): &(&String, &Vec<String>)| {
+        let has_domain = move |(first, others): &(&String, &Vec<String>)| {
             *first == domain || others.iter().any(|other| other == domain)
         };
-        let named = self.names.iter().find(is_it);
-        let alone = self.secrets.get_key_value(domain).filter(|_| named.is_none()).map(|(domain, _)| domain);
+        let named = self.names.iter().find(has_domain);
+        let alone = match named {
+            Some(_) => None,
+            None => self.secrets.get_key_value(domain).map(|(domain, _)| domain),
+        };
         named.into_iter().flat_map(|(first, others)| [first].into_iter().chain(others)).chain(alone)
     }
 

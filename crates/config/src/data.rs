@@ -7,7 +7,7 @@ use rustix::fs::{Access, access};
 use super::Config;
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 
-/// A mistake if this user can neither write to the folder nor create it.
+/// Returns an error if this user can neither write to the data folder nor create it.
 pub(super) fn check(config: &Config) -> Option<ConfigDiagnostic> {
     // If the folder does not exist, missing folders above it are created too.
     let existing = config.data.ancestors().find(|path| path.as_os_str().is_empty() || path.exists())?;

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// No warning comes more seconds than these before a certificate's end.
+/// The earliest warning about a certificate's expiry, in seconds before it.
 const WARNING_SECONDS_MAX: i64 = 14 * 86_400;
 
 /// The problem with a certificate's dates: it is not valid yet, has expired, or will soon.
@@ -52,7 +52,7 @@ pub fn expiry(
     Some((left, validity_problem(path, &certificate, now)))
 }
 
-/// The time in the unit of certificates.
+/// The time in seconds since 1970, as certificates count it.
 pub(super) fn seconds(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)

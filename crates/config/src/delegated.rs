@@ -1,4 +1,4 @@
-//! `components.delegated`: the namespaces whose requests components answer (XEP-0355).
+//! `components.delegated`: the namespaces whose requests components handle (XEP-0355).
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ pub(super) const NAMESPACES_MAX: usize = 64;
 const BYTES_MAX: usize = 255;
 
 /// The requests about the nodes of accounts (XEP-0355 7.2.4 and 7.2.5). Only a component that has all of these nodes
-/// can answer them. So it also needs the namespace of publish-subscribe.
+/// can handle them. So it also needs the namespace of publish-subscribe.
 const NODE_NAMESPACES: [&str; 2] =
     ["urn:xmpp:delegation:2:bare:disco#info:*", "urn:xmpp:delegation:2:bare:disco#items:*"];
 
@@ -69,7 +69,7 @@ fn rejection_reason(namespace: &str) -> Option<&'static str> {
     }
 }
 
-/// Checks that only one component answers the requests of a namespace to a host.
+/// Checks that only one component handles the requests of a namespace to a host.
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let Some(node) = root.node(&["components", "delegated"]) else { return };
     let mut seen = BTreeSet::new();

@@ -1,11 +1,11 @@
-//! Mistakes in a configuration: what is wrong, where, and what is allowed.
+//! Errors and warnings about a configuration: what is wrong, where, and what is allowed.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-/// Where a value was written. Places are in the order of reading: the file from the top, then the environment.
+/// Where a value was written. Locations sort in the order of reading: the file from the top, then the environment.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SourceLocation {
     /// The whole file, for something that is missing.
@@ -30,13 +30,13 @@ impl SourceLocation {
         }
     }
 
-    /// True if both places are on one line of the file.
+    /// True if both locations are on one line of the file.
     pub(super) fn is_on_same_line(&self, other: &Self) -> bool {
         self.line().is_some() && self.line() == other.line()
     }
 }
 
-/// The severity of a mistake: if it prevents a start.
+/// The severity of a diagnostic, which decides whether the server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiagnosticSeverity {
@@ -49,22 +49,22 @@ pub enum DiagnosticSeverity {
     Unused,
 }
 
-/// One mistake.
+/// One error or warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigDiagnostic {
-    /// The severity: if the mistake prevents a start.
+    /// Decides whether the problem prevents a start.
     pub severity: DiagnosticSeverity,
-    /// Where it is.
+    /// The location of the problem.
     pub location: SourceLocation,
     /// The setting's full name, such as `limits.stanza_bytes_max`. It is empty if no setting is concerned.
     pub setting: String,
-    /// The description of the mistake.
+    /// The description of the problem.
     pub message: String,
-    /// The values that would be right. Empty if `what` is enough.
+    /// The valid values. Empty if `message` is enough.
     pub allowed: String,
 }
 
-/// All mistakes of one configuration, in the order of the file.
+/// All diagnostics of one configuration, in the order of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigDiagnostics {
     /// The file they are in.
@@ -73,28 +73,28 @@ pub struct ConfigDiagnostics {
 }
 
 impl ConfigDiagnostics {
-    /// Sorts `list` by place.
+    /// Sorts `list` by location.
     pub fn new(file: &Path, mut list: Vec<ConfigDiagnostic>) -> Self {
         list.sort_by(|a, b| a.location.cmp(&b.location));
         Self { file: file.to_owned(), list }
     }
 
-    /// The mistakes, in the order of the file.
+    /// The diagnostics, in the order of the file.
     pub fn list(&self) -> &[ConfigDiagnostic] {
         &self.list
     }
 
-    /// True if one of the mistakes prevents a start.
+    /// True if one of the diagnostics prevents a start.
     pub fn is_fatal(&self) -> bool {
         self.list.iter().any(|diagnostic| diagnostic.severity == DiagnosticSeverity::Error)
     }
 
-    /// The mistakes as text, a line each.
+    /// The diagnostics as text, a line each.
     pub fn lines(&self) -> Vec<String> {
         self.to_string().lines().map(str::to_owned).collect()
     }
 
-    /// Logs each as a warning.
+    /// Logs each diagnostic as a warning.
     pub fn log(&self) {
         for warning in self.lines() {
             // Log filters of operators name the program, not this crate.
@@ -102,13 +102,13 @@ impl ConfigDiagnostics {
         }
     }
 
-    /// The mistakes as the objects that `--json` prints.
+    /// The diagnostics as the objects that `--json` prints.
     pub fn to_json(&self) -> Vec<serde_json::Value> {
         self.list.iter().map(|diagnostic| json(&self.file, diagnostic)).collect()
     }
 }
 
-/// One line per mistake: `file:line:column: setting: what; allowed: ...`, as compilers write them.
+/// One line per diagnostic: `file:line:column: setting: message; allowed: ...`, as compilers write them.
 impl fmt::Display for ConfigDiagnostics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, diagnostic) in self.list.iter().enumerate() {

@@ -3,7 +3,7 @@
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 
-/// Adds a mistake for each text in `root` with such a character, which was replaced by U+FFFD. Other mistakes about
+/// Adds an error for each text in `root` with invalid UTF-8, which was replaced by U+FFFD. Other diagnostics about
 /// the same text only follow from it, so they are removed.
 pub(super) fn check(root: &ConfigTable, diagnostics: &mut Vec<ConfigDiagnostic>) {
     let mut found = Vec::new();

@@ -37,8 +37,7 @@ pub struct FederationConfig {
     pub either: Vec<String>,
     /// Domains to which there are no connections. Their subdomains are included.
     pub blocked: Vec<String>,
-    /// PEM files of the authorities that may sign certificates of other servers. If there are none, the system's are
-    /// used.
+    /// PEM files of the CAs that may sign certificates of other servers. If there are none, the system's are used.
     pub authorities: Vec<PathBuf>,
     /// Seconds for which a message waits for a server that cannot be reached.
     pub wait_seconds_max: u64,

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use crate::{Config, ConfigError, SourceLocation};
 
-/// Every configuration file and environment gets an answer, and each mistake has a place that exists. The first line
-/// of `bytes` is `VARIABLE=value`, the rest is the file.
+/// Parsing never panics on any configuration file and environment, and each diagnostic has a location that exists.
+/// The first line of `bytes` is `VARIABLE=value`, the rest is the file.
 pub fn config(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let (variable, text) = text.split_once('\n').unwrap_or(("", text));

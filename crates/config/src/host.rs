@@ -42,9 +42,9 @@ pub struct HostConfig {
     pub key: PathBuf,
     /// True if the server orders and renews the certificate.
     pub acme: bool,
-    /// PEM file of the authorities that sign clients' certificates (SASL EXTERNAL).
+    /// PEM file of the CAs that sign clients' certificates (SASL EXTERNAL).
     pub client_authorities: Option<PathBuf>,
-    /// PEM files of the revocation lists of these authorities. They are read again at each reload.
+    /// PEM files of the revocation lists of the client CAs. They are read again at each reload.
     pub client_crls: Vec<PathBuf>,
     /// True if a client's certificate without an XMPP address names an account by its common name.
     pub client_common_names: bool,
@@ -231,7 +231,10 @@ impl HostConfig {
 
     /// Reports an archive without stored messages, if `written` asks for one.
     pub(super) fn check_archive(&self, written: &ConfigNode, reader: &mut ConfigReader) {
-        if let Some(archive) = written.get("archive").filter(|_| self.archive && !self.keep) {
+        if self.archive
+            && !self.keep
+            && let Some(archive) = written.get("archive")
+        {
             let what = "is true, but messages are not stored, since keep is false".to_owned();
             reader.within("archive", |reader| {
                 reader.report(&archive.location, what, "false, or true with keep = true".to_owned())
@@ -239,8 +242,8 @@ impl HostConfig {
         }
     }
 
-    /// Sets the default file names for the domain, unless `written` has these settings. One with a mistake stays as
-    /// it is.
+    /// Sets the default file names for the domain, unless `written` has these settings. An invalid setting gets no
+    /// default.
     fn set_default_file_names(&mut self, written: &ConfigNode) {
         if self.domain.is_empty() {
             return;

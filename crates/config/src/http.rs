@@ -1,4 +1,4 @@
-//! `[http]`: health and metrics, for those who run the server.
+//! `[http]`: health checks and metrics for operators.
 
 use std::net::SocketAddr;
 
@@ -60,7 +60,7 @@ mod tests {
     use super::super::Config;
     use std::path::Path;
 
-    /// The mistakes and warnings of a section.
+    /// The errors and warnings of a section.
     fn diagnostic_lines(section: &str) -> Vec<String> {
         let host = "[[host]]\ndomain = 'example.org'\ncertificate = 'a.crt'\nkey = 'a.key'";
         match Config::parse(Path::new("s.toml"), &format!("{section}\n{host}\n"), &[]) {

@@ -22,23 +22,23 @@ const STARTTLS: ChoiceRule<StartTlsPolicy> = ChoiceRule(&[
 const DN: ValidatedTextRule =
     ValidatedTextRule { is_valid: is_dn, allowed: "a DN, such as \"ou=people,dc=example,dc=org\"" };
 const DN_OR_NONE: ValidatedTextRule =
-    ValidatedTextRule { is_valid: |it| it.is_empty() || is_dn(it), allowed: "a DN, or \"\"" };
+    ValidatedTextRule { is_valid: |text| text.is_empty() || is_dn(text), allowed: "a DN, or \"\"" };
 const FILTER: ValidatedTextRule = ValidatedTextRule {
     is_valid: is_filter,
     allowed: "a filter in parentheses (RFC 4515), such as \"(objectClass=person)\"",
 };
 const FILTER_OR_NONE: ValidatedTextRule = ValidatedTextRule {
-    is_valid: |it| it.is_empty() || is_filter(it),
+    is_valid: |text| text.is_empty() || is_filter(text),
     allowed: "a filter in parentheses (RFC 4515), or \"\"",
 };
 const ATTRIBUTE: ValidatedTextRule =
     ValidatedTextRule { is_valid: is_attribute, allowed: "the name of an attribute" };
 const ATTRIBUTE_OR_NONE: ValidatedTextRule = ValidatedTextRule {
-    is_valid: |it| it.is_empty() || is_attribute(it),
+    is_valid: |text| text.is_empty() || is_attribute(text),
     allowed: "the name of an attribute, or \"\"",
 };
 const ACCOUNT: ValidatedTextRule = ValidatedTextRule {
-    is_valid: |it| !it.is_empty(),
+    is_valid: |text| !text.is_empty(),
     allowed: "a DN, or for Active Directory also \"NAME@DOMAIN\"",
 };
 const SUFFIX: ValidatedTextRule =
@@ -49,42 +49,51 @@ impl ConfigSection for LdapSettings {
         live(
             "servers",
             &FieldBinding(
-                |it: &mut Self| &mut it.servers,
+                |settings: &mut Self| &mut settings.servers,
                 ListRule { item: LdapUrlRule, min: 0, max: LDAP_SERVERS_MAX },
             ),
         ),
-        live("starttls", &FieldBinding(|it: &mut Self| &mut it.starttls, STARTTLS)),
-        live("bind_dn", &FieldBinding(|it: &mut Self| &mut it.bind_dn, OptionalRule(ACCOUNT))),
+        live("starttls", &FieldBinding(|settings: &mut Self| &mut settings.starttls, STARTTLS)),
+        live("bind_dn", &FieldBinding(|settings: &mut Self| &mut settings.bind_dn, OptionalRule(ACCOUNT))),
         live(
             "bind_password_file",
-            &FieldBinding(|it: &mut Self| &mut it.bind_password_file, OptionalRule(PathRule)),
+            &FieldBinding(|settings: &mut Self| &mut settings.bind_password_file, OptionalRule(PathRule)),
         ),
-        live("preset", &FieldBinding(|it: &mut Self| &mut it.schema.preset, PRESETS)),
-        live("base", &FieldBinding(|it: &mut Self| &mut it.schema.base, DN)),
-        live("user_filter", &FieldBinding(|it: &mut Self| &mut it.schema.user_filter, FILTER)),
+        live("preset", &FieldBinding(|settings: &mut Self| &mut settings.schema.preset, PRESETS)),
+        live("base", &FieldBinding(|settings: &mut Self| &mut settings.schema.base, DN)),
+        live("user_filter", &FieldBinding(|settings: &mut Self| &mut settings.schema.user_filter, FILTER)),
         live(
             "disabled_filter",
-            &FieldBinding(|it: &mut Self| &mut it.schema.disabled_filter, FILTER_OR_NONE),
+            &FieldBinding(|settings: &mut Self| &mut settings.schema.disabled_filter, FILTER_OR_NONE),
         ),
-        live("name_attribute", &FieldBinding(|it: &mut Self| &mut it.schema.name_attribute, ATTRIBUTE)),
-        live("name_suffix", &FieldBinding(|it: &mut Self| &mut it.schema.name_suffix, SUFFIX)),
-        live("id_attribute", &FieldBinding(|it: &mut Self| &mut it.schema.id_attribute, ATTRIBUTE_OR_NONE)),
+        live(
+            "name_attribute",
+            &FieldBinding(|settings: &mut Self| &mut settings.schema.name_attribute, ATTRIBUTE),
+        ),
+        live("name_suffix", &FieldBinding(|settings: &mut Self| &mut settings.schema.name_suffix, SUFFIX)),
+        live(
+            "id_attribute",
+            &FieldBinding(|settings: &mut Self| &mut settings.schema.id_attribute, ATTRIBUTE_OR_NONE),
+        ),
         live(
             "display_name_attribute",
-            &FieldBinding(|it: &mut Self| &mut it.schema.display_name_attribute, ATTRIBUTE),
+            &FieldBinding(|settings: &mut Self| &mut settings.schema.display_name_attribute, ATTRIBUTE),
         ),
-        live("group_base", &FieldBinding(|it: &mut Self| &mut it.schema.group_base, DN_OR_NONE)),
-        live("group_filter", &FieldBinding(|it: &mut Self| &mut it.schema.group_filter, FILTER)),
+        live("group_base", &FieldBinding(|settings: &mut Self| &mut settings.schema.group_base, DN_OR_NONE)),
+        live("group_filter", &FieldBinding(|settings: &mut Self| &mut settings.schema.group_filter, FILTER)),
         live(
             "group_name_attribute",
-            &FieldBinding(|it: &mut Self| &mut it.schema.group_name_attribute, ATTRIBUTE),
+            &FieldBinding(|settings: &mut Self| &mut settings.schema.group_name_attribute, ATTRIBUTE),
         ),
-        live("member_attribute", &FieldBinding(|it: &mut Self| &mut it.schema.member_attribute, ATTRIBUTE)),
-        live("group_rooms", &FieldBinding(|it: &mut Self| &mut it.group_rooms, BoolRule)),
+        live(
+            "member_attribute",
+            &FieldBinding(|settings: &mut Self| &mut settings.schema.member_attribute, ATTRIBUTE),
+        ),
+        live("group_rooms", &FieldBinding(|settings: &mut Self| &mut settings.group_rooms, BoolRule)),
         live(
             "disable_percent_max",
             &FieldBinding(
-                |it: &mut Self| &mut it.disable_percent_max,
+                |settings: &mut Self| &mut settings.disable_percent_max,
                 IntegerRule { min: 0, max: 100, unit: "percent" },
             ),
         ),
@@ -209,7 +218,8 @@ mod tests {
         let text = format!(
             "[[host]]\ndomain = 'example.org'\n[host.login]\nprovider = 'ldap'\n[host.login.ldap]\n{text}"
         );
-        let loaded = Config::parse(Path::new("/etc/s.toml"), &text, &[]).map_err(|it| it.to_string())?;
+        let loaded =
+            Config::parse(Path::new("/etc/s.toml"), &text, &[]).map_err(|error| error.to_string())?;
         Ok(loaded.config.hosts[0].login.ldap.clone())
     }
 

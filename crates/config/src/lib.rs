@@ -1,7 +1,7 @@
 //! The configuration: one TOML file, values from the environment that replace those of the file, and a struct for
 //! each component.
 //!
-//! All mistakes are reported at once, with their places and what is allowed. Each setting is one line in its
+//! All errors are reported at once, with their locations and the allowed values. Each setting is one entry in its
 //! component's table (`SETTINGS`): key, rule, and whether a reload applies it.
 
 mod access_key;
@@ -116,7 +116,7 @@ pub struct Config {
     pub listen: ListenConfig,
     /// TLS of all hosts.
     pub tls: TlsConfig,
-    /// The authority that certificates are ordered from.
+    /// The CA that certificates are ordered from.
     pub acme: AcmeConfig,
     /// Authentication of clients.
     pub auth: AuthConfig,
@@ -243,11 +243,11 @@ impl ConfigSection for Config {
 pub struct LoadedConfig {
     /// The configuration, its paths resolved.
     pub config: Config,
-    /// Mistakes that do not prevent a start.
+    /// Diagnostics that do not prevent a start.
     pub warnings: ConfigDiagnostics,
 }
 
-/// Why there is no configuration.
+/// The error when a configuration cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file could not be read.
@@ -255,10 +255,10 @@ pub enum ConfigError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// The file or the environment has mistakes. Warnings are included.
+    /// The file or the environment has errors. Warnings are included.
     #[error("{0}")]
     Invalid(ConfigDiagnostics),
 }
@@ -279,7 +279,8 @@ impl Config {
             let node = root.get("host").and_then(|hosts| hosts.item(index));
             diagnostics.extend(certificate::check(host, &config.tls, &format!("host.{index}"), node, now));
         }
-        for (index, profile) in config.profiles.iter().enumerate().filter(|(_, it)| it.has_one_certificate())
+        for (index, profile) in
+            config.profiles.iter().enumerate().filter(|(_, profile)| profile.has_one_certificate())
         {
             let node = root.get("profile").and_then(|profiles| profiles.item(index));
             let name = format!("profile.{index}");
@@ -295,11 +296,11 @@ impl Config {
         finish(path, config, diagnostics)
     }
 
-    /// Like [`Config::load`], and also checks the data folder and asks for the bucket. A server that starts or runs
+    /// Like [`Config::load`], and also checks the data folder and probes the S3 bucket. A server that starts or runs
     /// notices problems with either by itself.
     ///
     /// # Errors
-    /// The same.
+    /// The file cannot be read, or the configuration has errors. An unused section counts as an error.
     pub fn check(
         path: &Path,
         environment: &[(String, String)],
@@ -320,7 +321,7 @@ impl Config {
     /// Like [`Config::load`], without checking the certificates.
     ///
     /// # Errors
-    /// The same.
+    /// The file cannot be read, or the configuration has errors.
     pub fn read(path: &Path, environment: &[(String, String)]) -> Result<LoadedConfig, ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
@@ -328,7 +329,7 @@ impl Config {
     }
 
     /// The path of the control socket of the server with the configuration at `path`, as far as it can be read. Also
-    /// returns the mistakes that make this path uncertain.
+    /// returns the diagnostics that make this path uncertain.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -352,7 +353,8 @@ impl Config {
         finish(path, config, diagnostics)
     }
 
-    /// Returns what a reload does with the differences between the configuration in force and a new one.
+    /// Compares the running configuration with a new one: the changes that a reload applies, and those that need a
+    /// restart.
     pub fn diff(running: &Self, new: &Self) -> ConfigDiff {
         let compare = |old: &Self, new: &Self| {
             let mut diff = ConfigDiff::default();
@@ -372,7 +374,7 @@ impl Config {
         let mut config = self.clone();
         SectionRule.apply(ReloadMode::Live, &mut config, &mut new.clone());
         if !self.has_uploads() {
-            // The server has started without a place for files.
+            // The server has started without storage for uploads.
             for host in config.host_settings() {
                 host.upload.file_bytes_max = 0;
             }
@@ -471,13 +473,13 @@ impl Config {
 }
 
 /// Reads the file. Characters that are not UTF-8 become U+FFFD. In comments they do not matter, and elsewhere their
-/// places are reported.
+/// locations are reported.
 fn read_file(path: &Path) -> std::io::Result<String> {
     let text = stentor_files::read(path, CONFIG_BYTES_MAX)?;
     Ok(String::from_utf8_lossy(&text.bytes).into_owned())
 }
 
-/// The configuration, its mistakes, and the tree from which it was read.
+/// Returns the configuration, its diagnostics, and the tree from which it was read.
 fn read(
     path: &Path,
     text: &str,
@@ -506,7 +508,7 @@ fn read(
         cluster::check(&config, &root, &mut reader);
     }
     if reader.is_partial {
-        // Other mistakes on a broken line only come from its repair.
+        // Other errors on a broken line are only caused by its repair.
         let syntax = broken.len();
         let mut index = 0;
         reader.diagnostics.retain(|diagnostic| {
@@ -518,8 +520,7 @@ fn read(
     (config, reader.diagnostics, root)
 }
 
-/// Checks the length of the socket's path. A mistake is reported where the socket is named, or else where its folder
-/// is.
+/// Checks the length of the socket's path. An error is reported where the socket is named, or else where its folder is.
 fn check_socket(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let bytes = config.control.socket.as_os_str().len();
     if bytes > SOCKET_PATH_BYTES_MAX {

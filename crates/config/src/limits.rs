@@ -3,10 +3,10 @@
 /// The largest configuration file. This is enough for a thousand hosts.
 pub const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// The largest file of certificates or keys. A chain has a few KB, and a bundle of all public authorities 250 KB.
+/// The largest file of certificates or keys. A chain has a few KB, and a bundle of all public CAs 250 KB.
 pub const PEM_BYTES_MAX: u64 = 1 << 20;
 
-/// Revocation lists of one host: one for each authority, and some more for the authorities below them.
+/// Revocation lists of one host: one for each CA, and some more for their intermediate CAs.
 pub const CRLS_MAX: usize = 16;
 
 /// Hosts in the file. Each start and each reload reads all their certificates. Further domains are stored.
@@ -15,7 +15,7 @@ pub const HOSTS_MAX: usize = 1_000;
 /// Profiles in the file. They are kinds of domains, such as the plans that a provider offers.
 pub const PROFILES_MAX: usize = 100;
 
-/// Webhooks in the file, and the same for scripts and block lists. An event is stored once for each webhook that wants it.
+/// Webhooks, scripts or block lists in the file, for each kind. An event is stored once for each webhook that wants it.
 pub const NAMED_SECTIONS_MAX: usize = 32;
 
 /// The size of a script's file.
@@ -45,7 +45,7 @@ pub(crate) const LDAP_TEXT_BYTES_MAX: usize = 4_096;
 
 /// The number of further domains of one component. For example, a bridge has one domain for people and one for rooms.
 pub(crate) const COMPONENT_NAMES_MAX: usize = 16;
-/// The number of connections of one component. An account recognises repeats from so many streams of one domain.
+/// The number of connections of one component. An account detects duplicates from this many streams of one domain.
 pub(crate) const COMPONENT_CONNECTIONS_MAX: u64 = 8;
 
 /// The size of the operator's logo. It is part of each page for users.

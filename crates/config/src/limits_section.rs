@@ -40,9 +40,9 @@ pub struct LimitsConfig {
     pub handshake_seconds_max: u64,
     /// Seconds from the connection to a bound resource.
     pub login_seconds_max: u64,
-    /// Seconds without a byte after which the server asks whether a client is still there.
+    /// Seconds without a byte after which the server checks whether a client is still there.
     pub idle_seconds: u64,
-    /// Seconds that a client has to answer this question.
+    /// Seconds that a client has to respond to the idle check.
     pub answer_seconds_max: u64,
     /// Resources of one account at a time.
     pub resources_max: u64,
@@ -50,11 +50,11 @@ pub struct LimitsConfig {
     pub roster_contacts_max: u64,
     /// Messages kept for an account whose user is offline.
     pub offline_messages_max: u64,
-    /// Bytes of these.
+    /// Bytes of the offline messages of one account.
     pub offline_bytes_max: u64,
     /// Nodes that one account may create at a publish-subscribe service.
     pub nodes_per_account_max: u64,
-    /// Items that one account may publish at one such node in a minute.
+    /// Items that one account may publish at one node of a publish-subscribe service in a minute.
     pub items_per_minute_max: u64,
     /// Registrations from one address in an hour, where a host allows them.
     pub registrations_per_hour_max: u64,
@@ -105,105 +105,126 @@ impl ConfigSection for LimitsConfig {
         // RFC 6120 13.12: no less than 10000 bytes.
         live(
             "stanza_bytes_max",
-            &FieldBinding(|c: &mut Self| &mut c.stanza_bytes_max, between(10_000, 16 << 20, "bytes")),
+            &FieldBinding(
+                |config: &mut Self| &mut config.stanza_bytes_max,
+                between(10_000, 16 << 20, "bytes"),
+            ),
         ),
         live(
             "unauthenticated_bytes_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.unauthenticated_bytes_max,
+                |config: &mut Self| &mut config.unauthenticated_bytes_max,
                 between(4 << 10, 64 << 10, "bytes"),
             ),
         ),
         live(
             "unauthenticated_elements_max",
-            &FieldBinding(|c: &mut Self| &mut c.unauthenticated_elements_max, between(8, 256, "elements")),
+            &FieldBinding(
+                |config: &mut Self| &mut config.unauthenticated_elements_max,
+                between(8, 256, "elements"),
+            ),
         ),
-        live("depth_max", &FieldBinding(|c: &mut Self| &mut c.depth_max, between(16, 128, "elements"))),
+        live(
+            "depth_max",
+            &FieldBinding(|config: &mut Self| &mut config.depth_max, between(16, 128, "elements")),
+        ),
         live(
             "attributes_max",
-            &FieldBinding(|c: &mut Self| &mut c.attributes_max, between(16, 256, "attributes")),
+            &FieldBinding(|config: &mut Self| &mut config.attributes_max, between(16, 256, "attributes")),
         ),
         live(
             "namespaces_max",
-            &FieldBinding(|c: &mut Self| &mut c.namespaces_max, between(4, 64, "declarations")),
+            &FieldBinding(|config: &mut Self| &mut config.namespaces_max, between(4, 64, "declarations")),
         ),
         live(
             "bytes_per_second",
-            &FieldBinding(|c: &mut Self| &mut c.bytes_per_second, between(1_000, 1 << 30, "bytes")),
+            &FieldBinding(|config: &mut Self| &mut config.bytes_per_second, between(1_000, 1 << 30, "bytes")),
         ),
         live(
             "burst_bytes",
-            &FieldBinding(|c: &mut Self| &mut c.burst_bytes, between(10_000, 1 << 30, "bytes")),
+            &FieldBinding(|config: &mut Self| &mut config.burst_bytes, between(10_000, 1 << 30, "bytes")),
         ),
         live(
             "unlimited",
             &FieldBinding(
-                |c: &mut Self| &mut c.unlimited,
+                |config: &mut Self| &mut config.unlimited,
                 ListRule { item: AccountRule, min: 0, max: UNLIMITED_MAX },
             ),
         ),
         live(
             "streams_max",
-            &FieldBinding(|c: &mut Self| &mut c.streams_max, between(0, 10_000_000, "streams")),
+            &FieldBinding(|config: &mut Self| &mut config.streams_max, between(0, 10_000_000, "streams")),
         ),
         live(
             "unauthenticated_per_address_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.unauthenticated_per_address_max,
+                |config: &mut Self| &mut config.unauthenticated_per_address_max,
                 between(1, 100_000, "connections"),
             ),
         ),
         live(
             "fruitless_per_minute_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.fruitless_per_minute_max,
+                |config: &mut Self| &mut config.fruitless_per_minute_max,
                 between(10, 1_000_000, "connections"),
             ),
         ),
         live(
             "handshake_seconds_max",
-            &FieldBinding(|c: &mut Self| &mut c.handshake_seconds_max, between(1, 120, "seconds")),
+            &FieldBinding(|config: &mut Self| &mut config.handshake_seconds_max, between(1, 120, "seconds")),
         ),
         live(
             "login_seconds_max",
-            &FieldBinding(|c: &mut Self| &mut c.login_seconds_max, between(5, 600, "seconds")),
+            &FieldBinding(|config: &mut Self| &mut config.login_seconds_max, between(5, 600, "seconds")),
         ),
         live(
             "idle_seconds",
-            &FieldBinding(|c: &mut Self| &mut c.idle_seconds, between(5, 86_400, "seconds")),
+            &FieldBinding(|config: &mut Self| &mut config.idle_seconds, between(5, 86_400, "seconds")),
         ),
         live(
             "answer_seconds_max",
-            &FieldBinding(|c: &mut Self| &mut c.answer_seconds_max, between(1, 600, "seconds")),
+            &FieldBinding(|config: &mut Self| &mut config.answer_seconds_max, between(1, 600, "seconds")),
         ),
         live(
             "resources_max",
-            &FieldBinding(|c: &mut Self| &mut c.resources_max, between(1, 1_000, "resources")),
+            &FieldBinding(|config: &mut Self| &mut config.resources_max, between(1, 1_000, "resources")),
         ),
         live(
             "roster_contacts_max",
-            &FieldBinding(|c: &mut Self| &mut c.roster_contacts_max, between(1, 100_000, "contacts")),
+            &FieldBinding(
+                |config: &mut Self| &mut config.roster_contacts_max,
+                between(1, 100_000, "contacts"),
+            ),
         ),
         live(
             "offline_messages_max",
-            &FieldBinding(|c: &mut Self| &mut c.offline_messages_max, between(0, 1_000_000, "messages")),
+            &FieldBinding(
+                |config: &mut Self| &mut config.offline_messages_max,
+                between(0, 1_000_000, "messages"),
+            ),
         ),
         live(
             "offline_bytes_max",
-            &FieldBinding(|c: &mut Self| &mut c.offline_bytes_max, between(0, 1 << 30, "bytes")),
+            &FieldBinding(|config: &mut Self| &mut config.offline_bytes_max, between(0, 1 << 30, "bytes")),
         ),
         live(
             "nodes_per_account_max",
-            &FieldBinding(|c: &mut Self| &mut c.nodes_per_account_max, between(0, 100_000, "nodes")),
+            &FieldBinding(
+                |config: &mut Self| &mut config.nodes_per_account_max,
+                between(0, 100_000, "nodes"),
+            ),
         ),
         live(
             "items_per_minute_max",
-            &FieldBinding(|c: &mut Self| &mut c.items_per_minute_max, between(1, 10_000_000, "items")),
+            &FieldBinding(
+                |config: &mut Self| &mut config.items_per_minute_max,
+                between(1, 10_000_000, "items"),
+            ),
         ),
         live(
             "registrations_per_hour_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.registrations_per_hour_max,
+                |config: &mut Self| &mut config.registrations_per_hour_max,
                 between(1, 10_000, "registrations"),
             ),
         ),

@@ -18,11 +18,11 @@ pub struct ListenConfig {
     pub c2s: Vec<SocketAddr>,
     /// Clients, TLS from the first byte (XEP-0368).
     pub c2s_tls: Vec<SocketAddr>,
-    /// Clients without TLS, through a load balancer that has ended it. Nobody else can connect.
+    /// Clients without TLS, through a load balancer that terminates it. Nobody else can connect.
     pub c2s_proxied: Vec<SocketAddr>,
     /// The load balancers. Their connections must begin with a header of the PROXY protocol.
     pub load_balancers: Vec<TrustedProxy>,
-    /// The ports for which that holds.
+    /// The kinds of ports that are behind the load balancers.
     pub load_balanced: Vec<PublicPort>,
     /// The settings of other sections whose default is on loopback, because clients can connect only there.
     pub loopback_only: Vec<&'static str>,
@@ -95,8 +95,8 @@ impl ConfigSection for ListenConfig {
 /// Refuses a port without TLS that nobody could use. Warns if there is no address for clients. A server without one
 /// runs, but that is hardly intended.
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
-    if let Some(proxied) =
-        root.node(&["listen", "c2s_proxied"]).filter(|_| !config.listen.c2s_proxied.is_empty())
+    if !config.listen.c2s_proxied.is_empty()
+        && let Some(proxied) = root.node(&["listen", "c2s_proxied"])
     {
         if config.listen.load_balancers_for(PublicPort::Clients).is_empty() {
             reader.diagnostics.push(ConfigDiagnostic {

@@ -1,5 +1,5 @@
-//! All TCP ports of the server together. A port that the configuration does not name must neither take the place of
-//! one that it names, nor open a private server to other machines.
+//! All TCP ports of the server together. A default port must neither conflict with a port that the configuration
+//! names, nor open a private server to other machines.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -74,7 +74,7 @@ pub(super) fn adapt_defaults(config: &mut Config, root: &ConfigTable, reader: &m
 pub(super) fn check_proxied(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let port = config.web.default_port();
     let is_doubtful = !config.web.proxies.is_empty() && config.web.public_url.is_none() && port != 443;
-    if let Some(proxies) = root.node(&["web", "proxies"]).filter(|_| is_doubtful) {
+    if is_doubtful && let Some(proxies) = root.node(&["web", "proxies"]) {
         reader.diagnostics.push(ConfigDiagnostic {
             severity: DiagnosticSeverity::Warning,
             location: proxies.location.clone(),
@@ -103,7 +103,7 @@ fn restrict_to_loopback(config: &mut Config, root: &ConfigTable) {
     let mut loopback_only = Vec::new();
     for (setting, addresses) in config.default_listeners() {
         let has_section = setting.split_once('.').is_some_and(|(section, _)| root.get(section).is_some());
-        if let Some(port) = addresses.first().filter(|_| !has_section).map(SocketAddr::port) {
+        if !has_section && let Some(port) = addresses.first().map(SocketAddr::port) {
             *addresses = ips.iter().map(|ip| SocketAddr::new(*ip, port)).collect();
             loopback_only.push(setting);
         }
@@ -123,7 +123,7 @@ fn disable_conflicting_defaults(config: &mut Config, root: &ConfigTable, reader:
                 |ours: &&SocketAddr| other.addresses.iter().any(|theirs| addresses_conflict(**ours, *theirs));
             Some((other.setting, addresses.iter().find(is_taken)?.port()))
         });
-        if let Some((other, port)) = taken.filter(|_| is_open) {
+        if is_open && let Some((other, port)) = taken {
             addresses.clear();
             reader.diagnostics.push(ConfigDiagnostic {
                 severity: DiagnosticSeverity::Warning,

@@ -26,43 +26,61 @@ const fn seconds(max: u64) -> IntegerRule {
 
 impl ConfigSection for LoginSettings {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        live("provider", &FieldBinding(|it: &mut Self| &mut it.provider, ChoiceRule(PROVIDERS))),
-        live("authority", &FieldBinding(|it: &mut Self| &mut it.authority, OptionalRule(PathRule))),
-        live("timeout_seconds", &FieldBinding(|it: &mut Self| &mut it.timeout_seconds, seconds(120))),
+        live("provider", &FieldBinding(|settings: &mut Self| &mut settings.provider, ChoiceRule(PROVIDERS))),
+        live(
+            "authority",
+            &FieldBinding(|settings: &mut Self| &mut settings.authority, OptionalRule(PathRule)),
+        ),
+        live(
+            "timeout_seconds",
+            &FieldBinding(|settings: &mut Self| &mut settings.timeout_seconds, seconds(120)),
+        ),
         live(
             "calls_max",
             &FieldBinding(
-                |it: &mut Self| &mut it.calls_max,
+                |settings: &mut Self| &mut settings.calls_max,
                 IntegerRule { min: 1, max: 1_024, unit: "calls" },
             ),
         ),
-        live("recheck_seconds", &FieldBinding(|it: &mut Self| &mut it.recheck_seconds, seconds(24 * 3_600))),
-        live("ldap", &FieldBinding(|it: &mut Self| &mut it.ldap, SectionRule)),
-        live("jwt", &FieldBinding(|it: &mut Self| &mut it.jwt, SectionRule)),
-        live("http", &FieldBinding(|it: &mut Self| &mut it.http, SectionRule)),
+        live(
+            "recheck_seconds",
+            &FieldBinding(|settings: &mut Self| &mut settings.recheck_seconds, seconds(24 * 3_600)),
+        ),
+        live("ldap", &FieldBinding(|settings: &mut Self| &mut settings.ldap, SectionRule)),
+        live("jwt", &FieldBinding(|settings: &mut Self| &mut settings.jwt, SectionRule)),
+        live("http", &FieldBinding(|settings: &mut Self| &mut settings.http, SectionRule)),
     ];
 }
 
 impl ConfigSection for JwtSettings {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, OptionalRule(PathRule))),
-        live("key_file", &FieldBinding(|it: &mut Self| &mut it.key_file, OptionalRule(PathRule))),
-        live("jwks_url", &FieldBinding(|it: &mut Self| &mut it.jwks_url, OptionalRule(ProviderUrlRule))),
-        live("issuer", &FieldBinding(|it: &mut Self| &mut it.issuer, OptionalRule(TextRule))),
-        live("audience", &FieldBinding(|it: &mut Self| &mut it.audience, OptionalRule(TextRule))),
-        live("user_claim", &FieldBinding(|it: &mut Self| &mut it.user_claim, TextRule)),
-        live("name_suffix", &FieldBinding(|it: &mut Self| &mut it.name_suffix, OptionalRule(TextRule))),
+        live(
+            "secret_file",
+            &FieldBinding(|settings: &mut Self| &mut settings.secret_file, OptionalRule(PathRule)),
+        ),
+        live("key_file", &FieldBinding(|settings: &mut Self| &mut settings.key_file, OptionalRule(PathRule))),
+        live(
+            "jwks_url",
+            &FieldBinding(|settings: &mut Self| &mut settings.jwks_url, OptionalRule(ProviderUrlRule)),
+        ),
+        live("issuer", &FieldBinding(|settings: &mut Self| &mut settings.issuer, OptionalRule(TextRule))),
+        live("audience", &FieldBinding(|settings: &mut Self| &mut settings.audience, OptionalRule(TextRule))),
+        live("user_claim", &FieldBinding(|settings: &mut Self| &mut settings.user_claim, TextRule)),
+        live(
+            "name_suffix",
+            &FieldBinding(|settings: &mut Self| &mut settings.name_suffix, OptionalRule(TextRule)),
+        ),
         live(
             "required_claims",
             &FieldBinding(
-                |it: &mut Self| &mut it.required_claims,
+                |settings: &mut Self| &mut settings.required_claims,
                 ListRule { item: RequiredClaimRule, min: 0, max: 16 },
             ),
         ),
-        live("id_claim", &FieldBinding(|it: &mut Self| &mut it.id_claim, OptionalRule(TextRule))),
+        live("id_claim", &FieldBinding(|settings: &mut Self| &mut settings.id_claim, OptionalRule(TextRule))),
         live(
             "session_seconds",
-            &FieldBinding(|it: &mut Self| &mut it.session_seconds, seconds(365 * 24 * 3_600)),
+            &FieldBinding(|settings: &mut Self| &mut settings.session_seconds, seconds(365 * 24 * 3_600)),
         ),
     ];
 }
@@ -72,9 +90,12 @@ const PROTOCOLS: &[(&str, HttpLoginProtocol)] =
 
 impl ConfigSection for HttpLoginSettings {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        live("url", &FieldBinding(|it: &mut Self| &mut it.url, OptionalRule(ProviderUrlRule))),
-        live("protocol", &FieldBinding(|it: &mut Self| &mut it.protocol, ChoiceRule(PROTOCOLS))),
-        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, OptionalRule(PathRule))),
+        live("url", &FieldBinding(|settings: &mut Self| &mut settings.url, OptionalRule(ProviderUrlRule))),
+        live("protocol", &FieldBinding(|settings: &mut Self| &mut settings.protocol, ChoiceRule(PROTOCOLS))),
+        live(
+            "secret_file",
+            &FieldBinding(|settings: &mut Self| &mut settings.secret_file, OptionalRule(PathRule)),
+        ),
     ];
 }
 
@@ -125,17 +146,19 @@ impl ValueRule<String> for ProviderUrlRule {
 }
 
 impl HostConfig {
-    /// With a provider, turns registration off. Reports the settings in `written` that would let people in past it.
+    /// If the host has a provider, turns registration off, and reports the settings in `written` that would bypass it.
     pub(super) fn apply_provider_constraints(&mut self, written: &ConfigNode, reader: &mut ConfigReader) {
-        if let Some(login) = written.get("login").filter(|_| !reader.is_partial) {
+        if !reader.is_partial
+            && let Some(login) = written.get("login")
+        {
             reader.within("login", |reader| report_unused(login, reader));
         }
         if !self.login.has_provider() {
             return;
         }
-        if let Some(login) = written
-            .get("login")
-            .filter(|_| self.login.provider == LoginProviderKind::Ldap && !reader.is_partial)
+        if self.login.provider == LoginProviderKind::Ldap
+            && !reader.is_partial
+            && let Some(login) = written.get("login")
         {
             reader.within("login", |reader| super::ldap::check(&self.login.ldap, login, reader));
         }
@@ -154,7 +177,7 @@ impl HostConfig {
     }
 }
 
-/// Reports the tables of providers that are not asked. If `provider` is written, the operator has chosen, and may keep
+/// Reports the tables of unused providers. If `provider` is set explicitly, the operator has chosen, and may keep
 /// such a table for later.
 fn report_unused(login: &ConfigNode, reader: &mut ConfigReader) {
     let chosen = login.get("provider");
@@ -188,10 +211,11 @@ pub(super) fn resolve(login: &mut LoginSettings, base: &Path) {
     }
 }
 
-/// The mistakes that keep a provider from being built. `root` is the configuration as it is written.
+/// Returns the errors that keep a provider from being built. `root` is the configuration as it is written.
 pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let hosts = config.hosts.iter().enumerate().map(|(index, host)| ("host", index, host));
-    let profiles = config.profiles.iter().enumerate().map(|(index, it)| ("profile", index, &it.settings));
+    let profiles =
+        config.profiles.iter().enumerate().map(|(index, profile)| ("profile", index, &profile.settings));
     let mut diagnostics = Vec::new();
     for (list, index, host) in hosts.chain(profiles).filter(|(.., host)| host.login.has_provider()) {
         let written = root.get(list).and_then(|list| list.item(index)?.get("login"));
@@ -264,7 +288,7 @@ mod tests {
             let warnings = loaded.unwrap().warnings;
             (
                 warnings.lines().concat(),
-                warnings.list().iter().any(|it| it.severity == DiagnosticSeverity::Unused),
+                warnings.list().iter().any(|warning| warning.severity == DiagnosticSeverity::Unused),
             )
         };
         for (name, line) in

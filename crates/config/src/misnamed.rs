@@ -4,7 +4,7 @@ use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 use super::tree::ENVIRONMENT_PREFIX;
 use super::{Config, SettingInfo};
 
-/// The prefix of such names. Kubernetes creates variables with it for a service called `stentor`.
+/// The prefix of misnamed variables. Kubernetes creates variables with it for a service called `stentor`.
 pub const MISNAMED_PREFIX: &str = "STENTOR_";
 
 /// Adds a warning for each variable that has the name of a setting, except for its underscores.

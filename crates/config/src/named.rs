@@ -9,7 +9,7 @@ use super::setting::{
 };
 use super::tree::{ConfigNode, ConfigValue};
 
-/// A table of such a list.
+/// A table with a name, in a list such as `[[webhook]]`.
 pub(super) trait NamedSection: ConfigSection {
     /// The name in its header.
     const HEADER: &str;
@@ -22,7 +22,7 @@ pub(super) trait NamedSection: ConfigSection {
     }
 }
 
-/// The name of such a table.
+/// The rule for the name of a named section.
 pub(super) struct SectionNameRule;
 
 impl ValueRule<String> for SectionNameRule {
@@ -43,7 +43,7 @@ impl ValueRule<String> for SectionNameRule {
     }
 }
 
-/// The list. Each name occurs once.
+/// The rule for a list of named sections. Each name occurs once.
 pub(super) struct NamedSectionListRule;
 
 impl<C: NamedSection> ValueRule<Vec<C>> for NamedSectionListRule {
@@ -91,7 +91,9 @@ impl<C: NamedSection> ValueRule<Vec<C>> for NamedSectionListRule {
                     SectionRule.compare(&name, ReloadMode::Live, table, other, diff);
                     let old = table.content_digest();
                     let new = other.content_digest();
-                    diff.applied.extend((old != new).then(|| change(name, &old, &new)));
+                    if old != new {
+                        diff.applied.push(change(name, &old, &new));
+                    }
                 }
                 None => diff.applied.push(change(name, "defined", "not defined")),
             }

@@ -22,7 +22,7 @@ const HOST_ONLY_SETTINGS: [&str; 6] =
     ["domain", "rooms_domain", "pubsub_domain", "client_authorities", "client_crls", "client_common_names"];
 const NAME: &str = "1 to 63 lower-case letters, digits and -";
 
-/// See the module.
+/// The settings that stored domains share, from one `[[profile]]` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProfileConfig {
     /// The name by which domains refer to it.
@@ -47,7 +47,8 @@ impl ProfileConfig {
     /// The files with the certificate of a domain, and with its key.
     pub fn certificate_files(&self, domain: &str) -> (PathBuf, PathBuf) {
         let file = |path: &Path| {
-            path.to_str().map_or_else(|| path.to_owned(), |it| it.replace(DOMAIN_PLACEHOLDER, domain).into())
+            path.to_str()
+                .map_or_else(|| path.to_owned(), |text| text.replace(DOMAIN_PLACEHOLDER, domain).into())
         };
         (file(&self.settings.certificate), file(&self.settings.key))
     }
@@ -121,7 +122,8 @@ impl ValueRule<Vec<ProfileConfig>> for ProfileListRule {
         for (index, item) in items.iter().enumerate() {
             reader.within(&index.to_string(), |reader| {
                 let ConfigValue::ConfigTable(table) = &item.value else {
-                    return reader.report_wrong_type(item, "a table".to_owned());
+                    reader.report_wrong_type(item, "a table".to_owned());
+                    return;
                 };
                 let profile = ProfileConfig::read(table, item, reader);
                 if profiles.iter().any(|other| other.name == profile.name) {
@@ -210,7 +212,9 @@ mod tests {
 
     fn parse(text: &str) -> Result<Config, String> {
         let text = format!("[[host]]\ndomain = 'example.org'\n{text}");
-        Config::parse(Path::new("/etc/s.toml"), &text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+        Config::parse(Path::new("/etc/s.toml"), &text, &[])
+            .map(|loaded| loaded.config)
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -244,6 +248,9 @@ mod tests {
             parse("[host.upload]\nfile_bytes_max = 0\n[[host]]\ndomain = 'a.example'").expect("no mistakes");
         assert!(!old.has_uploads() && !old.reloaded(&new).has_uploads());
         let waiting = Config::diff(&old, &new).needs_restart;
-        assert!(waiting.iter().any(|it| it.setting == "host.a.example.upload.file_bytes_max"), "{waiting:?}");
+        assert!(
+            waiting.iter().any(|change| change.setting == "host.a.example.upload.file_bytes_max"),
+            "{waiting:?}"
+        );
     }
 }

@@ -28,21 +28,36 @@ pub struct PushAppConfig {
 
 impl ConfigSection for PushAppConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
+        live("name", &FieldBinding(|config: &mut Self| &mut config.name, SectionNameRule)),
         live(
             "service",
-            &FieldBinding(|it: &mut Self| &mut it.calls.service, ChoiceRule(PushServiceKind::NAMED)),
+            &FieldBinding(|config: &mut Self| &mut config.calls.service, ChoiceRule(PushServiceKind::NAMED)),
         ),
-        live("key_file", &FieldBinding(|it: &mut Self| &mut it.calls.key_file, PathRule)),
-        live("content", &FieldBinding(|it: &mut Self| &mut it.content, BoolRule)),
-        live("domains", &FieldBinding(|it: &mut Self| &mut it.domains, DOMAINS)),
-        live("key_id", &FieldBinding(|it: &mut Self| &mut it.calls.key_id, OptionalRule(AppleIdRule))),
-        live("team_id", &FieldBinding(|it: &mut Self| &mut it.calls.team_id, OptionalRule(AppleIdRule))),
-        live("topic", &FieldBinding(|it: &mut Self| &mut it.calls.topic, OptionalRule(AppleIdRule))),
-        live("contact", &FieldBinding(|it: &mut Self| &mut it.calls.contact, OptionalRule(ContactUriRule))),
-        live("private_addresses", &FieldBinding(|it: &mut Self| &mut it.calls.private_addresses, BoolRule)),
-        live("url", &FieldBinding(|it: &mut Self| &mut it.calls.url, OptionalRule(OriginUrlRule))),
-        live("authority", &FieldBinding(|it: &mut Self| &mut it.calls.authority, OptionalRule(PathRule))),
+        live("key_file", &FieldBinding(|config: &mut Self| &mut config.calls.key_file, PathRule)),
+        live("content", &FieldBinding(|config: &mut Self| &mut config.content, BoolRule)),
+        live("domains", &FieldBinding(|config: &mut Self| &mut config.domains, DOMAINS)),
+        live(
+            "key_id",
+            &FieldBinding(|config: &mut Self| &mut config.calls.key_id, OptionalRule(AppleIdRule)),
+        ),
+        live(
+            "team_id",
+            &FieldBinding(|config: &mut Self| &mut config.calls.team_id, OptionalRule(AppleIdRule)),
+        ),
+        live("topic", &FieldBinding(|config: &mut Self| &mut config.calls.topic, OptionalRule(AppleIdRule))),
+        live(
+            "contact",
+            &FieldBinding(|config: &mut Self| &mut config.calls.contact, OptionalRule(ContactUriRule)),
+        ),
+        live(
+            "private_addresses",
+            &FieldBinding(|config: &mut Self| &mut config.calls.private_addresses, BoolRule),
+        ),
+        live("url", &FieldBinding(|config: &mut Self| &mut config.calls.url, OptionalRule(OriginUrlRule))),
+        live(
+            "authority",
+            &FieldBinding(|config: &mut Self| &mut config.calls.authority, OptionalRule(PathRule)),
+        ),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "service", "key_file"];
 }
@@ -67,12 +82,12 @@ impl PushAppConfig {
     }
 }
 
-/// The mistakes in the apps' keys, and the settings that their services miss.
+/// Returns the errors in the apps' keys, and the missing settings that their services need.
 pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let mut diagnostics = Vec::new();
     for (index, app) in config.push_apps.iter().enumerate() {
-        if let Some(Err((key, what))) =
-            (!app.calls.key_file.as_os_str().is_empty()).then(|| PushApp::new(&app.calls))
+        if !app.calls.key_file.as_os_str().is_empty()
+            && let Err((key, what)) = PushApp::new(&app.calls)
         {
             let name = format!("push_app.{index}");
             let mut file_checker =
@@ -95,7 +110,7 @@ impl ValueRule<String> for AppleIdRule {
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
         let text = reader.expect_text(node, || self.allowed())?;
         let is_valid = (1..=255).contains(&text.len())
-            && text.bytes().all(|it| it.is_ascii_alphanumeric() || b".-".contains(&it));
+            && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
         if !is_valid {
             reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }

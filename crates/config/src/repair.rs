@@ -1,11 +1,11 @@
-//! Repairs a text in which something is not closed, so that the rest can be read. Each such mistake is reported once,
-//! at the place where it begins, without all the errors that follow from it.
+//! Repairs TOML with unclosed brackets or quotes, so that the rest can be parsed. Each such error is reported once, at
+//! the opening delimiter, without all the errors that follow from it.
 //!
-//! Lines keep their numbers. Their content keeps its place, up to where something was closed.
+//! Lines keep their numbers. Their content keeps its column, up to the first inserted delimiter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Something that is not closed.
+/// An opening bracket or quote that is not closed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct UnclosedDelimiter {
     /// Where it begins, in bytes of the original text.
@@ -29,7 +29,9 @@ pub(super) fn close_values(text: &str) -> (String, Vec<UnclosedDelimiter>) {
         let mut end = offset + line.len();
         if statement.starts_with('[') {
             section.enter(statement);
-        } else if let Some((key, _)) = line.split_once('=').filter(|_| !statement.starts_with('#')) {
+        } else if !statement.starts_with('#')
+            && let Some((key, _)) = line.split_once('=')
+        {
             let value = ScannedValue::scan(text, offset + key.len() + 1);
             end = value.end;
             if let Some((begins, kind)) = value.open.last().copied() {
@@ -68,7 +70,7 @@ struct ScannedValue {
     end: usize,
     /// The end of its last part that is neither space nor a comment.
     last: usize,
-    /// The places that are still open, outermost first: the position, and the opening character.
+    /// The delimiters that are still open, outermost first: the position, and the opening character.
     open: Vec<(usize, u8)>,
 }
 
@@ -200,7 +202,10 @@ impl<'a> TableHeader<'a> {
     fn parse(line: &'a str) -> Option<Self> {
         let line = line.trim();
         let depth = line.bytes().take(2).take_while(|byte| *byte == b'[').count();
-        let inside = line.get(depth..).filter(|_| depth > 0)?;
+        if depth == 0 {
+            return None;
+        }
+        let inside = line.get(depth..)?;
         let end = inside.find(|character| !is_bare_key_char(character)).unwrap_or(inside.len());
         let (name, rest) = inside.split_at(end);
         let name = name.trim();
@@ -213,7 +218,7 @@ impl<'a> TableHeader<'a> {
         self.rest.len() - after.len() == self.depth && Self::is_line_end(after)
     }
 
-    /// True if missing brackets can be the header's only mistake. No list looks like that.
+    /// True if missing brackets can be the header's only error. No list looks like that.
     fn is_plain(&self) -> bool {
         self.name.starts_with(|character: char| character.is_ascii_alphabetic())
             && Self::is_line_end(self.rest.trim_start_matches(']'))

@@ -181,7 +181,7 @@ impl ValueRule<PathBuf> for PathRule {
     }
 }
 
-/// An address to listen on. Two listeners with the same address and port are a mistake, wherever they are written.
+/// An address to listen on. Two listeners with the same address and port are an error, wherever they are written.
 pub(super) struct ListenAddressRule;
 
 impl ValueRule<SocketAddr> for ListenAddressRule {

@@ -71,7 +71,7 @@ impl S3Config {
     }
 }
 
-/// Checks settings that depend on each other. Each mistake is reported at its place.
+/// Checks settings that depend on each other. Each error is reported at its location.
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let is_written = |key| root.node(&["s3", key]).is_some();
     if !is_written("bucket") {
@@ -89,7 +89,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
     }
 }
 
-/// The mistakes in the access key. `table` is the section.
+/// Returns the diagnostics for the access key. `table` is the section.
 pub(super) fn check_key(config: &S3Config, table: Option<&ConfigNode>) -> Vec<ConfigDiagnostic> {
     let mut file_checker = FileChecker::new("s3", table);
     if config.bucket.is_none() {
@@ -113,8 +113,8 @@ pub(super) fn check_key(config: &S3Config, table: Option<&ConfigNode>) -> Vec<Co
     file_checker.diagnostics
 }
 
-/// Asks the S3 server for the bucket. If the server does not answer, that is only a warning, because the server can
-/// start without it.
+/// Checks the bucket at the S3 server. If that does not respond, it is only a warning, because Stentor can start
+/// without it.
 pub(super) fn probe_bucket(config: &S3Config) -> Option<ConfigDiagnostic> {
     let error = check_bucket(config.open().ok()??).err()?;
     let (severity, allowed) = match error {

@@ -33,19 +33,19 @@ pub struct ScriptConfig {
     pub text: String,
     /// The hosts for which it runs. If it is empty, all.
     pub domains: Vec<String>,
-    /// True if a failed call allows what it was about.
+    /// True if an operation is allowed when the script's call for it fails.
     pub allows_on_failure: bool,
     /// The name of the role with which it calls operations. Without one, it calls none.
     pub role: Option<&'static str>,
     /// Its variable `options`.
     pub options: Json,
-    /// The web services that it may ask, by their names.
+    /// The web services that it may call, by their names.
     pub services: BTreeMap<String, WebhookUrl>,
-    /// The file with the secrets that sign its questions.
+    /// The file with the secrets that sign its requests to web services.
     pub secret_file: Option<PathBuf>,
-    /// PEM file of the authorities for the services' certificates. `None`: those of the system.
+    /// PEM file of the CAs for the services' certificates. `None`: those of the system.
     pub authority: Option<PathBuf>,
-    /// The time for one question.
+    /// The timeout for one request to a web service.
     pub answer_seconds_max: u64,
 }
 
@@ -74,18 +74,21 @@ const RESPONSE_TIMEOUT_RULE: IntegerRule = IntegerRule { min: 1, max: 30, unit: 
 
 impl ConfigSection for ScriptConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
-        live("file", &FieldBinding(|it: &mut Self| &mut it.file, PathRule)),
-        live("domains", &FieldBinding(|it: &mut Self| &mut it.domains, DOMAINS)),
-        live("on_failure", &FieldBinding(|it: &mut Self| &mut it.allows_on_failure, VERDICTS)),
-        live("role", &FieldBinding(|it: &mut Self| &mut it.role, ROLES)),
-        live("options", &FieldBinding(|it: &mut Self| &mut it.options, ScriptOptionsRule)),
-        live("services", &FieldBinding(|it: &mut Self| &mut it.services, ScriptServicesRule)),
-        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, OptionalRule(PathRule))),
-        live("authority", &FieldBinding(|it: &mut Self| &mut it.authority, OptionalRule(PathRule))),
+        live("name", &FieldBinding(|config: &mut Self| &mut config.name, SectionNameRule)),
+        live("file", &FieldBinding(|config: &mut Self| &mut config.file, PathRule)),
+        live("domains", &FieldBinding(|config: &mut Self| &mut config.domains, DOMAINS)),
+        live("on_failure", &FieldBinding(|config: &mut Self| &mut config.allows_on_failure, VERDICTS)),
+        live("role", &FieldBinding(|config: &mut Self| &mut config.role, ROLES)),
+        live("options", &FieldBinding(|config: &mut Self| &mut config.options, ScriptOptionsRule)),
+        live("services", &FieldBinding(|config: &mut Self| &mut config.services, ScriptServicesRule)),
+        live(
+            "secret_file",
+            &FieldBinding(|config: &mut Self| &mut config.secret_file, OptionalRule(PathRule)),
+        ),
+        live("authority", &FieldBinding(|config: &mut Self| &mut config.authority, OptionalRule(PathRule))),
         live(
             "answer_seconds_max",
-            &FieldBinding(|it: &mut Self| &mut it.answer_seconds_max, RESPONSE_TIMEOUT_RULE),
+            &FieldBinding(|config: &mut Self| &mut config.answer_seconds_max, RESPONSE_TIMEOUT_RULE),
         ),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "file"];
@@ -128,12 +131,12 @@ impl ScriptConfig {
         digest(&format!("{} {allows} {role} {services} {options}\n{text}", domains.join(",")))
     }
 
-    /// Compiles it.
+    /// Compiles the script.
     ///
     /// # Errors
     /// A sentence that begins with the file and the line.
     pub fn compile(&self) -> Result<Arc<Script>, String> {
-        // Luau cuts a longer name than a file's.
+        // Only the file name, since Luau truncates longer names.
         let file = &self.file.file_name().unwrap_or_default().to_string_lossy();
         let (program, manifest) = stentor_scripting::compile(ScriptSource {
             name: &self.name,
@@ -166,7 +169,7 @@ fn json(node: &ConfigNode, reader: &mut ConfigReader) -> Json {
         ConfigValue::Text(text) => text.as_str().into(),
         ConfigValue::List(items) => items.iter().map(|item| json(item, reader)).collect(),
         ConfigValue::ConfigTable(table) => {
-            table.entries.iter().map(|it| (it.key.clone(), json(&it.node, reader))).collect()
+            table.entries.iter().map(|entry| (entry.key.clone(), json(&entry.node, reader))).collect()
         }
         ConfigValue::Other(_) => {
             reader.report_wrong_type(node, ScriptOptionsRule.allowed());
@@ -188,7 +191,7 @@ impl ValueRule<Json> for ScriptOptionsRule {
         options
     }
 
-    /// They may have secrets.
+    /// Shows only a digest, since the options may contain secrets.
     fn format_value(&self, value: &Json) -> String {
         format!("options {}", digest(&value.to_string()))
     }

@@ -1,5 +1,5 @@
 //! Checks the files with secrets that the server shares with other programs: the database, components and TURN
-//! servers. Also those with the secrets for stored keys, and with the authorities for the certificates of other servers.
+//! servers. Also those with the secrets for stored keys, and with the CAs for the certificates of other servers.
 
 use std::path::Path;
 
@@ -8,10 +8,12 @@ use super::certificate::{FileChecker, FileSensitivity};
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::tree::{ConfigTable, ConfigValue};
 
-/// The mistakes in these files. `root` is the configuration as it is written.
+/// Returns the diagnostics for the secret and CA files. `root` is the configuration as it is written.
 pub(super) fn check(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let mut diagnostics = Vec::new();
-    if let Some(path) = config.store.password_file.as_deref().filter(|_| config.store.engine.is_shared()) {
+    if config.store.engine.is_shared()
+        && let Some(path) = config.store.password_file.as_deref()
+    {
         let mut file_checker = FileChecker::new("store", root.get("store"));
         let allowed = "a file whose first line is the password";
         check_line(&mut file_checker, "password_file", path, FileSensitivity::Private, allowed);

@@ -69,7 +69,7 @@ pub(super) trait ValueRule<T>: Sync {
     /// The allowed values, for people.
     fn allowed(&self) -> String;
 
-    /// Reads a value. `None` if it has a mistake, which the reader then reports.
+    /// Reads a value. If it is invalid, reports an error to `reader` and returns `None`.
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<T>;
 
     /// The value as text.
@@ -175,7 +175,7 @@ pub struct ConfigDiff {
     pub needs_restart: Vec<SettingChange>,
 }
 
-/// Reads a tree, and collects every mistake.
+/// Reads a tree, and collects all diagnostics.
 #[derive(Default)]
 pub(super) struct ConfigReader {
     pub(super) diagnostics: Vec<ConfigDiagnostic>,
@@ -192,7 +192,7 @@ impl ConfigReader {
         self.path.join(".")
     }
 
-    /// Adds a mistake of the setting that is being read.
+    /// Adds an error for the setting that is being read.
     pub(super) fn report(&mut self, location: &SourceLocation, message: String, allowed: String) {
         let setting = self.current_setting();
         self.diagnostics.push(ConfigDiagnostic {
@@ -204,19 +204,19 @@ impl ConfigReader {
         });
     }
 
-    /// Adds a mistake of the setting at `path` of `root`. If the setting is missing, its table is the place.
+    /// Adds an error for the setting at `path` of `root`. If the setting is missing, its table is the location.
     pub(super) fn report_at(&mut self, root: &ConfigTable, path: &[&str], what: &str, allowed: &str) {
         let written = (1..=path.len()).rev().find_map(|length| root.node(path.get(..length)?));
         let location = written.map_or(SourceLocation::Whole, |node| node.location.clone());
         self.within(&path.join("."), |reader| reader.report(&location, what.to_owned(), allowed.to_owned()));
     }
 
-    /// Adds a mistake for a value of the wrong type.
+    /// Adds an error for a value of the wrong type.
     pub(super) fn report_wrong_type(&mut self, node: &ConfigNode, allowed: String) {
         self.report(&node.location, format!("is {}", node.kind()), allowed);
     }
 
-    /// The text of a value. A value of another type is a mistake.
+    /// The text of a value. Reports an error if the value has another type.
     pub(super) fn expect_text<'n>(
         &mut self,
         node: &'n ConfigNode,

@@ -17,7 +17,7 @@ pub enum StoreEngine {
     Embedded(StorageEngine),
     /// PostgreSQL, or a database with its protocol, for a single server, or for the members of a cluster together.
     Postgres,
-    /// MongoDB, for the same. Only a program that was compiled with the feature `mongodb` can open it.
+    /// MongoDB, for a single server or a cluster. Only a build with the feature `mongodb` can open it.
     MongoDb,
 }
 
@@ -48,17 +48,17 @@ pub const ENGINES: &[(&str, StoreEngine)] = &[
 /// How the connections to the database are protected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StoreTls {
-    /// By TLS. The database's certificate must be valid for its host name, and come from a trusted authority.
+    /// By TLS. The database's certificate must be valid for its host name, and come from a trusted CA.
     #[default]
     Verify,
-    /// By TLS. The database's certificate must come from the authority in the settings, and may be for any name.
+    /// By TLS. The database's certificate must come from the CA in the settings, and may be for any name.
     Authority,
     /// Not at all, for a database on the same machine.
     Off,
 }
 
-/// The options that providers print behind the URL of PostgreSQL, each with the mode that it chooses. Those without one
-/// ask for any TLS.
+/// The options that hosting providers append to a PostgreSQL URL, each with the TLS mode that it selects. Those
+/// without a mode require any TLS.
 const URL_OPTIONS: &[(&str, Option<StoreTls>)] = &[
     ("sslmode=require", None),
     ("sslmode=verify-full", Some(StoreTls::Verify)),
@@ -86,7 +86,7 @@ pub struct StoreConfig {
     pub lanes: u64,
     /// Milliseconds from one small commit to the next, while traffic is steady. `None`: only while commits queue up.
     pub gather_milliseconds: Option<u64>,
-    /// PEM file of the authorities for the database's certificate. `None`: those of the system.
+    /// PEM file of the CAs for the database's certificate. `None`: those of the system.
     pub authority: Option<PathBuf>,
     /// The connections to the database for logins and other lookups. Zero: it follows from the number of cores.
     pub readers: u64,
@@ -187,7 +187,7 @@ impl ConfigSection for StoreConfig {
     ];
 }
 
-/// Checks settings that depend on each other. Each mistake is reported at its place.
+/// Checks settings that depend on each other. Each error is reported at its location.
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let store = &config.store;
     let is_shared = store.engine.is_shared();
@@ -307,12 +307,12 @@ fn url<'a>(text: &'a str) -> Result<(), DatabaseUrlError> {
     }
     let malformed = |why| Err(DatabaseUrlError::Malformed(why));
     // Colons within brackets are part of the address.
-    let location = |host: &'a str| match host.rsplit_once(':') {
+    let split_port = |host: &'a str| match host.rsplit_once(':') {
         Some((name, port)) if !port.ends_with(']') => (name, Some(port)),
         _ => (host, None),
     };
     let is_port = |port: &str| port.parse::<std::num::NonZeroU16>().is_ok();
-    let mut places = host.split(',').map(location);
+    let mut places = host.split(',').map(split_port);
     match () {
         () if !text.bytes().all(|byte| byte.is_ascii_graphic()) => {
             malformed("write spaces and letters beyond ASCII with %, such as %20")

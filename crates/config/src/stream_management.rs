@@ -11,11 +11,11 @@ use super::tree::ConfigTable;
 pub struct StreamManagementConfig {
     /// Seconds for which a broken stream can be resumed, at most; a client may ask for less.
     pub resume_seconds_max: u64,
-    /// The same for clients with push, if it is more.
+    /// Seconds for which the stream of a client with push can be resumed, if that is more than `resume_seconds_max`.
     pub push_resume_seconds_max: u64,
     /// Unacknowledged stanzas that a session keeps in memory. Further ones wait in the log.
     pub unacknowledged_max: u64,
-    /// Bytes of these.
+    /// Bytes of the unacknowledged stanzas that a session keeps in memory.
     pub unacknowledged_bytes_max: u64,
 }
 
@@ -36,28 +36,28 @@ impl ConfigSection for StreamManagementConfig {
         live(
             "resume_seconds_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.resume_seconds_max,
+                |config: &mut Self| &mut config.resume_seconds_max,
                 IntegerRule { min: 10, max: 86_400, unit: "seconds" },
             ),
         ),
         live(
             "push_resume_seconds_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.push_resume_seconds_max,
+                |config: &mut Self| &mut config.push_resume_seconds_max,
                 IntegerRule { min: 10, max: 30 * 86_400, unit: "seconds" },
             ),
         ),
         live(
             "unacknowledged_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.unacknowledged_max,
+                |config: &mut Self| &mut config.unacknowledged_max,
                 IntegerRule { min: 10, max: 100_000, unit: "stanzas" },
             ),
         ),
         live(
             "unacknowledged_bytes_max",
             &FieldBinding(
-                |c: &mut Self| &mut c.unacknowledged_bytes_max,
+                |config: &mut Self| &mut config.unacknowledged_bytes_max,
                 IntegerRule { min: 16 << 10, max: 64 << 20, unit: "bytes" },
             ),
         ),

@@ -1,7 +1,7 @@
 //! "Did you mean": finds the known name that is most similar to an unknown one.
 
-/// The question `; did you mean x?` with the candidates that are most similar to `name`, each between `quotes`. They
-/// may only differ by a few letters, depending on its length. Empty if none is similar.
+/// The hint `; did you mean x?` with the candidates that are most similar to `name`, each between `quotes`. They
+/// may only differ by a few characters, depending on its length. Empty if none is similar.
 pub(super) fn suggestion<'a>(name: &str, candidates: impl Iterator<Item = &'a str>, quotes: &str) -> String {
     let nearest = nearest(name, candidates);
     if nearest.is_empty() {

@@ -121,7 +121,9 @@ fn written(example: &str) -> Vec<String> {
     for line in example.lines().map(|line| uncommented(line).unwrap_or(line)) {
         if let Some(header) = line.strip_prefix('[') {
             section = header.trim_matches(['[', ']']).to_owned() + ".";
-        } else if let Some((key, _)) = line.split_once(" = ").filter(|_| !line.starts_with('#')) {
+        } else if !line.starts_with('#')
+            && let Some((key, _)) = line.split_once(" = ")
+        {
             written.push(format!("{section}{key}"));
         }
     }

@@ -1,4 +1,4 @@
-//! The configuration as a tree of values with their places. Values from the environment replace those of the TOML
+//! The configuration as a tree of values with their locations. Values from the environment replace those of the TOML
 //! file.
 
 use std::ops::Range;
@@ -12,7 +12,7 @@ use super::repair;
 /// parts: `STENTOR__LIMITS__STANZA_BYTES_MAX`, `STENTOR__HOST__0__DOMAIN`.
 pub const ENVIRONMENT_PREFIX: &str = "STENTOR__";
 
-/// A value and its place.
+/// A value and its location.
 #[derive(Clone, Debug)]
 pub(super) struct ConfigNode {
     pub(super) location: SourceLocation,
@@ -116,8 +116,8 @@ pub(super) fn parse(text: &str, diagnostics: &mut Vec<ConfigDiagnostic>) -> Conf
     root
 }
 
-/// Parses the text after closing what was left open. It reports the open places, and not the parser's errors about
-/// them.
+/// Parses the text after closing what was left open. It reports the unclosed delimiters, and not the parser's errors
+/// about them.
 fn parse_repaired(text: &str, errors: &[ConfigDiagnostic]) -> (ConfigTable, Vec<ConfigDiagnostic>) {
     let is_open = errors.iter().any(|error| UNCLOSED.iter().any(|unclosed| error.message.contains(unclosed)));
     let (closed, open) = if is_open { repair::close_values(text) } else { (text.to_owned(), Vec::new()) };
@@ -145,7 +145,7 @@ fn parse_repaired(text: &str, errors: &[ConfigDiagnostic]) -> (ConfigTable, Vec<
 /// value.
 const UNCLOSED: [&str; 2] = ["unclosed array", "unclosed inline table"];
 
-/// Reads `text`. Places are those of `written`, whose lines begin in the same way.
+/// Reads `text`. Locations refer to `written`, whose lines begin in the same way.
 fn read(text: &str, written: &str) -> (ConfigTable, Vec<ConfigDiagnostic>) {
     let line_index = LineIndex::new(text);
     let written = LineIndex::new(written);
@@ -324,7 +324,7 @@ impl<'a> LineIndex<'a> {
         SourceLocation::File { line, column: before.chars().count() + 1 }
     }
 
-    /// The place in this text that is nearest to `location`, which is on the same line of another text.
+    /// The location in this text that is nearest to `location`, which is on the same line of another text.
     fn nearest(&self, location: SourceLocation) -> SourceLocation {
         let SourceLocation::File { line, column } = location else { return location };
         let start = self.starts.get(line.saturating_sub(1)).copied().unwrap_or(self.text.len());
@@ -337,7 +337,7 @@ impl<'a> LineIndex<'a> {
 mod tests {
     use crate::{Config, ConfigError};
 
-    /// The lines of all mistakes, without the file's name.
+    /// Asserts the beginning of each diagnostic's line, without the file's name.
     fn check(text: &str, expected: &[&str]) {
         let parsed = Config::parse(std::path::Path::new("s"), text, &[]);
         let Err(ConfigError::Invalid(diagnostics)) = parsed else { panic!("{text}: no mistake") };

@@ -39,11 +39,11 @@ pub struct WebConfig {
     pub uploads_bytes_max: u64,
     /// The space that uploads leave free on the disk of their folder. `None`: as much as suits the size of the disk.
     pub disk_reserve_bytes: Option<u64>,
-    /// HTTP connections for files and pages. Zero, here and below: as many as suit the machine.
+    /// HTTP connections for files and pages. Zero: as many as suit the machine.
     pub connections_max: u64,
-    /// Sessions of BOSH clients.
+    /// Sessions of BOSH clients. Zero: as many as suit the machine.
     pub bosh_sessions_max: u64,
-    /// Requests of BOSH clients that are under way to or from other members.
+    /// Requests of BOSH clients that are in flight to or from other members. Zero: as many as suit the machine.
     pub relayed_requests_max: u64,
 }
 
@@ -138,9 +138,9 @@ impl WebConfig {
         let Some(path) = &self.logo else { return Ok(None) };
         let kinds =
             [("png", "image/png"), ("svg", "image/svg+xml"), ("jpg", "image/jpeg"), ("webp", "image/webp")];
-        let kind = kinds
-            .into_iter()
-            .find(|(ending, _)| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(ending)));
+        let kind = kinds.into_iter().find(|(ending, _)| {
+            path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(ending))
+        });
         let (_, kind) = kind.ok_or_else(|| format!("{} has another ending", path.display()))?;
         let file = stentor_files::read(path, LOGO_BYTES_MAX);
         Ok(Some((
@@ -149,7 +149,7 @@ impl WebConfig {
         )))
     }
 
-    /// The mistake in the logo's file, if it has one.
+    /// Returns the error in the logo's file, if it has one.
     pub(super) fn check_logo(&self, table: Option<&ConfigNode>) -> Vec<ConfigDiagnostic> {
         let mut file_checker = FileChecker::new("web", table);
         if let Err(what) = self.read_logo() {
@@ -193,7 +193,7 @@ impl ValueRule<TrustedProxy> for ProxyAddressRule {
     }
 }
 
-/// The beginning of public addresses.
+/// The rule for the base URL of public addresses.
 pub(super) struct PublicUrlRule;
 
 impl ValueRule<String> for PublicUrlRule {

@@ -35,11 +35,11 @@ pub struct WebhookConfig {
     pub events: Vec<WebhookEventKind>,
     /// The hosts whose events it gets. If it is empty, all.
     pub domains: Vec<String>,
-    /// True if its events have what people wrote.
+    /// True if its events include the text that users wrote.
     pub text: bool,
-    /// PEM file of the authorities for the receiver's certificate. `None`: those of the system.
+    /// PEM file of the CAs for the receiver's certificate. `None`: those of the system.
     pub authority: Option<PathBuf>,
-    /// The time for one request.
+    /// The timeout for one request.
     pub answer_seconds_max: u64,
     /// The events in one request.
     pub batch_events_max: u64,
@@ -77,19 +77,19 @@ const BACKLOG: IntegerRule = IntegerRule { min: 64 << 10, max: 1 << 40, unit: "b
 
 impl ConfigSection for WebhookConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
-        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
-        live("url", &FieldBinding(|it: &mut Self| &mut it.url, WebhookUrlRule)),
-        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, PathRule)),
-        live("events", &FieldBinding(|it: &mut Self| &mut it.events, EVENTS)),
-        live("domains", &FieldBinding(|it: &mut Self| &mut it.domains, DOMAINS)),
-        live("text", &FieldBinding(|it: &mut Self| &mut it.text, BoolRule)),
-        live("authority", &FieldBinding(|it: &mut Self| &mut it.authority, OptionalRule(PathRule))),
+        live("name", &FieldBinding(|config: &mut Self| &mut config.name, SectionNameRule)),
+        live("url", &FieldBinding(|config: &mut Self| &mut config.url, WebhookUrlRule)),
+        live("secret_file", &FieldBinding(|config: &mut Self| &mut config.secret_file, PathRule)),
+        live("events", &FieldBinding(|config: &mut Self| &mut config.events, EVENTS)),
+        live("domains", &FieldBinding(|config: &mut Self| &mut config.domains, DOMAINS)),
+        live("text", &FieldBinding(|config: &mut Self| &mut config.text, BoolRule)),
+        live("authority", &FieldBinding(|config: &mut Self| &mut config.authority, OptionalRule(PathRule))),
         live(
             "answer_seconds_max",
-            &FieldBinding(|it: &mut Self| &mut it.answer_seconds_max, RESPONSE_TIMEOUT_RULE),
+            &FieldBinding(|config: &mut Self| &mut config.answer_seconds_max, RESPONSE_TIMEOUT_RULE),
         ),
-        live("batch_events_max", &FieldBinding(|it: &mut Self| &mut it.batch_events_max, BATCH)),
-        live("backlog_bytes_max", &FieldBinding(|it: &mut Self| &mut it.backlog_bytes_max, BACKLOG)),
+        live("batch_events_max", &FieldBinding(|config: &mut Self| &mut config.batch_events_max, BATCH)),
+        live("backlog_bytes_max", &FieldBinding(|config: &mut Self| &mut config.backlog_bytes_max, BACKLOG)),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "url", "secret_file"];
 }
@@ -139,7 +139,8 @@ impl WebhookUrl {
             return Err("does not begin with https:// or http://");
         }
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?[]@!$&'()*+,;=%".contains(&byte);
-        let is_name = |name: &str| name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
+        let is_name =
+            |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
         if origin.contains('@') {
             Err("has a user name or a password")
         } else if text.len() > 2_000 {
@@ -168,8 +169,13 @@ impl ValueRule<WebhookUrl> for WebhookUrlRule {
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<WebhookUrl> {
-        let url = WebhookUrl::parse(reader.expect_text(node, || self.allowed())?);
-        url.map_err(|what| reader.report(&node.location, what.to_owned(), self.allowed())).ok()
+        match WebhookUrl::parse(reader.expect_text(node, || self.allowed())?) {
+            Ok(url) => Some(url),
+            Err(what) => {
+                reader.report(&node.location, what.to_owned(), self.allowed());
+                None
+            }
+        }
     }
 
     fn format_value(&self, value: &WebhookUrl) -> String {
@@ -240,7 +246,7 @@ pub(super) fn check_secrets(file_checker: &mut FileChecker<'_>, path: &Path) {
     }
 }
 
-/// The mistakes in the files that webhooks name.
+/// Returns the diagnostics for the files that webhooks name.
 pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let mut diagnostics = Vec::new();
     for (index, webhook) in config.webhooks.iter().enumerate() {
@@ -257,10 +263,12 @@ pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiag
     diagnostics
 }
 
-/// Reports a domain of a filter of a webhook or a script that no event has: events name the host, and not its services.
+/// Reports a service domain in the `domains` filter of a webhook or a script. It would match nothing, since events
+/// name the host, and not its services.
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
-    let webhooks = config.webhooks.iter().enumerate().map(|(index, it)| ("webhook", index, &it.domains));
-    let scripts = config.scripts.iter().enumerate().map(|(index, it)| ("script", index, &it.domains));
+    let webhooks =
+        config.webhooks.iter().enumerate().map(|(index, webhook)| ("webhook", index, &webhook.domains));
+    let scripts = config.scripts.iter().enumerate().map(|(index, script)| ("script", index, &script.domains));
     for (list, index, domains) in webhooks.chain(scripts) {
         let node = root.get(list).and_then(|tables| tables.item(index));
         let Some(node) = node else { continue };
@@ -270,8 +278,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             for service in services.filter(|service| domains.contains(service)) {
                 let what = format!("has {service}, which is a service of {}", host.domain);
                 let allowed = "domains of hosts; each covers its rooms and nodes".to_owned();
-                reader.within(&format!("{list}.{index}.domains"), |it| {
-                    it.report(&node.location, what, allowed)
+                reader.within(&format!("{list}.{index}.domains"), |reader| {
+                    reader.report(&node.location, what, allowed)
                 });
             }
         }
@@ -288,7 +296,9 @@ mod tests {
 
     fn parse(text: &str) -> Result<Config, String> {
         let text = format!("[[host]]\ndomain = 'example.org'\n{text}");
-        Config::parse(Path::new("/etc/s.toml"), &text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+        Config::parse(Path::new("/etc/s.toml"), &text, &[])
+            .map(|loaded| loaded.config)
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -317,7 +327,7 @@ mod tests {
     fn changed_url_is_reported_without_its_path() {
         let [old, new] = [WEBHOOK, &WEBHOOK.replace("/in", "/other")].map(|text| parse(text).unwrap());
         let diff = Config::diff(&old, &new);
-        assert_eq!(diff.applied.iter().map(|it| &it.setting).collect::<Vec<_>>(), ["webhook.a.url"]);
+        assert_eq!(diff.applied.iter().map(|change| &change.setting).collect::<Vec<_>>(), ["webhook.a.url"]);
         assert!(!format!("{diff:?} {new:?}").contains("hidden"));
         assert_eq!(old.reloaded(&new), new);
     }

@@ -1,4 +1,4 @@
-//! A number for the settings that must be equal on all members.
+//! A digest of the settings that must be equal on all members.
 
 use sha2::{Digest, Sha256};
 
@@ -15,9 +15,9 @@ use crate::{Config, DEFAULT_PROFILE};
 /// script NAME DIGEST
 /// ```
 ///
-/// There is a line for each host, profile, webhook and script, sorted by their bytes. It has `false` if `keep` is off. The default
-/// profile has a line only then. The number is the same on every platform. A member whose number differs from that
-/// of the running members is refused.
+/// There is a line for each host, profile, webhook and script, sorted by their bytes. It has `false` if `keep` is off.
+/// The default profile has a line only then. The digest is the same on every platform. A member whose digest differs
+/// from that of the running members is refused.
 ///
 /// Limits are not included, so they can be changed member by member. The owner of an account applies its own limits,
 /// and every member accepts what another one has accepted.
@@ -25,8 +25,8 @@ pub fn settings_digest(config: &Config) -> u64 {
     digest(config, &hosts(config))
 }
 
-/// Describes the difference to a member whose number is `theirs`. It can name a single host of this member that
-/// differs. The number does not reveal the name of a host that only the other member has. The store has checked
+/// Describes the difference to a member whose digest is `theirs`. It can name a single host of this member that
+/// differs. The digest does not reveal the name of a host that only the other member has. The store has checked
 /// before that `cluster.id` is equal.
 pub fn describe_difference(config: &Config, theirs: u64) -> String {
     let hosts = hosts(config);
@@ -64,8 +64,10 @@ fn digest(config: &Config, hosts: &[(&str, bool)]) -> u64 {
     let id = config.cluster.as_ref().map_or("", |cluster| &cluster.id);
     let mut lines: Vec<String> =
         hosts.iter().map(|(domain, keep)| format!("host {domain} keep {keep}\n")).collect();
-    let profiles = config.profiles.iter().filter(|it| it.name != DEFAULT_PROFILE || !it.settings.keep);
-    lines.extend(profiles.map(|it| format!("profile {} keep {}\n", it.name, it.settings.keep)));
+    let profiles =
+        config.profiles.iter().filter(|profile| profile.name != DEFAULT_PROFILE || !profile.settings.keep);
+    lines
+        .extend(profiles.map(|profile| format!("profile {} keep {}\n", profile.name, profile.settings.keep)));
     lines.extend(config.webhooks.iter().map(|webhook| format!("webhook {}\n", webhook.event_filter_key())));
     lines.extend(config.scripts.iter().map(|script| format!("script {} {}\n", script.name, script.digest())));
     lines.sort();

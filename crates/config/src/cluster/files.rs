@@ -1,5 +1,5 @@
-//! The files that a member needs: the cluster's authority, its own certificate, the gossip keys, and the authority of
-//! the shared store.
+//! The files that a member needs: the cluster's CA certificate, its own certificate, the gossip keys, and the CA
+//! certificate of the shared store.
 
 use std::io;
 use std::path::Path;
@@ -69,7 +69,7 @@ fn parse_gossip_keys(bytes: &[u8]) -> Result<Vec<GossipKeyBytes>, GossipKeysErro
     }
 }
 
-/// The mistakes in the files of `[cluster]` and `[store]`, which are sections of `root`.
+/// Returns the diagnostics for the files of `[cluster]` and `[store]`, which are sections of `root`.
 pub(crate) fn check(config: &Config, root: &ConfigTable, now: SystemTime) -> Vec<ConfigDiagnostic> {
     let mut diagnostics = Vec::new();
     if let Some(member) = &config.cluster {
@@ -103,8 +103,8 @@ fn check_member(
         if !member.name.is_empty() {
             let name = format!("{}.{MEMBER_DOMAIN}", member.name);
             file_checker.check_domain(&member.certificate, leaf, &name);
-            let of = authorities.and_then(|roots| check_trust(roots, leaf, rest, &name, now).err());
-            if let Some(error) = of {
+            let trust_error = authorities.and_then(|roots| check_trust(roots, leaf, rest, &name, now).err());
+            if let Some(error) = trust_error {
                 let what = format!("{} {}", member.certificate.display(), describe_rejection(&error, member));
                 let allowed = "a certificate that `stentor cluster certificate` created with this authority";
                 file_checker.report(DiagnosticSeverity::Error, "certificate", what, allowed);
@@ -140,8 +140,8 @@ fn describe_rejection(error: &rustls::Error, member: &ClusterConfig) -> String {
     }
 }
 
-/// True if the first certificate in the PEM file `certificate` is for `name`, and signed by an authority in the PEM
-/// file `authority`.
+/// True if the first certificate in the PEM file `certificate` is for `name`, and signed by a CA in the PEM file
+/// `authority`.
 pub fn is_signed_by_ca(certificate: &[u8], authority: &[u8], name: &str, now: SystemTime) -> bool {
     let chains =
         stentor_files::certificates(certificate).ok().zip(stentor_files::certificates(authority).ok());

@@ -43,7 +43,7 @@ pub struct ClusterConfig {
     pub advertise_gossip: Option<SocketAddr>,
     /// Its share of the users, relative to the weights of others.
     pub weight: u64,
-    /// PEM file of the cluster's authority.
+    /// PEM file of the cluster's CA certificate.
     pub authority: PathBuf,
     /// PEM file of this member's certificate, for `NAME.stentor-cluster`.
     pub certificate: PathBuf,
@@ -57,7 +57,7 @@ pub struct ClusterConfig {
 impl Default for ClusterConfig {
     /// Settings without a default are empty.
     fn default() -> Self {
-        // Nobody writes this address by mistake. A value that cannot be read is reported separately.
+        // A placeholder that nobody configures by accident. An invalid value is reported separately.
         let nowhere = SocketAddr::from(([255, 255, 255, 255], 0));
         Self {
             id: String::new(),
@@ -185,7 +185,7 @@ impl ValueRule<Option<ClusterConfig>> for ClusterSectionRule {
     }
 }
 
-/// Checks settings that depend on each other. Each mistake is reported at its place.
+/// Checks settings that depend on each other. Each error is reported at its location.
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let Some(cluster) = &config.cluster else { return };
     if !config.store.engine.is_shared() {

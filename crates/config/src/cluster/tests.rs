@@ -182,7 +182,7 @@ fn reload_changes_gossip_keys_but_not_membership() {
     assert_eq!(old.reloaded(&alone).cluster, old.cluster);
 }
 
-/// Other implementations of the description give the same values. They never change.
+/// Independent implementations of the documented digest give the same values. They must never change.
 #[test]
 fn digest_covers_settings_that_must_be_equal() {
     let digest = |text: &str| settings_digest(&parse(text, &[]).expect("no mistakes"));
