@@ -1,7 +1,7 @@
 //! Fetches block lists from their publish-subscribe nodes, and stores them in the catalog.
 //!
 //! A notification only causes a fetch. So `retract`, `purge` and a lost notification need no code of their own. A list
-//! stays as it is while its source does not answer.
+//! stays as it is while its source does not respond.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ use crate::limits::{
 };
 use crate::{ControlError, ControlResult, JobContext};
 
-/// The member that owns this address fetches in intervals.
+/// The member that owns this address does the periodic fetches.
 const ADDRESS: &str = "+lists@stentor.invalid";
 
 /// The sources of this member's settings.
@@ -37,7 +37,7 @@ pub struct BlockListSources {
 }
 
 impl BlockListSources {
-    /// Puts settings in force.
+    /// Applies new settings.
     pub fn configure(&self, sources: &[BlockListConfig]) {
         sources.clone_into(&mut self.sources.lock());
         self.wakeup.notify_one();
@@ -47,7 +47,7 @@ impl BlockListSources {
         self.sources.lock().clone()
     }
 
-    /// A host has got a notification from this address. Only that of a source counts.
+    /// Handles a notification that a host received from this address. It is ignored unless the sender is a source.
     pub fn on_notification(&self, from: &Jid) {
         if self.sources().iter().any(|source| source.service == from.as_str()) {
             self.notified.lock().insert(from.to_string());
@@ -67,7 +67,7 @@ struct BlockListFetcher<'a> {
 impl JobContext {
     pub(crate) async fn run_block_list_fetcher(&self) {
         self.administration.wait_for_level(FormatLevel::V3).await;
-        // Most servers have none, and no such job.
+        // Most servers have no block lists, and never start this job.
         while self.block_lists.sources().is_empty() && self.hosts().block_lists().is_none() {
             self.block_lists.wakeup.notified().await;
         }
@@ -93,23 +93,23 @@ impl BlockListFetcher<'_> {
             .domains
             .configured()
             .next()
-            .and_then(|it| BareJid::parse(&it.host.domain).ok())
+            .and_then(|served| BareJid::parse(&served.host.domain).ok())
             .ok_or_else(ControlError::failed)?;
         let service = Jid::parse(&source.service).map_err(ControlError::bad_request)?;
         let xml = Stanza::iq(kind, "list").with_to(service).with(&payload(&host)).to_bytes();
         let command = EntityCommand::Request(
             OnBehalfRequest { xml: String::from_utf8_lossy(&xml).into_owned() }.to_iq(),
         );
-        let Ok(Ok(CommandReply::Response(control_result))) =
+        let Ok(Ok(CommandReply::Response(response))) =
             timeout(BLOCK_LIST_RESPONSE_TIMEOUT, self.context.send_command(&host, command)).await
         else {
             return Err(ControlError::timed_out(format!("{} does not answer", source.service)));
         };
-        match control_result.error() {
+        match response.error() {
             Some(error) => {
                 Err(ControlError::refused(format!("{} answers {}", source.service, error.condition.name())))
             }
-            None => Ok(control_result.payload()),
+            None => Ok(response.payload()),
         }
     }
 
@@ -142,7 +142,7 @@ impl BlockListFetcher<'_> {
             after = page
                 .as_ref()
                 .and_then(|page| page.child("set", ns::RESULT_SETS)?.child("last", ns::RESULT_SETS))
-                .map(|it| it.text());
+                .map(|last| last.text());
             if after.is_none() || entries.len() == before {
                 return Ok(entries);
             }
@@ -154,13 +154,16 @@ impl BlockListFetcher<'_> {
             let subscribe = ElementBuilder::new("pubsub", ns::PUBSUB)
                 .open("subscribe", ns::PUBSUB)
                 .attr("node", &source.node);
-            // Without a subscription, the intervals remain.
+            // If the subscription fails, the periodic fetches still work.
             let _ = self
                 .send_request(source, IqType::Set, |host| subscribe.attr("jid", host.as_str()).build())
                 .await;
         }
         let entries = self.fetch_entries(source).await?;
-        self.update_lists(|lists| drop(lists.insert(source.name.clone(), entries.clone()))).await
+        self.update_lists(|lists| {
+            lists.insert(source.name.clone(), entries.clone());
+        })
+        .await
     }
 
     async fn update_lists(&self, change: impl Fn(&mut BTreeMap<String, BTreeSet<u64>>)) -> ControlResult<()> {
@@ -186,7 +189,8 @@ impl BlockListFetcher<'_> {
         let notified = std::mem::take(&mut *lists.notified.lock());
         let is_named = |name: &String| sources.iter().any(|source| source.name == *name);
         self.failures.retain(|name, _| is_in_charge && is_named(name));
-        if is_in_charge && self.context.hosts().block_lists().is_some_and(|it| !it.lists.keys().all(is_named))
+        if is_in_charge
+            && self.context.hosts().block_lists().is_some_and(|rules| !rules.lists.keys().all(is_named))
         {
             self.update_lists(|lists| lists.retain(|name, _| is_named(name))).await?;
         }
@@ -240,7 +244,7 @@ impl Job for BlockListFetcher<'_> {
         BLOCK_LIST_POLL_INTERVAL
     }
 
-    /// Notifications come in bursts.
+    /// Waits for a notification, and then briefly for more, because they arrive in bursts.
     async fn wait_for_wakeup(&mut self) {
         self.context.block_lists.wakeup.notified().await;
         sleep(Duration::from_millis(500)).await;

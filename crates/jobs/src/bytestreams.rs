@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// Connections that are not activated: in all, and from one address.
+/// The limits on connections that are not activated yet: in total, and per address.
 const PENDING_MAX: usize = 1_000;
 const PENDING_PER_ADDRESS_MAX: usize = 32;
 /// Transfers of all accounts.
@@ -42,7 +42,7 @@ pub struct BytestreamProxy {
     accounts: TransferPermits,
 }
 
-/// Counts what each holder has.
+/// Counts the permits that each holder has.
 #[derive(Clone, Default)]
 struct TransferPermits(Arc<Mutex<Vec<String>>>);
 
@@ -51,27 +51,33 @@ struct TransferPermit(TransferPermits, String);
 impl TransferPermits {
     fn try_acquire(&self, holder: String, per_holder_max: usize, total_max: usize) -> Option<TransferPermit> {
         let mut all = self.0.lock();
-        (all.len() < total_max && all.iter().filter(|it| **it == holder).count() < per_holder_max).then(
-            || {
-                all.push(holder.clone());
-                TransferPermit(self.clone(), holder)
-            },
-        )
+        if all.len() >= total_max || all.iter().filter(|other| **other == holder).count() >= per_holder_max {
+            return None;
+        }
+        all.push(holder.clone());
+        Some(TransferPermit(self.clone(), holder))
     }
 }
 
 impl Drop for TransferPermit {
     fn drop(&mut self) {
         let mut all = self.0.0.lock();
-        all.iter().position(|it| *it == self.1).map(|at| all.swap_remove(at));
+        if let Some(index) = all.iter().position(|holder| *holder == self.1) {
+            all.swap_remove(index);
+        }
     }
 }
 
 impl BytestreamProxy {
     /// A proxy whose first listener has this port.
     pub fn new(settings: &BytestreamsConfig, port: u16) -> Arc<Self> {
-        let (addresses, accounts) = Default::default();
-        Arc::new(Self { settings: settings.clone(), port, pending: Mutex::default(), addresses, accounts })
+        Arc::new(Self {
+            settings: settings.clone(),
+            port,
+            pending: Mutex::default(),
+            addresses: TransferPermits::default(),
+            accounts: TransferPermits::default(),
+        })
     }
 
     /// Accepts connections, until it is dropped.
@@ -92,36 +98,40 @@ impl BytestreamProxy {
         }
     }
 
-    /// Keeps a connection until it is activated, or its time is over.
+    /// Holds a connection until it is activated or times out.
     async fn wait_for_activation(self: Arc<Self>, mut socket: TcpStream, _: TransferPermit) {
         let end = Instant::now() + ACTIVATION_TIMEOUT;
         let Ok(Ok(name)) = timeout(ACTIVATION_TIMEOUT, read_request(&mut socket)).await else { return };
-        let (pending, asked) = oneshot::channel();
+        let (pending, activation) = oneshot::channel();
         let is_party = {
             let mut all = self.pending.lock();
             let pair = all.entry(name).or_default();
-            (pair.len() < 2).then(|| pair.push(pending)).is_some()
+            let is_party = pair.len() < 2;
+            if is_party {
+                pair.push(pending);
+            }
+            is_party
         };
-        // 6.3.2: the answer repeats the address. A third connection is refused.
-        let answer = [&[5, if is_party { 0 } else { 2 }, 0, 3, 40][..], &name, &[0, 0]].concat();
-        if socket.write_all(&answer).await.is_ok() && is_party {
+        // 6.3.2: the reply echoes the address. A third connection is refused.
+        let reply = [&[5, if is_party { 0 } else { 2 }, 0, 3, 40][..], &name, &[0, 0]].concat();
+        if socket.write_all(&reply).await.is_ok() && is_party {
             tokio::select! {
-                Ok(taker) = asked => drop(taker.send(socket)),
+                Ok(taker) = activation => drop(taker.send(socket)),
                 () = sleep_until(end) => {}
             }
         } else {
-            drop(asked);
+            drop(activation);
         }
         let mut all = self.pending.lock();
         if let Some(pair) = all.get_mut(&name) {
-            pair.retain(|it| !it.is_closed());
+            pair.retain(|sender| !sender.is_closed());
         }
         if all.get(&name).is_some_and(Vec::is_empty) {
             all.remove(&name);
         }
     }
 
-    /// The answer to a client's request: for the address (4), or for the activation (6.3.5).
+    /// Responds to a client's request for the proxy's address (section 4), or for activation (section 6.3.5).
     pub async fn handle_request(&self, request: &Stanza) -> Option<Stanza> {
         let query = request.payload()?;
         let from = request.from()?;
@@ -140,8 +150,9 @@ impl BytestreamProxy {
     }
 
     async fn activate(&self, from: &Jid, query: &Element) -> Result<(), StanzaError> {
-        let target =
-            query.child("activate", ns::BYTESTREAMS).and_then(|it| Jid::parse(it.text().trim()).ok());
+        let target = query
+            .child("activate", ns::BYTESTREAMS)
+            .and_then(|activate| Jid::parse(activate.text().trim()).ok());
         let (id, target) = query.attribute("sid").zip(target).ok_or(StanzaCondition::BadRequest)?;
         let hash = data_encoding::HEXLOWER.encode(&Sha1::digest(format!("{id}{from}{target}")));
         let transfer_hash =
@@ -173,7 +184,7 @@ impl BytestreamProxy {
     }
 }
 
-/// Reads the greeting and the request of SOCKS5, and returns the name that it asks for.
+/// Reads the SOCKS5 greeting and request, and returns the transfer hash that the request names.
 async fn read_request(socket: &mut TcpStream) -> io::Result<TransferHash> {
     let expect =
         |is_met: bool| if is_met { Ok(()) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) };
@@ -197,7 +208,7 @@ async fn read_request(socket: &mut TcpStream) -> io::Result<TransferHash> {
 async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: TransferPermit) {
     let (from_one, to_one) = one.split();
     let (from_other, to_other) = other.split();
-    // The time at which the last bytes were paid for.
+    // The rate limit: the time at which the bytes relayed so far are paid off.
     let paid = Mutex::new(Instant::now());
     let copy = async |mut from: tokio::net::tcp::ReadHalf<'_>, mut to: tokio::net::tcp::WriteHalf<'_>| {
         let mut chunk = vec![0; CHUNK_BYTES];

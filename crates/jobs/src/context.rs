@@ -18,7 +18,7 @@ use crate::{ControlError, ControlResult};
 /// The parts of the server that jobs and operations share. A clone is cheap.
 #[derive(Clone)]
 pub struct JobContext {
-    /// Asks entities, and reads the store.
+    /// Sends requests to entities, and reads the store.
     pub administration: RuntimeHandle,
     /// Changes the stored domains.
     pub catalog_sync: Arc<CatalogSync>,
@@ -47,7 +47,7 @@ impl JobContext {
     /// Refuses a request about a domain that is not served.
     ///
     /// # Errors
-    /// It is not.
+    /// The domain is not served.
     pub fn require_served(&self, domain: &str) -> ControlResult<()> {
         if self.hosts().get(domain).is_some() {
             return Ok(());
@@ -60,7 +60,8 @@ impl JobContext {
     /// Refuses to create something at a served domain whose host is not open.
     pub fn require_open(&self, domain: &str) -> ControlResult<()> {
         let hosts = self.hosts();
-        let Some(served) = hosts.domains.find(domain).filter(|it| it.host.state != DomainState::Open) else {
+        let Some(served) = hosts.domains.find(domain).filter(|served| served.host.state != DomainState::Open)
+        else {
             return Ok(());
         };
         let host = &served.host.domain;
@@ -73,7 +74,7 @@ impl JobContext {
         stentor_files::unix_time().as_millis() as u64
     }
 
-    /// Such a time in the format of RFC 3339, to the second.
+    /// Formats milliseconds since 1970 UTC as RFC 3339, to the second.
     pub fn timestamp(milliseconds: u64) -> String {
         let time = jiff::Timestamp::from_second((milliseconds / 1_000) as i64);
         time.map(|time| time.to_string()).unwrap_or_default()

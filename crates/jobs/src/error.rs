@@ -1,4 +1,4 @@
-//! Why a request was not carried out.
+//! The error type of control requests.
 
 use std::fmt::Display;
 use std::io;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The result of a request.
 pub type ControlResult<T> = Result<T, ControlError>;
 
-/// Why a request was not carried out.
+/// The error of a control request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct ControlError {
@@ -16,7 +16,7 @@ pub struct ControlError {
     pub kind: ControlErrorKind,
     /// The reason, for people.
     pub message: String,
-    /// The mistakes of the configuration, if they are the reason, as in `stentor check --json`.
+    /// The errors in the configuration, if they are the reason, as in `stentor check --json`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "mistakes")]
     pub diagnostics: Vec<serde_json::Value>,
@@ -25,7 +25,7 @@ pub struct ControlError {
     pub is_permanent: bool,
 }
 
-/// The kinds of refusals. Only after `Fault` and `TimedOut`, something may have been done.
+/// The kinds of errors. Only after `Fault` and `TimedOut` may the request have had an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ControlErrorKind {
@@ -41,7 +41,7 @@ pub enum ControlErrorKind {
     Refused,
     /// Not possible at the moment: the server starts, drains, or lacks something.
     Unavailable,
-    /// The caller has used up its share. Only callers from the network get this.
+    /// The caller has used up its quota. Only callers from the network get this.
     TooManyRequests,
     /// It took too long. It may still be carried out.
     TimedOut,
@@ -85,7 +85,7 @@ impl ControlError {
         Self::new(ControlErrorKind::Unavailable, message.to_string())
     }
 
-    /// The caller has used up its share, and may try again soon.
+    /// The caller has used up its quota, and may try again soon.
     pub fn too_many_requests(message: impl Display) -> Self {
         Self::new(ControlErrorKind::TooManyRequests, message.to_string())
     }
@@ -105,7 +105,7 @@ impl ControlError {
         Self { is_permanent: true, ..Self::unavailable(message) }
     }
 
-    /// An entity has not answered, or could not read the store.
+    /// An entity did not respond, or could not read the store.
     pub fn failed() -> Self {
         Self::internal("the server could not carry it out; its log says why")
     }

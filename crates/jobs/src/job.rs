@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::{ControlError, ControlResult, JobContext};
 
-/// Work that is done in rounds. Two members can be in charge for a while, so a round must be safe to repeat.
+/// Work that is done in rounds. Two members can be in charge for a while, so a round must be idempotent.
 pub(crate) trait Job {
     /// Does the next piece of work. Returns the pause until more is due.
     async fn run_round(&mut self) -> ControlResult<Duration>;
@@ -98,8 +98,8 @@ impl JobContext {
     }
 }
 
-/// True if this member does the work for an address. A long round asks again between its steps, and a round through
-/// several domains asks for each.
+/// True if this member does the work for an address. A long round checks again between its steps, and a round through
+/// several domains checks for each.
 pub(crate) async fn is_in_charge(runtime_handle: &RuntimeHandle, address: &str) -> bool {
     runtime_handle.is_in_charge_of(address).await
 }

@@ -21,7 +21,7 @@ pub const GROUP_ACCOUNT_READ_BATCH_SIZE: usize = 32;
 /// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
 pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
 
-/// Logins that wait for one provider, or are being checked. Further ones are told to try again.
+/// Logins that wait for one provider, or are being checked. Further ones are refused with a temporary error.
 pub const PROVIDER_REQUESTS_MAX: usize = 4_096;
 
 /// While a provider is down, the token of a device works if that has logged in within this time.
@@ -39,19 +39,19 @@ pub const RECHECK_LISTING_TTL: Duration = Duration::from_secs(1);
 /// Accounts of one provider that are checked again at the same time.
 pub const CONCURRENT_RECHECKS_MAX: usize = 16;
 
-/// Calls in a row without an answer, after which such a round gives up.
+/// Consecutive calls without a response after which a recheck round gives up.
 pub const RECHECK_FAILURES_MAX: usize = 32;
 
-/// If a service says no to at least so many people in a round, and yes to none, nobody is disabled.
+/// If a service rejects at least this many people in a round, and accepts none, nobody is disabled.
 pub const ALL_DISABLED_MIN: usize = 10;
 
-/// Accounts or rooms that a walk through all has under way at a time.
+/// Accounts or rooms that a walk through all of them has in flight at a time.
 pub const WALK_PAGE_SIZE: usize = 100;
 
 /// Attempts at one step of a walk. With their pauses, they last longer than a takeover.
 pub const WALK_ATTEMPTS_MAX: u32 = 20;
 
-/// The pause between them, and the longest rest between two pages.
+/// The pause between the attempts at one step of a walk, and the longest pause between two pages.
 pub const WALK_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Accounts and rooms that may fail before a walk gives up.
@@ -69,14 +69,14 @@ pub const DOMAINS_PER_CHANGE_MAX: usize = 50;
 /// Records of the catalog of domains that are read at once.
 pub const CATALOG_PAGE_SIZE: u32 = 1_000;
 
-/// The same for its changes.
+/// Changes in the log of the catalog of domains that are read at once.
 pub const CATALOG_CHANGES_PAGE_SIZE: u32 = 20;
 
 /// The time limit for storing a change of domains, and again for all members to learn of it. It is longer than the
 /// others need to remove a dead member.
 pub const DOMAIN_CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// The pause before such a change is tried again, or a member is asked again.
+/// The pause before a change of domains, or a request to a member about it, is retried.
 pub const DOMAIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The pause before a member continues a change of domains that had to wait.
@@ -88,7 +88,7 @@ pub const ERASE_PAGE_SIZE: u32 = 128;
 /// Entities of a removed domain that erase themselves at the same time.
 pub const CONCURRENT_ERASURES_MAX: usize = 32;
 
-/// The pauses in which such an entity sends its mail.
+/// The pauses in which an entity of a removed domain sends its reliable messages.
 pub const ERASE_BACKOFF: Backoff = Backoff::from_millis(10, 1_280);
 
 /// Attempts for an entity in one pass. They take up to 2.5 seconds.
@@ -97,26 +97,27 @@ pub const ERASE_ATTEMPTS_MAX: u32 = 8;
 /// The time between two searches for owners of old messages. With nothing due, a search reads no row.
 pub const RETENTION_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// Accounts and rooms that remove old messages at the same time. The next limit is the pause after each. So a member
+/// Accounts and rooms that remove old messages at the same time. With a pause of `EXPIRY_DELAY` after each, a member
 /// visits up to 17 million a day, and keeps at most 12,000 loaded for it.
 pub const CONCURRENT_EXPIRIES_MAX: usize = 8;
 
-/// See [`CONCURRENT_EXPIRIES_MAX`].
+/// The pause after each account or room has removed its old messages. See [`CONCURRENT_EXPIRIES_MAX`].
 pub const EXPIRY_DELAY: Duration = Duration::from_millis(40);
 
 /// How often expired files are removed.
 pub const UPLOAD_CLEANUP_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// The same after a failure. Members also tell each other this often how much they have stored.
+/// How soon the removal of expired files is retried after a failure. Members also report to each other this often how
+/// much they have stored.
 pub const UPLOAD_CLEANUP_SHORT_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Entries of all block lists together. Each change stores and sends all of them, with 21 bytes each.
 pub const BLOCK_LIST_ENTRIES_MAX: usize = 100_000;
 /// Items of a block list that one request asks for.
 pub(crate) const BLOCK_LIST_PAGE_SIZE: usize = 500;
-/// The time for its answer.
+/// The timeout for the response to a block list request.
 pub(crate) const BLOCK_LIST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause after a fetch that has failed.
 pub(crate) const BLOCK_LIST_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// The time between two looks at whether a list is due, and whether this member is in charge.
+/// The interval for checking whether a list is due, and whether this member is in charge.
 pub(crate) const BLOCK_LIST_POLL_INTERVAL: Duration = Duration::from_secs(10);

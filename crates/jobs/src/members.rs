@@ -1,4 +1,4 @@
-//! Questions between members of a cluster on behalf of an operator, as JSON.
+//! Requests between members of a cluster on behalf of an operator, as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,34 +15,35 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_USERS_PAGE_SIZE};
 use crate::{ControlError, ControlResult, JobContext};
 
-/// A question. A member of an older version does not answer one that it does not know.
+/// A request to another member. A member of an older version does not respond to one that it does not know.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are the arguments of the functions that are named")]
 pub enum MemberAdminRequest {
-    /// See [`RuntimeHandle::loaded_users`]; the answer is a list of addresses.
+    /// See [`RuntimeHandle::loaded_users`]; the response is a list of addresses.
     Loaded { after: Option<String>, limit: usize },
-    /// Asks for the number of sessions of each account; the answer is a list of numbers and nulls.
+    /// Requests the number of sessions of each account; the response is a list of numbers and nulls.
     Sessions { accounts: Vec<String> },
     /// Makes the member apply the changes of domains.
     Domains,
-    /// Asks for the member's part of the overview.
+    /// Requests the member's part of the overview.
     Report,
-    /// See [`RuntimeHandle::refresh_level`]; the answer is the level.
+    /// See [`RuntimeHandle::refresh_level`]; the response is the level.
     Level,
     /// Makes the member apply the changes of the keystore.
     Certificates,
 }
 
 impl MemberAdminRequest {
-    /// The question as it is sent.
+    /// Encodes the request for sending.
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
     }
 }
 
 impl JobContext {
-    /// Answers another member. `report` makes this member's part of the overview. An empty answer is none.
+    /// Handles another member's request. `report` makes this member's part of the overview. Empty bytes stand for no
+    /// response.
     pub async fn handle_member_request(
         &self,
         request: Bytes,
@@ -50,7 +51,7 @@ impl JobContext {
     ) -> Bytes {
         let Ok(request) = serde_json::from_slice(&request) else { return Bytes::new() };
         let administration = &self.administration;
-        let answer = match request {
+        let response = match request {
             MemberAdminRequest::Loaded { after, limit } => {
                 let after = after.and_then(|after| BareJid::parse(&after).ok());
                 let users = administration.loaded_users(after, limit.min(LOADED_USERS_PAGE_SIZE)).await;
@@ -66,14 +67,14 @@ impl JobContext {
             MemberAdminRequest::Level => serde_json::to_vec(&administration.refresh_level().await.ok()),
             MemberAdminRequest::Certificates => return self.keystore.handle_sync_request().await,
         };
-        answer.unwrap_or_default().into()
+        response.unwrap_or_default().into()
     }
 }
 
-/// Asks all other members until each has given an answer that fits. Returns their names and answers.
+/// Sends a request to all other members until each has given an acceptable response. Returns their names and responses.
 ///
 /// # Errors
-/// Names who did not answer within `time`, and is still a member.
+/// The error names the party that did not respond within `time`, and is still a member.
 pub async fn request_from_all_members<T: DeserializeOwned>(
     runtime_handle: &RuntimeHandle,
     cluster: &ClusterHandle,
@@ -82,24 +83,24 @@ pub async fn request_from_all_members<T: DeserializeOwned>(
     is_acceptable: fn(&T) -> bool,
     (pause, time): (Duration, Duration),
 ) -> Result<Vec<(Box<str>, T)>, String> {
-    let ask_once = || async {
+    let request_once = || async {
         // A member that is not in this table joins after the change, and reads the store after that.
         let table = cluster.fresh_table().await.ok_or("the store")?;
         let others = || table.members().iter().filter(&is_other);
-        let answers =
+        let responses =
             runtime_handle.request_each(others().map(|(id, _)| (*id, request.encode())).collect()).await;
-        let named = others().zip(answers).map(|((_, other), answer)| {
+        let named = others().zip(responses).map(|((_, other), response)| {
             let name = &other.info.name;
-            let answer = answer.and_then(|it| serde_json::from_slice(&it).ok());
-            Ok((name.clone(), answer.filter(is_acceptable).ok_or_else(|| format!("the member {name}"))?))
+            let response = response.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+            Ok((name.clone(), response.filter(is_acceptable).ok_or_else(|| format!("the member {name}"))?))
         });
         named.collect::<Result<_, String>>()
     };
     let end = Instant::now() + time;
     let mut silent = "the store".to_owned();
     while Instant::now() < end {
-        match timeout_at(end, ask_once()).await {
-            Ok(Ok(answers)) => return Ok(answers),
+        match timeout_at(end, request_once()).await {
+            Ok(Ok(responses)) => return Ok(responses),
             Ok(Err(who)) => silent = who,
             Err(_) => break,
         }
@@ -108,23 +109,24 @@ pub async fn request_from_all_members<T: DeserializeOwned>(
     Err(silent)
 }
 
-/// The number of sessions of each account. `None` if its member does not answer. Each member is asked only for its own
-/// accounts, and no account is loaded.
+/// The number of sessions of each account. `None` if its member does not respond. Each member gets a request only for
+/// its own accounts, and no account is loaded.
 pub async fn count_sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> Vec<Option<u64>> {
     let shares = runtime_handle.group_by_remote_member(accounts).await;
     let request = |accounts: &[BareJid]| {
         MemberAdminRequest::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() }.encode()
     };
     let requests = shares.iter().map(|(member, accounts)| (*member, request(accounts))).collect();
-    let (here, answers) =
+    let (local, responses) =
         tokio::join!(count_local_sessions(runtime_handle, accounts), runtime_handle.request_each(requests));
-    let mut there = BTreeMap::new();
-    for (accounts, answer) in shares.values().zip(answers) {
-        let counts: Option<Vec<Option<u64>>> = answer.and_then(|answer| serde_json::from_slice(&answer).ok());
+    let mut remote = BTreeMap::new();
+    for (accounts, response) in shares.values().zip(responses) {
+        let counts: Option<Vec<Option<u64>>> =
+            response.and_then(|response| serde_json::from_slice(&response).ok());
         let counts = counts.into_iter().flatten().chain(std::iter::repeat(None));
-        there.extend(accounts.iter().zip(counts));
+        remote.extend(accounts.iter().zip(counts));
     }
-    accounts.iter().zip(here).map(|(account, here)| there.get(account).copied().unwrap_or(here)).collect()
+    accounts.iter().zip(local).map(|(account, local)| remote.get(account).copied().unwrap_or(local)).collect()
 }
 
 /// The number of sessions of each account at this member. An account that is not loaded has none.
@@ -147,11 +149,12 @@ async fn count_local_sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJi
     counts
 }
 
-/// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most [`LOADED_USERS_PAGE_SIZE`].
-/// If there are fewer, no more follow. Every user with a session is included, unless the user's slot is moving.
+/// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most
+/// [`LOADED_USERS_PAGE_SIZE`]. If there are fewer, no more follow. Every user with a session is included, unless the
+/// user's slot is moving.
 ///
 /// # Errors
-/// A member does not answer, so its users are unknown.
+/// A member does not respond, so its users are unknown.
 pub async fn loaded(
     runtime_handle: &RuntimeHandle,
     after: Option<BareJid>,
@@ -159,12 +162,11 @@ pub async fn loaded(
 ) -> ControlResult<Vec<BareJid>> {
     let request = MemberAdminRequest::Loaded { after: after.as_ref().map(BareJid::to_string), limit };
     let mut users: BTreeSet<_> = runtime_handle.loaded_users(after, limit).await.into_iter().collect();
-    for (name, control_result) in runtime_handle.request_all_members(request.encode()).await {
-        let there = control_result
-            .and_then(|control_result| serde_json::from_slice::<Vec<String>>(&control_result).ok());
+    for (name, response) in runtime_handle.request_all_members(request.encode()).await {
+        let remote = response.and_then(|response| serde_json::from_slice::<Vec<String>>(&response).ok());
         let silent = || format!("the member {name} does not answer; try again when it does or has left");
-        let there = there.ok_or_else(|| ControlError::unavailable(silent()))?;
-        users.extend(there.iter().filter_map(|user| BareJid::parse(user).ok()));
+        let remote = remote.ok_or_else(|| ControlError::unavailable(silent()))?;
+        users.extend(remote.iter().filter_map(|user| BareJid::parse(user).ok()));
     }
     Ok(users.into_iter().take(limit).collect())
 }

@@ -1,4 +1,4 @@
-//! Makes the calls to push services for which accounts ask. The accounts repeat them.
+//! Calls push services on behalf of accounts. The accounts are responsible for retries.
 
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -21,16 +21,16 @@ impl PushAppTable {
     /// # Errors
     /// The app that cannot be used, and why.
     pub fn new(config: &Config) -> Result<Self, String> {
-        let apps = config.push_apps.iter().map(|it| {
-            let app =
-                PushApp::new(&it.calls).map_err(|(key, why)| format!("push_app.{}.{key}: {why}", it.name))?;
-            Ok((it.name.clone(), Arc::new(app)))
+        let apps = config.push_apps.iter().map(|app_config| {
+            let app = PushApp::new(&app_config.calls)
+                .map_err(|(key, why)| format!("push_app.{}.{key}: {why}", app_config.name))?;
+            Ok((app_config.name.clone(), Arc::new(app)))
         });
         apps.collect::<Result<_, _>>().map(Self)
     }
 }
 
-/// The apps in force.
+/// The active push apps.
 pub struct PushApps {
     table: RwLock<PushAppTable>,
     /// The last refusal for each app, until its service accepts a notification.
@@ -38,12 +38,12 @@ pub struct PushApps {
 }
 
 impl PushApps {
-    /// Begins with these apps.
+    /// Creates the set from the apps of the initial configuration.
     pub fn new(table: PushAppTable) -> Arc<Self> {
         Arc::new(Self { table: RwLock::new(table), rejections: RwLock::default() })
     }
 
-    /// Puts the apps of a reload in force.
+    /// Activates the apps of a reloaded configuration.
     pub fn replace(&self, table: PushAppTable) {
         *self.table.write() = table;
     }
@@ -57,12 +57,12 @@ impl PushApps {
         self.app(name)?.public_key().map(str::to_owned)
     }
 
-    /// The service's answer, if it has not accepted this member's last notification for the app.
+    /// The service's response, if it has not accepted this member's last notification for the app.
     pub fn last_rejection(&self, name: &str) -> Option<String> {
         self.rejections.read().get(name).cloned()
     }
 
-    /// Makes one call. Returns the meaning of the answer, and the answer in words.
+    /// Calls the push service once. Returns the verdict, and the response as text.
     pub async fn send(&self, PushRequest { to, notification }: &PushRequest) -> (PushVerdict, String) {
         let Some(app) = self.app(&to.app) else {
             return (PushVerdict::Later(0), "a reload has removed the app".to_owned());
@@ -83,7 +83,7 @@ impl PushApps {
 }
 
 impl JobContext {
-    /// Makes the call that an account has asked for, and tells it the answer.
+    /// Makes the push call that an account has requested, and sends the result back to the account.
     pub async fn notify_app(self, call: Stanza) {
         let Some((mut request, account)) = PushRequest::from_stanza(&call).zip(call.from()) else { return };
         let (verdict, answer) = self.push_apps.send(&request).await;

@@ -22,18 +22,16 @@ pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
 }
 
 impl JobContext {
-    /// The store's answers about an entity. None of them is [`QueryResult::Failed`].
+    /// Runs store queries about an entity. None of the returned results is [`QueryResult::Failed`].
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn read(&self, owner: EntityKey, queries: Vec<StoreQuery>) -> ControlResult<Vec<QueryResult>> {
-        let query_result = self.administration.read(owner, queries).await;
-        if query_result.is_empty()
-            || query_result.iter().any(|query_result| matches!(query_result, QueryResult::Failed(_)))
-        {
+        let results = self.administration.read(owner, queries).await;
+        if results.is_empty() || results.iter().any(|result| matches!(result, QueryResult::Failed(_))) {
             return Err(ControlError::unavailable("the store did not answer; try again"));
         }
-        Ok(query_result)
+        Ok(results)
     }
 
     /// A record of the registry.
@@ -67,7 +65,7 @@ impl JobContext {
         }
     }
 
-    /// Changes the registry. The answer comes when the change is on disk.
+    /// Changes the registry. Returns when the change is on disk.
     pub async fn update_registry(&self, request: RegistryRequest) -> ControlResult<CommandReply> {
         match self.administration.request(registry::key(), request.command()).await {
             None | Some(CommandReply::Failed) => {
@@ -86,7 +84,7 @@ impl JobContext {
             .map_or(0, |at| at.saturating_add(1)))
     }
 
-    /// True if rights for `domain` that were given at this time are still for the same domain.
+    /// True if `domain` is served, and was not removed since the time at which rights for it were granted.
     pub async fn is_same_domain_since(&self, domain: Option<&str>, since: u64) -> ControlResult<bool> {
         let is_served = domain.is_none_or(|domain| self.hosts().domains.host(domain).is_some());
         Ok(is_served && self.domain_start_time(domain).await? <= since)

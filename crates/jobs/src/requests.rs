@@ -11,7 +11,7 @@ impl JobContext {
     /// Sends a command to an account.
     ///
     /// # Errors
-    /// The account does not exist, exists already, or has not answered.
+    /// The account does not exist, exists already, or has not responded.
     pub async fn send_command(
         &self,
         account: &BareJid,
@@ -21,10 +21,10 @@ impl JobContext {
         check_reply(&key, self.administration.request(key.clone(), command).await)
     }
 
-    /// Sends an internal request to an account or a host, and returns its answer.
+    /// Sends an internal request to an account or a host, and returns its response.
     ///
     /// # Errors
-    /// The entity has refused, or has not answered.
+    /// The entity has refused, or has not responded.
     pub async fn send_request<R: InternalRequest>(
         &self,
         to: &BareJid,
@@ -38,7 +38,7 @@ impl JobContext {
     /// the name of its own service, which it never refuses.
     ///
     /// # Errors
-    /// The same, or the entity has answered with an error.
+    /// The entity does not exist, has not responded, or has responded with an error.
     pub async fn send_iq(
         &self,
         key: EntityKey,
@@ -53,19 +53,19 @@ impl JobContext {
             request.set_to(Some(address.to_jid()));
         }
         request.push(payload);
-        let control_result = match check_reply(
+        let response = match check_reply(
             &key,
             self.administration.request(key.clone(), EntityCommand::Request(request)).await,
         )? {
-            CommandReply::Response(control_result) => control_result,
+            CommandReply::Response(response) => response,
             CommandReply::Done => return Ok(None),
             _ => return Err(ControlError::failed()),
         };
-        if control_result.iq_type() != IqType::Error {
-            return Ok(control_result.payload());
+        if response.iq_type() != IqType::Error {
+            return Ok(response.payload());
         }
         let refusal =
-            control_result.child("error", ns::CLIENT).and_then(|element| StanzaError::parse(element.root()));
+            response.child("error", ns::CLIENT).and_then(|element| StanzaError::parse(element.root()));
         let condition = refusal.as_ref().map(|refusal| refusal.condition);
         let kind = match condition {
             Some(StanzaCondition::ItemNotFound) if !is_account => return Err(missing(&key)),
@@ -73,16 +73,15 @@ impl JobContext {
             Some(StanzaCondition::Conflict) if is_account => ControlErrorKind::Conflict,
             _ => ControlErrorKind::Refused,
         };
-        let text = refusal
-            .and_then(|refusal| refusal.text)
-            .filter(|_| is_account || condition == Some(StanzaCondition::NotAcceptable));
-        let named =
+        let shows_text = is_account || condition == Some(StanzaCondition::NotAcceptable);
+        let text = if shows_text { refusal.and_then(|refusal| refusal.text) } else { None };
+        let default_text =
             || format!("{address} refuses it: {}", condition.map_or("nothing", StanzaCondition::name));
-        Err(ControlError::new(kind, text.unwrap_or_else(named)))
+        Err(ControlError::new(kind, text.unwrap_or_else(default_text)))
     }
 }
 
-/// Turns an entity's answer into a result.
+/// Turns an entity's reply into a result.
 pub fn check_reply(key: &EntityKey, reply: Option<CommandReply>) -> ControlResult<CommandReply> {
     match reply {
         None | Some(CommandReply::Failed) => Err(ControlError::failed()),

@@ -75,7 +75,8 @@ async fn expire_all(
     };
     while is_in_charge(runtime_handle, name).await {
         let mut page = runtime_handle.index_entries(list.clone(), after, OWNERS_PAGE_SIZE).await?;
-        let keys = page.iter().filter_map(|mark| EntityKey::from_parts(mark.owner.kind, &mark.owner.address));
+        let keys =
+            page.iter().filter_map(|entry| EntityKey::from_parts(entry.owner.kind, &entry.owner.address));
         stream::iter(keys.filter(|key| has_archive(hosts, key)))
             .for_each_concurrent(CONCURRENT_EXPIRIES_MAX, expire)
             .await;

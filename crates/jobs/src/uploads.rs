@@ -1,4 +1,4 @@
-//! Cleans the uploaded files. The member in charge deletes old ones, and each member keeps its count of all up to date.
+//! Cleans up uploaded files. The member in charge deletes old files, and each member refreshes its total usage.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::{ControlError, ControlResult, JobContext};
 
 struct UploadCleanupJob {
     files: UploadAdmin,
-    /// The beginning of the last cleaning that has succeeded.
+    /// The start time of the last successful cleanup.
     last_cleanup: Option<Instant>,
 }
 

@@ -1,5 +1,5 @@
-//! Goes through all accounts, rooms or hosts in pages, and asks them. A walk holds nobody up: it has one page under way,
-//! and rests as long as it has worked.
+//! Visits all accounts, rooms or hosts page by page, and sends them requests. To limit the load, a walk has one page
+//! in flight, and pauses for as long as it has worked.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use crate::limits::{WALK_ATTEMPTS_MAX, WALK_FAILURES_MAX, WALK_PAGE_SIZE, WALK_RETRY_DELAY};
 use crate::{ControlError, ControlResult, JobContext, members};
 
-/// What a walk visits.
+/// The kind of entities that a walk visits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WalkTarget {
     /// All stored accounts.
@@ -58,7 +58,7 @@ impl<'a> EntityWalk<'a> {
         }
     }
 
-    /// It skips the hosts up to this one.
+    /// Skips the hosts up to and including this one.
     pub fn after_host(self, host: &str) -> Self {
         Self { host: host.to_owned(), ..self }
     }
@@ -90,7 +90,7 @@ impl<'a> EntityWalk<'a> {
                 _ => administration
                     .accounts(self.scope, after.clone(), WALK_PAGE_SIZE)
                     .await
-                    .map(|walk_target| walk_target.iter().map(|owner| owner.address.to_string()).collect())
+                    .map(|owners| owners.iter().map(|owner| owner.address.to_string()).collect())
                     .map_err(ControlError::internal),
             };
             match listed {
@@ -100,9 +100,9 @@ impl<'a> EntityWalk<'a> {
         };
         self.is_finished = listed.len() < WALK_PAGE_SIZE;
         self.after = listed.last().cloned();
-        let is_meant =
-            |user: &BareJid| user.local().is_some() && self.scope.is_none_or(|it| it == user.domain());
-        Ok(listed.iter().filter_map(|user| address(user)).filter(is_meant).map(EntityKey::User).collect())
+        let is_in_scope =
+            |user: &BareJid| user.local().is_some() && self.scope.is_none_or(|scope| scope == user.domain());
+        Ok(listed.iter().filter_map(|user| address(user)).filter(is_in_scope).map(EntityKey::User).collect())
     }
 
     async fn rooms(&mut self) -> ControlResult<Vec<EntityKey>> {
@@ -136,7 +136,9 @@ impl<'a> EntityWalk<'a> {
     fn hosts(&mut self) -> Vec<EntityKey> {
         let hosts = self.context.hosts();
         let mut page = Vec::new();
-        while let Some(host) = self.next_host(&hosts).filter(|_| page.len() < WALK_PAGE_SIZE) {
+        while page.len() < WALK_PAGE_SIZE
+            && let Some(host) = self.next_host(&hosts)
+        {
             page.extend(address(&host).map(EntityKey::User));
             self.host = host;
         }
@@ -159,7 +161,7 @@ fn address(text: &str) -> Option<BareJid> {
     BareJid::parse(text).ok()
 }
 
-/// The attempts at one step. A member may be taking over its owner, or the store may be busy.
+/// Counts the attempts at one step. A step can fail during a takeover of its owner, or while the store is busy.
 #[derive(Default)]
 struct RetryAttempts(u32);
 
@@ -175,7 +177,7 @@ impl RetryAttempts {
     }
 }
 
-/// Counts an owner that has failed, and names it in the log. A walk goes on without a few.
+/// Counts and logs an owner that has failed. A walk tolerates a few failures.
 ///
 /// # Errors
 /// Too many have failed.
@@ -191,7 +193,7 @@ pub fn record_failure(failed: &mut u64, owner: &EntityKey, error: &ControlError)
 }
 
 impl JobContext {
-    /// As [`Self::read`], with several attempts.
+    /// Calls [`Self::read`], and retries if it fails.
     pub async fn read_with_retry(
         &self,
         owner: &EntityKey,
@@ -200,13 +202,13 @@ impl JobContext {
         let mut attempts = RetryAttempts::default();
         loop {
             match self.read(owner.clone(), queries.clone()).await {
-                Ok(query_result) => return Ok(query_result),
+                Ok(results) => return Ok(results),
                 Err(error) => attempts.wait_or_fail(error).await?,
             }
         }
     }
 
-    /// Those of these owners for which the store has a row.
+    /// Returns the owners for which the queries find a row in the store.
     pub async fn filter_with_rows(
         &self,
         owners: Vec<EntityKey>,
@@ -222,7 +224,7 @@ impl JobContext {
             .collect())
     }
 
-    /// An entity's answer to an order. `None` if nothing exists at its address.
+    /// Sends an admin command to an entity, and returns its response. `None` if the entity does not exist.
     pub async fn run_task<T: DeserializeOwned>(
         &self,
         owner: &EntityKey,
@@ -232,8 +234,8 @@ impl JobContext {
         loop {
             match self.administration.request(owner.clone(), admin_command.to_command()).await {
                 Some(CommandReply::NotFound) => return Ok(None),
-                Some(CommandReply::Response(control_result)) if !control_result.is_error() => {
-                    return parse_response(&control_result).map(Some).ok_or_else(ControlError::failed);
+                Some(CommandReply::Response(response)) if !response.is_error() => {
+                    return parse_response(&response).map(Some).ok_or_else(ControlError::failed);
                 }
                 _ => {
                     attempts

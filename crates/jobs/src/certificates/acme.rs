@@ -1,4 +1,4 @@
-//! The steps of an order at an authority (RFC 8555 7.4), with the challenge `http-01`. Nothing is stored here.
+//! The steps of an order at a CA (RFC 8555 7.4), with the challenge `http-01`. Nothing is stored here.
 //!
 //! Not implemented: the challenges by DNS and TLS, external accounts, revocation, and renewal information (RFC 9773).
 
@@ -15,16 +15,16 @@ use zeroize::Zeroizing;
 use super::limits::{ACME_POLL_BACKOFF, ACME_REASON_CHARS_MAX, ORDER_TIMEOUT};
 use crate::{ControlError, ControlResult};
 
-/// Why an order has failed.
+/// The error of a failed order.
 #[derive(Debug)]
 pub(super) struct AcmeError {
     /// The reason, as one line of limited length.
     pub(super) text: String,
-    /// True if the authority does not know the account any more.
+    /// True if the CA no longer knows the account.
     pub(super) is_account_unknown: bool,
 }
 
-/// Names that the authority has refused, each with its reason.
+/// Names that the CA has refused, each with its reason.
 pub(super) type RejectedNames = BTreeMap<String, String>;
 
 impl From<String> for AcmeError {
@@ -60,14 +60,15 @@ fn reason(problem: &Problem) -> String {
     line(&format!("{}: {}", kind(problem), problem.detail.as_deref().unwrap_or_default()))
 }
 
-/// A reason can quote the page of a stranger's web server. It is stored, logged and shown on terminals.
+/// Reduces a reason to one short line of printable ASCII. It can quote a third party's web page, and is stored, logged
+/// and shown on terminals.
 fn line(text: &str) -> String {
-    let mut chars = text.chars().map(|it| if it.is_ascii_graphic() { it } else { ' ' });
+    let mut chars = text.chars().map(|character| if character.is_ascii_graphic() { character } else { ' ' });
     let line: String = chars.by_ref().take(ACME_REASON_CHARS_MAX).collect();
     if chars.next().is_some() { line + "..." } else { line }
 }
 
-/// Places an order, and has the authority validate its names. `publish` makes all members serve the key authorizations.
+/// Places an order, and has the CA validate its names. `publish` makes all members serve the key authorizations.
 /// Returns the order if all names are valid.
 pub(super) async fn authorize<F: Future<Output = ControlResult<()>>>(
     account: &Account,
@@ -91,7 +92,9 @@ pub(super) async fn authorize<F: Future<Output = ControlResult<()>>>(
         {
             match challenge.set_ready().await {
                 // A refused request and a validation that has failed at once look alike here.
-                Err(error @ Error::Api(_)) => drop(errors.insert(name, error)),
+                Err(error @ Error::Api(_)) => {
+                    errors.insert(name, error);
+                }
                 result => result?,
             }
         }
@@ -116,20 +119,24 @@ pub(super) async fn authorize<F: Future<Output = ControlResult<()>>>(
     Ok(if rejected_names.is_empty() { Ok(order) } else { Err(rejected_names) })
 }
 
-/// The names that the authority issues no certificates for. The error about a single one has no subproblems.
+/// Returns the names for which the CA issues no certificates. An error about a single name has no subproblems.
 fn rejected(problem: &Problem, names: &[String]) -> RejectedNames {
-    let details = problem.subproblems.iter().filter_map(|it| it.detail.as_ref()).chain(&problem.detail);
+    if kind(problem) != "rejectedIdentifier" {
+        return RejectedNames::new();
+    }
+    let details =
+        problem.subproblems.iter().filter_map(|subproblem| subproblem.detail.as_ref()).chain(&problem.detail);
     let is_named = |name: &&String| {
         let identifier = Identifier::Dns((*name).clone());
         let mut words = details.clone().flat_map(|detail| detail.split([' ', '"']));
-        problem.subproblems.iter().any(|it| it.identifier.as_ref() == Some(&identifier))
-            || words.any(|it| it == *name)
+        problem.subproblems.iter().any(|subproblem| subproblem.identifier.as_ref() == Some(&identifier))
+            || words.any(|word| word == *name)
     };
-    let named = names.iter().filter(|_| kind(problem) == "rejectedIdentifier").filter(is_named);
+    let named = names.iter().filter(is_named);
     named.map(|name| (name.clone(), reason(problem))).collect()
 }
 
-/// The key authorizations for the names that the authority has not validated lately.
+/// Returns the key authorizations for the names that the CA has not validated recently.
 async fn challenges(order: &mut Order) -> Result<Vec<String>, AcmeError> {
     let mut challenges = Vec::new();
     let mut authorizations = order.authorizations();

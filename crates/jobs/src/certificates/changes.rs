@@ -1,4 +1,4 @@
-//! The changes of the keystore that operators cause. Each returns its warnings, once the other members know of it.
+//! Keystore changes that operators request. Each returns its warnings after the other members have been notified.
 
 use stentor_config::covers_domain;
 use stentor_engine::{CommandReply, QueryResult, StoreQuery};
@@ -37,9 +37,9 @@ impl Keystore {
             StoredCertificate::from_pem(chain, key, now()).map_err(ControlError::refused)?;
         check_valid_for(&certificate, &name)?;
         let key = self.seal(&self.common_secret().await?, &name, &key)?;
-        let mut result = Vec::from_iter(self.missing_names_warning(&name, &certificate));
+        let mut warnings = Vec::from_iter(self.missing_names_warning(&name, &certificate));
         if self.ordered_names(&name).is_some() {
-            result.push(format!(
+            warnings.push(format!(
                 "{name} has acme = true, so an order replaces it on {}",
                 date(certificate.renews)
             ));
@@ -47,8 +47,8 @@ impl Keystore {
         let record = KeystoreRecord::new(certificate, key);
         self.update(|_| self.require_domain(&name).map(|()| [(name.clone(), Some(record.clone()))].into()))
             .await?;
-        result.extend(self.notify_members().await);
-        Ok(result)
+        warnings.extend(self.notify_members().await);
+        Ok(warnings)
     }
 
     /// Deletes a certificate, its key, and the state of its orders.
@@ -64,7 +64,7 @@ impl Keystore {
         Ok(ordered.into_iter().chain(self.notify_members().await).collect())
     }
 
-    /// Has a certificate ordered now, whatever the stored one is, and however the last order ended.
+    /// Requests a new order now, regardless of the stored certificate and of how the last order ended.
     pub async fn renew(&self, name: &str) -> KeystoreChangeResult {
         let name = normalize_name(name)?;
         self.require_domain(&name)?;
@@ -114,7 +114,7 @@ impl Keystore {
         (!names.is_empty()).then(|| format!("other servers or browsers will not trust it for {names}"))
     }
 
-    /// Tells the other members of a change. Returns a warning for each that does not answer.
+    /// Notifies the other members of a change. Returns a warning for each that does not respond.
     async fn notify_members(&self) -> impl Iterator<Item = String> {
         let silent = self.sync_members().await.into_iter().filter(|(_, ids)| ids.is_none());
         silent.map(|(name, _)| {
@@ -170,7 +170,8 @@ fn check_valid_for(certificate: &StoredCertificate, name: &str) -> ControlResult
             certificate.names.join(", ")
         )));
     }
-    let begins = X509Certificate::from_der(&leaf).map_or(0, |(_, it)| it.validity().not_before.timestamp());
+    let begins =
+        X509Certificate::from_der(&leaf).map_or(0, |(_, parsed)| parsed.validity().not_before.timestamp());
     match u64::try_from(begins) {
         Ok(begins) if begins > now() => {
             Err(ControlError::refused(format!("the certificate is not valid before {}", date(begins))))
@@ -179,8 +180,8 @@ fn check_valid_for(certificate: &StoredCertificate, name: &str) -> ControlResult
     }
 }
 
-/// Deletes the record of a domain that is being removed. False if it may be left. Each member reads the keystore when
-/// it learns of the removal's end.
+/// Deletes the record of a domain that is being removed. False if the record may still exist. Each member reads the
+/// keystore when it learns that the removal has finished.
 pub(crate) async fn erase(runtime_handle: &RuntimeHandle, domain: &str) -> ControlResult<bool> {
     let queries = vec![StoreQuery::Tail, StoreQuery::Record { collection: RECORDS, key: domain.into() }];
     let query_result = read(runtime_handle.store(), keystore::key(), queries).await?;

@@ -1,5 +1,5 @@
-//! The HTTPS client for an authority. That of `instant-acme` trusts only one authority of a file, reads answers of any
-//! size, and drops the time that a refusal asks to wait for.
+//! The HTTPS client for a CA. The client of `instant-acme` trusts only one root certificate of a file, reads responses
+//! of any size, and discards the `Retry-After` time of a refusal.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use stentor_outbound::{Request, Response, StatusCode};
 use super::limits::{ACME_RESPONSE_BYTES_MAX, ORDER_TIMEOUT, RETRY_AFTER_MAX};
 use super::record::now;
 
-/// The connections to an authority. Its copies share them.
+/// The connections to a CA. Clones share them.
 #[derive(Clone)]
 pub(super) struct AcmeHttpClient {
     client: stentor_outbound::HttpClient,
-    /// The time that a refusal has named. Zero if there was none.
+    /// The time until which the CA has refused requests. Zero if it has not.
     limited_until: Arc<AtomicU64>,
 }
 
@@ -29,7 +29,7 @@ impl AcmeHttpClient {
         Ok(Self { client, limited_until: Arc::default() })
     }
 
-    /// The time that the authority has asked to wait for, because of a limit or its load (RFC 8555 6.6).
+    /// The time until which the CA has asked to wait, because of a rate limit or its load (RFC 8555 6.6).
     pub(super) fn limited_until(&self) -> Option<u64> {
         Some(self.limited_until.load(Ordering::Relaxed)).filter(|until| *until > 0)
     }
@@ -42,7 +42,7 @@ impl HttpClient for AcmeHttpClient {
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         let Self { client, limited_until } = self.clone();
         Box::pin(async move {
-            // RFC 8555 6.1. The authority names most URLs itself.
+            // RFC 8555 6.1. The CA supplies most URLs itself.
             if request.uri().scheme_str() != Some("https") {
                 return Err(Error::Str("a URL of the authority does not begin with https://"));
             }
@@ -58,7 +58,7 @@ impl HttpClient for AcmeHttpClient {
     }
 }
 
-/// The time until which an answer refuses further requests.
+/// The time until which a response refuses further requests.
 fn retry_after_deadline<B>(response: &Response<B>, now: u64) -> Option<u64> {
     let unnamed = match response.status() {
         StatusCode::TOO_MANY_REQUESTS => 3_600,

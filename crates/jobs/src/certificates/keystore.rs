@@ -1,5 +1,5 @@
-//! The stored certificates, as one member has them. It reads a change when the member that made it asks it to. If that
-//! question is lost, the worker finds the change within a minute.
+//! One member's view of the stored certificates. It reads a change when the member that made it sends a sync request.
+//! If that request is lost, the worker finds the change within a minute.
 
 use parking_lot::{RwLock, RwLockReadGuard};
 use std::collections::BTreeMap;
@@ -28,9 +28,9 @@ pub struct Keystore {
     pub(super) administration: RuntimeHandle,
     table: RwLock<KeystoreTable>,
     settings: RwLock<Arc<KeystoreSettings>>,
-    /// When the last successful reading of the log began. Readers take turns.
+    /// When the last successful read of the log began. The lock serialises readers.
     read_at: Mutex<Instant>,
-    /// Tells the worker the name of each record that changes. `None` stands for all records, or for the settings.
+    /// Notifies the worker of each record that changes, by name. `None` stands for all records, or for the settings.
     pub(super) changed: broadcast::Sender<Option<Box<str>>>,
 }
 
@@ -47,7 +47,7 @@ impl KeystoreSettings {
     /// Reads the secrets, and checks that they can decrypt all keys of the table.
     ///
     /// # Errors
-    /// They cannot. The text says what to do.
+    /// The secrets cannot be read, or cannot decrypt all keys. The text says what to do.
     pub fn new(config: &Config, table: &KeystoreTable) -> Result<Self, String> {
         let secrets = match &config.tls.secret_file {
             Some(path) => KeystoreSecrets::new(
@@ -77,7 +77,7 @@ impl KeystoreSettings {
 }
 
 impl Keystore {
-    /// For a table that was read at the start.
+    /// Creates the keystore from a table that was read at startup.
     pub fn new(runtime_handle: RuntimeHandle, table: KeystoreTable, settings: KeystoreSettings) -> Arc<Self> {
         Arc::new(Self {
             administration: runtime_handle,
@@ -146,11 +146,11 @@ impl Keystore {
         self.table().key_authorization(token)
     }
 
-    /// Applies all changes that the store has now. Callers that wait for their turn share the next reading.
+    /// Applies all changes that the store has now. Callers that are waiting for the lock share the next read.
     pub(super) async fn catch_up(&self) -> ControlResult<()> {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let mut read_at = self.read_at.lock().await;
-        if *read_at > asked {
+        if *read_at > requested_at {
             return Ok(());
         }
         let begun = Instant::now();
@@ -202,8 +202,10 @@ impl Keystore {
             let command = {
                 let table = self.table();
                 let writes = match sent.take() {
-                    // The answer was lost, if there was none.
-                    Some((_, writes)) if writes.iter().all(|(name, it)| table.get(name) == it.as_ref()) => {
+                    // The last write was applied, even if its response was lost.
+                    Some((_, writes))
+                        if writes.iter().all(|(name, record)| table.get(name) == record.as_ref()) =>
+                    {
                         return Ok(());
                     }
                     // The last command may still arrive. So this one must be the same.
@@ -215,7 +217,7 @@ impl Keystore {
                 }
                 let encode = |record: &KeystoreRecord| serde_json::to_string(record).unwrap_or_default();
                 let encoded =
-                    writes.iter().map(|(name, it)| (name.clone(), it.as_ref().map(encode))).collect();
+                    writes.iter().map(|(name, record)| (name.clone(), record.as_ref().map(encode))).collect();
                 sent = Some((table.position, writes));
                 keystore::command(table.position, &encoded)
             };
@@ -231,17 +233,19 @@ impl Keystore {
     }
 
     /// Makes the other members apply the changes that the store has now. Returns the name of each, and the ids of its
-    /// secrets. Those are `None` if it does not answer.
+    /// secrets. The ids are `None` if the member does not respond.
     pub(super) async fn sync_members(&self) -> Vec<(Box<str>, Option<Vec<String>>)> {
-        let answers = self
+        let responses = self
             .administration
             .request_all_members(MemberAdminRequest::Certificates.encode())
             .await
             .into_iter();
-        answers.map(|(name, answer)| (name, answer.and_then(|it| serde_json::from_slice(&it).ok()))).collect()
+        responses
+            .map(|(name, response)| (name, response.and_then(|bytes| serde_json::from_slice(&bytes).ok())))
+            .collect()
     }
 
-    /// Answers that question of another member. The answer is empty if the store failed.
+    /// Handles the sync request of another member. The response is empty if the store failed.
     pub(crate) async fn handle_sync_request(&self) -> Bytes {
         if self.catch_up().await.is_err() {
             return Bytes::new();
@@ -249,8 +253,8 @@ impl Keystore {
         serde_json::to_vec(&self.settings().secrets.ids().collect::<Vec<_>>()).unwrap_or_default().into()
     }
 
-    /// The id of the secret for new keys: the first one that all members have. If a member does not answer, it must
-    /// be in use already. A member that starts checks its secrets by itself.
+    /// The id of the secret for new keys: the first one that all members have. If a member does not respond, the secret
+    /// must be in use already. A member that starts checks its secrets by itself.
     pub(super) async fn common_secret(&self) -> ControlResult<String> {
         let members = self.sync_members().await;
         let settings = self.settings();

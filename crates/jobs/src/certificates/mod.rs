@@ -4,7 +4,7 @@
 //! - `table.rs` is a member's copy of the records. `keystore.rs` keeps it in step with the store, and writes changes.
 //! - `changes.rs` adds and removes certificates, and encrypts keys with a new secret. `report.rs` describes them.
 //! - `schedule.rs` decides when a domain needs an order. `worker.rs` runs what is due, on one member.
-//! - `orders.rs` stores the steps of an order. `acme.rs` speaks with the authority, through `https.rs`.
+//! - `orders.rs` stores the steps of an order. `acme.rs` talks to the CA, through `https.rs`.
 
 mod acme;
 mod changes;

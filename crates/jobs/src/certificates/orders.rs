@@ -1,4 +1,4 @@
-//! One attempt to get a certificate for a domain. It is stored before the authority is called. So the pauses between
+//! One attempt to get a certificate for a domain. It is stored before the CA is called. So the pauses between
 //! attempts, and the limit on orders, hold across restarts and members.
 
 use instant_acme::{Account, AccountCredentials, NewAccount};
@@ -29,7 +29,7 @@ pub(super) struct OrderAttempt<'a> {
 
 /// The result of an attempt that has not failed.
 struct OrderOutcome {
-    /// The new certificate and its key. `None` if it would only repeat the stored one.
+    /// The new certificate and its key. `None` if it would only duplicate the stored one.
     issued: Option<KeystoreRecord>,
     missing: RejectedNames,
 }
@@ -67,7 +67,7 @@ impl<'a> OrderAttempt<'a> {
             },
             Err(why) => (Err(why.into()), None),
         };
-        // Authorities issue only a few certificates with the same names. So this one waits for a failover of the store.
+        // CAs issue only a few certificates with the same names, so retry long enough for a failover of the store.
         let end = Instant::now() + ORDER_TIMEOUT;
         loop {
             let finish = |table: &KeystoreTable| match &result {
@@ -118,20 +118,20 @@ impl<'a> OrderAttempt<'a> {
         self.keystore
             .update(|table| {
                 let is_unchanged = table.get(self.domain) == seen.as_ref();
-                names = self.keystore.ordered_names(self.domain).filter(|_| is_due && is_unchanged);
+                names = if is_due && is_unchanged { self.keystore.ordered_names(self.domain) } else { None };
                 if names.is_none() {
                     return Ok(KeystoreWrites::new());
                 }
                 let mut record = seen.clone().unwrap_or_default();
                 let order = &mut record.order;
-                let expires = record.certificate.as_ref().map(|it| it.expires);
+                let expires = record.certificate.as_ref().map(|certificate| certificate.expires);
                 order.claim = Some(self.claim);
                 order.attempts = order.attempts.saturating_add(1);
                 order.retries = retry_time(order.attempts, expires, now());
-                // An attempt counts even if it reaches no authority. Otherwise all domains would fail at once.
+                // An attempt counts even if it does not reach the CA. Otherwise all domains would fail at once.
                 Ok([
                     (self.domain.to_owned(), Some(record)),
-                    self.updated_ca_record(table, |it| self.count_order(it)),
+                    self.updated_ca_record(table, |ca_record| self.count_order(ca_record)),
                 ]
                 .into())
             })
@@ -145,7 +145,7 @@ impl<'a> OrderAttempt<'a> {
         record.cloned().ok_or_else(|| ControlError::conflict("the order was replaced"))
     }
 
-    /// The authority's record, after this change.
+    /// Returns the name of the CA's record, and a copy of the record with this change applied.
     fn updated_ca_record(
         &self,
         table: &KeystoreTable,
@@ -165,7 +165,7 @@ impl<'a> OrderAttempt<'a> {
         self.keystore.update(|table| Ok([self.updated_ca_record(table, &change)].into())).await
     }
 
-    /// Orders the names. If the authority refuses others than the domain itself, it orders the rest.
+    /// Orders the names. If the CA refuses names other than the domain itself, orders the rest.
     async fn order(
         &self,
         client: &AcmeHttpClient,
@@ -247,7 +247,7 @@ impl<'a> OrderAttempt<'a> {
         Ok(account)
     }
 
-    /// Stores the challenges. A member reads the store when the authority asks it for one that it does not know.
+    /// Stores the challenges. A member reads the store when the CA requests a challenge that it does not know.
     async fn publish_challenges(&self, challenges: Vec<String>) -> ControlResult<()> {
         let plan = |table: &KeystoreTable| {
             let mut record = self.claimed_record(table)?;
@@ -286,7 +286,7 @@ impl<'a> OrderAttempt<'a> {
         let mut record = self.claimed_record(table)?;
         let now = now();
         let order = &mut record.order;
-        let expires = record.certificate.as_ref().map(|it| it.expires);
+        let expires = record.certificate.as_ref().map(|certificate| certificate.expires);
         order.claim = None;
         order.challenges = Vec::new();
         order.error = Some(acme_error.text.clone());
@@ -298,7 +298,9 @@ impl<'a> OrderAttempt<'a> {
                 if let Some(until) = limited_until {
                     record.authority.record_rate_limit(&acme_error.text, until, now);
                 }
-                record.key.take_if(|_| acme_error.is_account_unknown);
+                if acme_error.is_account_unknown {
+                    record.key = None;
+                }
             })]);
         }
         Ok(writes)

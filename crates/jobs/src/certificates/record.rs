@@ -1,6 +1,5 @@
-//! The records of the keystore. That of a certificate is named by its domain, or by a wildcard such as
-//! `*.example.org`. That of an authority is named `acme ` and the URL of its directory. Times are seconds since 1970
-//! UTC.
+//! The records of the keystore. A certificate's record is named by its domain, or by a wildcard such as
+//! `*.example.org`. A CA's record is named `acme ` and the URL of its directory. Times are seconds since 1970 UTC.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +17,7 @@ use zeroize::Zeroizing;
 use super::limits::CHAIN_BYTES_MAX;
 use super::secrets::{KeystoreSecrets, SealedKey};
 
-/// What the keystore has for one name: a domain, a wildcard or an authority.
+/// The keystore's record for one name: a domain, a wildcard or a CA.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct KeystoreRecord {
     v: u8,
@@ -55,7 +54,7 @@ pub(super) struct StoredCertificate {
     pub(super) expires: u64,
     /// When ACME replaces it.
     pub(super) renews: u64,
-    /// The directory of the authority that it was ordered from. `None` if an operator has added it.
+    /// The directory of the CA that it was ordered from. `None` if an operator has added it.
     pub(super) directory: Option<String>,
 }
 
@@ -71,9 +70,9 @@ pub(super) struct AcmeOrderState {
     pub(super) is_asked: bool,
     /// The attempts since the last success.
     pub(super) attempts: u32,
-    /// The time of the next one.
+    /// The time of the next attempt.
     pub(super) retries: u64,
-    /// The authority has asked not to order before this time.
+    /// The CA has asked not to order before this time.
     pub(super) limited_until: u64,
     /// Why the last attempt failed.
     pub(super) error: Option<String>,
@@ -83,17 +82,17 @@ pub(super) struct AcmeOrderState {
     pub(super) missing_retries: Vec<u64>,
 }
 
-/// The server's standing with an authority.
+/// The state of the server's account and rate limits at a CA.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct CaState {
-    /// The addresses that the account has.
+    /// The account's contact addresses.
     pub(super) contact: Vec<String>,
-    /// Each order moves this time on, by its share of an hour. In milliseconds.
+    /// The hourly rate limit: each order advances this time by its share of an hour. In milliseconds.
     pub(super) booked_until: u64,
-    /// No order begins before this time, since the authority is overloaded, or a limit of the account was reached.
+    /// No order begins before this time, because the CA is overloaded, or a limit of the account was reached.
     pub(super) paused_until: u64,
-    /// The same for new certificates at and below each of these names, which are in ASCII.
+    /// No new certificate is ordered for each of these names (in ASCII), or for its subdomains, before its time.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) paused_names: BTreeMap<String, u64>,
 }
@@ -164,7 +163,8 @@ impl KeystoreRecord {
 
     /// The certificate, if one of the secrets has encrypted its key.
     pub(super) fn usable_certificate(&self, secrets: &KeystoreSecrets) -> Option<&StoredCertificate> {
-        self.certificate.as_ref().filter(|_| self.key.as_ref().is_some_and(|key| secrets.contains(&key.by)))
+        let key = self.key.as_ref()?;
+        if secrets.contains(&key.by) { self.certificate.as_ref() } else { None }
     }
 
     /// The certificate and the decrypted key of the record `name`.

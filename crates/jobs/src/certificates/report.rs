@@ -63,7 +63,8 @@ impl Keystore {
         Ok((entries.into_iter().map(|entry| self.with_served_certificate(entry)).collect(), has_more))
     }
 
-    /// The same, with the names and dates only of the domains' own stored certificates. It opens no file.
+    /// Lists the domains and stored certificates after a name without opening any file, and says whether more follow.
+    /// Only a domain's own stored certificate contributes names and dates.
     pub async fn list_stored(&self, after: &str) -> ControlResult<(Vec<CertificateEntry>, bool)> {
         self.catch_up().await?;
         let hosts = self.administration.hosts();
@@ -98,14 +99,21 @@ impl Keystore {
     /// Adds the names and the date of a certificate that comes from a file or a wildcard.
     fn with_served_certificate(&self, entry: CertificateEntry) -> CertificateEntry {
         let shown = || match entry.source.as_str() {
-            "wildcard" => {
-                self.entry_for(&entry.domain)?.1.record.certificate.clone().map(|it| (it.names, it.expires))
-            }
+            "wildcard" => self
+                .entry_for(&entry.domain)?
+                .1
+                .record
+                .certificate
+                .clone()
+                .map(|certificate| (certificate.names, certificate.expires)),
             "files" => {
                 let text =
                     stentor_files::read(&self.certificate_file(&entry.domain)?, PEM_BYTES_MAX).ok()?.bytes;
                 let chain = stentor_files::certificates(&text).ok()?;
-                let leaf = chain.iter().find(|it| covers_domain(it, &entry.domain)).or(chain.first())?;
+                let leaf = chain
+                    .iter()
+                    .find(|certificate| covers_domain(certificate, &entry.domain))
+                    .or(chain.first())?;
                 let (end, _) = stentor_config::expiry("".as_ref(), leaf, UNIX_EPOCH)?;
                 Some((stentor_config::certificate_names(leaf), end.try_into().ok()?))
             }
@@ -124,7 +132,8 @@ impl Keystore {
         let record = entry.as_ref().map_or(&none, |entry| &entry.record);
         let is_usable = record.usable_certificate(&settings.secrets).is_some()
             && !entry.as_ref().is_some_and(|entry| entry.is_damaged());
-        let source = match record.certificate.as_ref().filter(|_| is_usable) {
+        let usable_certificate = if is_usable { record.certificate.as_ref() } else { None };
+        let source = match usable_certificate {
             Some(certificate) if certificate.directory.is_some() => "acme",
             Some(_) => "added",
             None if self.entry_for(name).is_some_and(|(shown, _)| shown != name) => "wildcard",
@@ -137,25 +146,32 @@ impl Keystore {
             (None, Some(_)) => "failed",
             (None, None) => "planned",
         };
-        let unusable = record.key.as_ref().filter(|_| !is_usable);
+        let order_error = if next.is_some() { record.order.error.clone() } else { None };
+        let unusable = if is_usable { None } else { record.key.as_ref() };
         let unusable = unusable
             .map(|key| format!("this member cannot decrypt the stored key, of the secret {}", key.by));
         CertificateEntry {
             domain: name.to_owned(),
             source: source.to_owned(),
-            names: record.certificate.as_ref().map(|it| it.names.clone()).unwrap_or_default(),
-            expires: record.certificate.as_ref().map(|it| date(it.expires)),
+            names: record
+                .certificate
+                .as_ref()
+                .map(|certificate| certificate.names.clone())
+                .unwrap_or_default(),
+            expires: record.certificate.as_ref().map(|certificate| date(certificate.expires)),
             encrypted_by: record.key.as_ref().map(|key| key.by.clone()),
             order: next.map(|_| order.to_owned()),
-            next_order: next
-                .filter(|_| record.order.claim.is_none())
-                .map(|at| date(at.max(self.next_order_time()))),
-            error: record.order.error.clone().filter(|_| next.is_some()).or(unusable),
+            next_order: if record.order.claim.is_none() {
+                next.map(|at| date(at.max(self.next_order_time())))
+            } else {
+                None
+            },
+            error: order_error.or(unusable),
             missing_names: record.order.missing.clone(),
         }
     }
 
-    /// When the authority can get the next order. It is never in the past.
+    /// The earliest time at which the CA can get the next order. It is never in the past.
     pub(super) fn next_order_time(&self) -> u64 {
         let settings = self.settings();
         let acme = &settings.config.acme;
@@ -172,7 +188,10 @@ impl Keystore {
         let table = self.table();
         let is_used = |name: &str| {
             table.get(name).is_some_and(|record| record.usable_certificate(&settings.secrets).is_some())
-                && hosts.domains.host(name).map_or(name.starts_with("*."), |it| !it.host.state.is_closed())
+                && hosts
+                    .domains
+                    .host(name)
+                    .map_or(name.starts_with("*."), |served| !served.host.state.is_closed())
         };
         let used = table.expiries.iter().filter(|(_, name)| is_used(name)).take(count);
         used.map(|(expires, name)| (name.clone(), expires.cast_signed() - now().cast_signed())).collect()
@@ -197,8 +216,9 @@ impl Keystore {
         let hosts = self.administration.hosts();
         let table = self.table();
         let unreadable = table.keys_per_secret.iter().filter(|(id, _)| !settings.secrets.contains(id));
-        let is_ordered =
-            |name: &str| hosts.domains.host(name).is_some_and(|it| uses_acme(&settings.config, it.host));
+        let is_ordered = |name: &str| {
+            hosts.domains.host(name).is_some_and(|served| uses_acme(&settings.config, served.host))
+        };
         KeystoreStats {
             stored: table.expiries.len(),
             unreadable: unreadable.map(|(_, count)| count).sum(),

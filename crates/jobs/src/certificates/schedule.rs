@@ -18,7 +18,7 @@ const HOUR_MILLISECONDS: u64 = 3_600_000;
 pub(super) enum OrderReason {
     /// An operator has asked for it.
     Requested,
-    /// Its certificate ends, or does not fit the settings.
+    /// Its certificate is about to expire, or does not fit the settings.
     Renewal,
     /// It has no certificate.
     First,
@@ -35,7 +35,9 @@ pub(super) fn tls_names(config: &Config, host: &VirtualHost) -> Option<Vec<Strin
             [settings.effective_rooms_domain(), settings.effective_pubsub_domain()].into_iter().flatten(),
         );
         let federated = config.components.federated.iter();
-        names.extend(federated.filter(|it| config.host_of_component(it) == settings.domain).cloned());
+        names.extend(
+            federated.filter(|component| config.host_of_component(component) == settings.domain).cloned(),
+        );
     }
     // Browsers that name no host get the first host's certificate. A proxy has a certificate of its own.
     if config.web.proxies.is_empty()
@@ -55,7 +57,8 @@ pub(super) fn uses_acme(config: &Config, host: &VirtualHost) -> bool {
     config.acme.directory.is_some()
         && match host.profile_name() {
             Some(name) => {
-                host.state == DomainState::Open && config.profile(name).is_some_and(|it| it.settings.acme)
+                host.state == DomainState::Open
+                    && config.profile(name).is_some_and(|profile| profile.settings.acme)
             }
             None => config.hosts.iter().any(|listed| listed.acme && *listed.domain == *host.domain),
         }
@@ -78,11 +81,13 @@ impl Keystore {
         else {
             return Vec::new();
         };
-        let authority = self.table().entry(&ca_record_name(directory)).cloned();
-        let paused =
-            authority.zip(names.first()).map_or(0, |(it, name)| it.record.authority.paused_until_for(name));
+        let ca_entry = self.table().entry(&ca_record_name(directory)).cloned();
+        let paused = ca_entry
+            .zip(names.first())
+            .map_or(0, |(ca_entry, name)| ca_entry.record.authority.paused_until_for(name));
         let Some(entry) = entry else { return vec![(OrderReason::First, paused)] };
-        let certificate = entry.record.usable_certificate(&settings.secrets).filter(|_| !entry.is_damaged());
+        let certificate =
+            if entry.is_damaged() { None } else { entry.record.usable_certificate(&settings.secrets) };
         let needs = needs(certificate, &entry.record.order, &names, directory).into_iter();
         // Let's Encrypt exempts renewals from the limit of a name.
         let is_new = |order_reason| matches!(order_reason, OrderReason::First | OrderReason::MissingNames);
@@ -92,7 +97,8 @@ impl Keystore {
     }
 }
 
-/// The worker runs one order at a time, and asks between them. So an order with a claim was interrupted.
+/// Returns the reasons for an order, each with the time at which it is due. The worker runs one order at a time, and
+/// calls this between orders. So an order that still has a claim was interrupted.
 fn needs(
     certificate: Option<&StoredCertificate>,
     order: &AcmeOrderState,
@@ -109,22 +115,18 @@ fn needs(
             let is_outdated = certificate.directory.as_ref().is_some_and(is_outdated);
             needs.push((OrderReason::Renewal, if is_outdated { 0 } else { certificate.renews }));
             let is_missed = names.iter().any(|name| order.missing.contains_key(name));
-            needs.extend(
-                order
-                    .missing_retries
-                    .first()
-                    .filter(|_| is_missed)
-                    .map(|at| (OrderReason::MissingNames, *at)),
-            );
+            if is_missed && let Some(at) = order.missing_retries.first() {
+                needs.push((OrderReason::MissingNames, *at));
+            }
         }
     }
-    // An order that ends the process each time must not be repeated at once for ever.
+    // An order that crashes the process each time must not be retried at once for ever.
     let is_resumed = order.claim.is_some() && order.attempts <= ORDERS_RESUMED_MAX;
     let earliest = order.limited_until.max(if is_resumed { 0 } else { order.retries });
     needs.into_iter().map(|(order_reason, at)| (order_reason, at.max(earliest))).collect()
 }
 
-/// The time of the next attempt, after so many have failed. Attempts are closer if the certificate ends soon.
+/// The time of the next attempt after `attempts` failures. Attempts are closer if the certificate expires soon.
 pub(super) fn retry_time(attempts: u32, expires: Option<u64>, now: u64) -> u64 {
     let pause = ORDER_RETRY_DELAYS.iter().take(attempts as usize).next_back().copied().unwrap_or_default();
     let left = expires.and_then(|expires| expires.checked_sub(now));
@@ -144,7 +146,7 @@ impl CaState {
         names.filter_map(|name| self.paused_names.get(name)).copied().max().unwrap_or_default()
     }
 
-    /// Notes a limit that the authority has reported. Only the words of its reason say whom the limit is for: Let's
+    /// Records a rate limit that the CA has reported. Only the text of its reason says what the limit applies to: Let's
     /// Encrypt quotes a name, or speaks of the "exact set" of one certificate's names.
     pub(super) fn record_rate_limit(&mut self, reason: &str, until: u64, now: u64) {
         self.paused_names.retain(|_, until| *until > now);
@@ -164,7 +166,7 @@ impl CaState {
     }
 }
 
-/// The domains in the order in which they are due. An entry may be outdated, so the worker asks again when it is due.
+/// The domains in the order in which they are due. An entry may be outdated, so the worker rechecks it when it is due.
 #[derive(Default)]
 pub(super) struct OrderSchedule(BTreeSet<(OrderReason, u64, Box<str>)>);
 
@@ -179,7 +181,7 @@ impl OrderSchedule {
             self.0
                 .range((order_reason, 0, Box::default())..)
                 .next()
-                .filter(|it| it.0 == order_reason && it.1 <= now)
+                .filter(|entry| entry.0 == order_reason && entry.1 <= now)
         };
         let due =
             [OrderReason::Requested, OrderReason::Renewal, OrderReason::First, OrderReason::MissingNames]

@@ -79,8 +79,9 @@ mod tests {
 
     #[test]
     fn key_opens_only_with_its_secret_and_name() {
-        let secrets =
-            |bytes: &[u8]| KeystoreSecrets::new(&bytes.iter().map(|it| [*it; 32].into()).collect::<Vec<_>>());
+        let secrets = |bytes: &[u8]| {
+            KeystoreSecrets::new(&bytes.iter().map(|byte| [*byte; 32].into()).collect::<Vec<_>>())
+        };
         let own = secrets(&[1]);
         let sealed = own.seal(own.ids().next().unwrap(), "a.example", b"key").unwrap();
         assert_eq!(*secrets(&[2, 1]).open("a.example", &sealed).unwrap(), b"key");

@@ -19,12 +19,12 @@ use crate::{ControlError, ControlResult};
 /// All records of the keystore, at one position of its log.
 #[derive(Default)]
 pub struct KeystoreTable {
-    /// The last change that it has.
+    /// The log position of the last change that the table contains.
     pub(super) position: LogId,
     entries: BTreeMap<Box<str>, Arc<KeystoreEntry>>,
     /// The number of keys that each secret has encrypted.
     pub(super) keys_per_secret: BTreeMap<String, usize>,
-    /// The records with a certificate, by its end.
+    /// The records with a certificate, by its expiry time.
     pub(super) expiries: BTreeSet<(u64, Box<str>)>,
     /// The domains whose last order has failed.
     pub(super) failing: BTreeSet<Box<str>>,
@@ -60,7 +60,7 @@ impl KeystoreEntry {
     }
 }
 
-/// What the store has after a position.
+/// The changes in the store after a log position.
 pub(super) enum KeystoreUpdate {
     /// The new position, and the records that have changed. A deleted one is `None`.
     Changes(LogId, BTreeMap<String, Option<KeystoreRecord>>),
@@ -72,7 +72,7 @@ impl KeystoreTable {
     /// Reads all records. Later pages may be newer than the position, so the log must follow.
     ///
     /// # Errors
-    /// [`crate::ControlErrorKind::Unavailable`] if the store did not answer. Otherwise a record has a newer version.
+    /// [`crate::ControlErrorKind::Unavailable`] if the store did not respond. Otherwise a record has a newer version.
     pub async fn read(store: &Store) -> ControlResult<Self> {
         let query_result = read(store, keystore::key(), vec![StoreQuery::Tail]).await?;
         let [QueryResult::Tail(position)] = query_result[..] else { return Err(unavailable()) };
@@ -109,9 +109,13 @@ impl KeystoreTable {
 
     /// The key authorization for the token of an open challenge.
     pub(super) fn key_authorization(&self, token: &str) -> Option<String> {
-        let mut open =
-            self.challenged.iter().filter_map(|name| self.get(name)).flat_map(|it| &it.order.challenges);
-        open.find(|it| it.strip_prefix(token).is_some_and(|rest| rest.starts_with('.'))).cloned()
+        let mut open = self
+            .challenged
+            .iter()
+            .filter_map(|name| self.get(name))
+            .flat_map(|record| &record.order.challenges);
+        open.find(|challenge| challenge.strip_prefix(token).is_some_and(|rest| rest.starts_with('.')))
+            .cloned()
     }
 
     /// Replaces or deletes a record.
@@ -137,12 +141,18 @@ impl KeystoreTable {
             for issuer in certificate.chain.iter_mut().skip(1) {
                 match self.issuers.get(issuer) {
                     Some(known) => issuer.clone_from(known),
-                    None => drop(self.issuers.insert(issuer.clone())),
+                    None => {
+                        self.issuers.insert(issuer.clone());
+                    }
                 }
             }
         }
-        self.failing.extend(record.order.error.as_ref().map(|_| name.into()));
-        self.challenged.extend(record.order.challenges.first().map(|_| name.into()));
+        if record.order.error.is_some() {
+            self.failing.insert(name.into());
+        }
+        if !record.order.challenges.is_empty() {
+            self.challenged.insert(name.into());
+        }
         self.entries.insert(name.into(), Arc::new(KeystoreEntry { record, certified_key: OnceLock::new() }));
     }
 }
@@ -161,8 +171,10 @@ pub(super) async fn news(store: &Store, after: LogId) -> ControlResult<Option<Ke
     let mut position = after;
     let mut changed = BTreeMap::new();
     for entry in entries {
-        let Some(names) = keystore::changed_names(&entry.value).filter(|_| entry.id == position.next())
-        else {
+        if entry.id != position.next() {
+            return Ok(Some(KeystoreUpdate::Gap));
+        }
+        let Some(names) = keystore::changed_names(&entry.value) else {
             return Ok(Some(KeystoreUpdate::Gap));
         };
         position = entry.id;

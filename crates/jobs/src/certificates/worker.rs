@@ -32,7 +32,8 @@ struct CertificateWorker<'a> {
     reencrypt_at: Instant,
 }
 
-/// The job of every member: it reads the keystore's changes, and passes those of domains on to the [`CertificateWorker`].
+/// The job of every member: it reads the keystore's changes, and passes changes of domains on to the
+/// [`CertificateWorker`].
 struct KeystoreFollower<'a> {
     keystore: &'a Keystore,
     domains: Receiver<DomainRecord>,
@@ -43,7 +44,9 @@ impl JobContext {
         let keystore = &*self.keystore;
         let domains = self.catalog_sync.applied.subscribe();
         let level = self.administration.level().require(FormatLevel::V2, "ordering certificates");
-        if let Some(error) = level.err().filter(|_| keystore.settings().config.acme.directory.is_some()) {
+        if let Err(error) = level
+            && keystore.settings().config.acme.directory.is_some()
+        {
             tracing::warn!(%error, "no certificates are ordered yet");
         }
         let order = async {
@@ -88,7 +91,7 @@ impl Job for KeystoreFollower<'_> {
     async fn wait_for_wakeup(&mut self) {
         loop {
             let domain = self.domains.recv().await.ok();
-            let _ = self.keystore.changed.send(domain.as_ref().map(|it| it.domain.as_str().into()));
+            let _ = self.keystore.changed.send(domain.as_ref().map(|record| record.domain.as_str().into()));
             if domain.is_none_or(|domain| domain.state == DomainState::Removed) {
                 return;
             }
@@ -130,7 +133,10 @@ impl Job for CertificateWorker<'_> {
             self.reencrypt_at = Instant::now() + KEYSTORE_POLL_INTERVAL;
             keystore.reencrypt_keys().await?;
         }
-        let Some(schedule) = self.schedule.as_mut().filter(|_| keystore.next_order_time() <= now()) else {
+        if keystore.next_order_time() > now() {
+            return Ok(ORDER_CHECK_INTERVAL);
+        }
+        let Some(schedule) = self.schedule.as_mut() else {
             return Ok(ORDER_CHECK_INTERVAL);
         };
         let Some(domain) = schedule.take_due(now()) else { return Ok(ORDER_CHECK_INTERVAL) };
@@ -156,7 +162,8 @@ impl CertificateWorker<'_> {
                 (Ok(Some(name)), Some(schedule)) => schedule.add(&name, self.keystore.due_orders(&name)),
                 (Ok(Some(_)), None) => {}
                 (Ok(None) | Err(TryRecvError::Lagged(_)), _) => {
-                    (self.schedule, self.reencrypt_at) = (None, Instant::now())
+                    self.schedule = None;
+                    self.reencrypt_at = Instant::now();
                 }
                 (Err(_), _) => return,
             }
@@ -167,10 +174,11 @@ impl CertificateWorker<'_> {
         let hosts = self.keystore.administration.hosts();
         let settings = self.keystore.settings();
         let has_orders = settings.config.profiles.iter().any(|profile| profile.settings.acme);
-        let listed: Vec<_> =
+        let mut domains: Vec<_> =
             hosts.domains.configured().map(|served| Arc::clone(&served.host.domain)).collect();
-        let stored = hosts.domains.stored_after("").take_while(|_| has_orders);
-        let domains: Vec<_> = listed.into_iter().chain(stored.map(|host| Arc::clone(&host.domain))).collect();
+        if has_orders {
+            domains.extend(hosts.domains.stored_after("").map(|host| Arc::clone(&host.domain)));
+        }
         let mut schedule = OrderSchedule::default();
         for batch in domains.chunks(KEYSTORE_PAGE_SIZE as usize) {
             for domain in batch.iter() {

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use crate::limits::{CATALOG_CHANGES_PAGE_SIZE, CATALOG_PAGE_SIZE};
 use crate::{ControlError, ControlResult};
 
-/// What the catalog has after a position.
+/// The changes of the catalog after a log position.
 #[derive(Debug, Default)]
 pub struct CatalogChanges {
     /// The last change that is included.
@@ -31,7 +31,7 @@ pub struct CatalogChanges {
 /// The whole catalog.
 ///
 /// # Errors
-/// [`crate::ControlErrorKind::Unavailable`] if the store did not answer. Otherwise the catalog cannot be read.
+/// [`crate::ControlErrorKind::Unavailable`] if the store did not respond. Otherwise the catalog cannot be read.
 pub async fn read_all(store: &Store) -> ControlResult<CatalogChanges> {
     let all = records(store).await?;
     if all.position == LogId(0) { Ok(all) } else { read_log_tail(store, all).await }
@@ -63,27 +63,32 @@ async fn read_log_tail(store: &Store, mut changes: CatalogChanges) -> ControlRes
 }
 
 impl CatalogChanges {
-    /// Gives a table the rules.
+    /// Applies the rules to a table. If they are the complete set, the table's earlier rules are cleared first.
     pub fn apply_rules(&self, table: &mut DomainTable) {
-        let earlier =
-            table.all_rules().filter(|_| self.has_all_rules).map(|rules| HostRules::empty(&rules.host));
-        for rules in earlier.collect::<Vec<_>>().iter().chain(&self.rules) {
+        if self.has_all_rules {
+            let cleared: Vec<_> = table.all_rules().map(|rules| HostRules::empty(&rules.host)).collect();
+            for rules in &cleared {
+                table.set_rules(rules);
+            }
+        }
+        for rules in &self.rules {
             table.set_rules(rules);
         }
     }
 
     /// Adds entries of the log. False if one is missing, or cannot be read.
     fn append_log_entries(&mut self, entries: &[LogRow]) -> bool {
-        entries.iter().all(|entry| {
-            let change =
-                CatalogChange::decode(&entry.value).ok().filter(|_| entry.id == self.position.next());
-            let Some(change) = change else { return false };
+        for entry in entries {
+            let Ok(change) = CatalogChange::decode(&entry.value) else { return false };
+            if entry.id != self.position.next() {
+                return false;
+            }
             self.position = entry.id;
             self.salt = change.salt.or(self.salt);
             self.rules.extend(change.rules());
             self.domains.extend(change.domains);
-            true
-        })
+        }
+        true
     }
 }
 
@@ -136,7 +141,7 @@ async fn records(store: &Store) -> ControlResult<CatalogChanges> {
     Ok(all)
 }
 
-/// The records of those of these domains that were ever stored, and the position at which they were read.
+/// Reads the records of these domains, if they were ever stored, and the position at which they were read.
 pub(super) async fn read_domains(store: &Store, domains: &[String]) -> ControlResult<CatalogChanges> {
     let keys = domains.iter().map(|domain| domain.as_str().into()).collect();
     let query_result = read(
@@ -172,7 +177,8 @@ fn decode_domain(record: &StoredRecord) -> ControlResult<DomainRecord> {
 
 /// The time up to which the uploaded files of a domain belong to a removed one, in milliseconds since 1970 UTC.
 pub async fn last_removal(runtime_handle: &RuntimeHandle, domain: &str) -> ControlResult<Option<u64>> {
-    if runtime_handle.hosts().domains.host(domain).is_some_and(|it| it.host.profile_name().is_none()) {
+    if runtime_handle.hosts().domains.host(domain).is_some_and(|served| served.host.profile_name().is_none())
+    {
         return Ok(None);
     }
     let Some(record) = read_domains(runtime_handle.store(), &[domain.to_owned()]).await?.domains.pop() else {
@@ -189,7 +195,7 @@ pub async fn last_removal(runtime_handle: &RuntimeHandle, domain: &str) -> Contr
 /// The salt, for a process that is about to join the cluster. This blocks.
 ///
 /// # Errors
-/// The store did not answer, or the record cannot be read.
+/// The store did not respond, or the record cannot be read.
 pub fn salt(store: &(impl SharedStore + ?Sized)) -> Result<u64, StoreError> {
     // Only a commit needs the lane of a member.
     let reader = store.backend(LaneId { member: MemberId(0), lane: 0 })?.reader();
@@ -229,16 +235,16 @@ pub(crate) async fn page(
     }
 }
 
-/// The store's answers. It needs no runtime, which starts only when the domains are known.
+/// Runs queries directly on the store. It does not need the runtime, which starts only when the domains are known.
 pub(crate) async fn read(
     store: &Store,
     owner: EntityKey,
     queries: Vec<StoreQuery>,
 ) -> ControlResult<Vec<QueryResult>> {
-    let (control_result, answered) = oneshot::channel();
-    let reply = Box::new(move |query_result: Vec<QueryResult>| drop(control_result.send(query_result)));
+    let (sender, receiver) = oneshot::channel();
+    let reply = Box::new(move |query_result: Vec<QueryResult>| drop(sender.send(query_result)));
     store.query(QueryRequest { arbiter: u16::MAX, owner, queries, reply }).map_err(|_| unavailable())?;
-    let query_result = answered.await.map_err(|_| unavailable())?;
+    let query_result = receiver.await.map_err(|_| unavailable())?;
     match query_result
         .iter()
         .find_map(|query_result| if let QueryResult::Failed(why) = query_result { Some(why) } else { None })

@@ -39,14 +39,14 @@ impl CatalogSync {
         self.open_added(addition.domains, &sync_states).await
     }
 
-    /// Opens those of these domains that are being added. All members know them, and have answered so.
+    /// Opens the given domains that are in the state `Adding`. All members have confirmed that they know them.
     pub(super) async fn open_added(
         &self,
         domains: &[String],
         sync_states: &MemberSyncStates,
     ) -> ControlResult<()> {
         if let Some((name, profile)) =
-            sync_states.iter().find_map(|(name, it)| Some((name, it.missing_profile.as_ref()?)))
+            sync_states.iter().find_map(|(name, state)| Some((name, state.missing_profile.as_ref()?)))
         {
             let message =
                 format!("the member {name} lacks the profile {profile}; new domains open once it has it");
@@ -55,7 +55,7 @@ impl CatalogSync {
         self.advance(domains, DomainState::Adding, DomainState::Open).await
     }
 
-    /// Brings those of these domains that have one state to the next.
+    /// Moves the given domains that are in the state `from` to the state `to`.
     pub(super) async fn advance(
         &self,
         domains: &[String],
@@ -118,14 +118,14 @@ impl CatalogSync {
         self.update(&[domain.to_owned()], plan).await.map(drop)
     }
 
-    /// Stores the records that `plan` makes of those of these domains. It is called again if another change comes
-    /// first, or if the result is unknown.
+    /// Stores the records that `plan` makes from the current records of these domains. `plan` is called again if
+    /// another change comes first, or if the result is unknown.
     async fn update(
         &self,
         domains: &[String],
         plan: impl Fn(&Hosts, Vec<DomainRecord>) -> ControlResult<Vec<DomainRecord>>,
     ) -> ControlResult<MemberSyncStates> {
-        let turn = self.change_lock.lock().await;
+        let guard = self.change_lock.lock().await;
         let begun = Instant::now();
         let unannounced = self.announce_guard();
         let mut has_tried = false;
@@ -154,7 +154,7 @@ impl CatalogSync {
             }
             sleep(DOMAIN_RETRY_DELAY).await;
         }
-        drop(turn);
+        drop(guard);
         unannounced.announce().await
     }
 
@@ -168,17 +168,20 @@ impl CatalogSync {
     /// Puts this member's hosts and profiles in force, if all members have the same.
     pub(super) async fn agree_on_config(&self) -> ControlResult<()> {
         let Some(member) = &self.member else { return Ok(()) };
-        let turn = self.change_lock.lock().await;
+        let guard = self.change_lock.lock().await;
         let known = self.catch_up().await?;
         if self.is_agreed(known) {
             return Ok(());
         }
-        // A program of level 1 does not read the salt, so it could only join with the hosts of before.
+        // A program of level 1 does not read the salt, so it could only join with the previous hosts.
         let allowed = self.administration.level().require(FormatLevel::V2, "changing them while members run");
         allowed.map_err(ControlError::conflict)?;
         let sync_states = self.sync_members().await?;
-        let others: Vec<_> =
-            sync_states.iter().filter(|(_, it)| it.digest != known.digest).map(|(name, _)| &**name).collect();
+        let others: Vec<_> = sync_states
+            .iter()
+            .filter(|(_, state)| state.digest != known.digest)
+            .map(|(name, _)| &**name)
+            .collect();
         if !others.is_empty() {
             return Err(ControlError::conflict(format!("reload {} with the same ones", others.join(", "))));
         }
@@ -187,7 +190,7 @@ impl CatalogSync {
         if !self.commit(change, known.position).await? && !self.is_agreed(self.catch_up().await?) {
             return Err(ControlError::unavailable("the server tries again by itself"));
         }
-        drop(turn);
+        drop(guard);
         unannounced.announce().await.map(drop)
     }
 }

@@ -29,7 +29,7 @@ impl LocalMembership {
     }
 }
 
-/// The answer of a member that has applied all changes of the catalog.
+/// The response of a member that has applied all changes of the catalog.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct MemberSyncState {
     /// The digest of the hosts and profiles in its configuration.
@@ -38,19 +38,19 @@ pub(super) struct MemberSyncState {
     pub(super) missing_profile: Option<String>,
 }
 
-/// A change that the other members have to learn of. If it is dropped, the worker tells them.
+/// A change that the other members have to learn of. If the guard is dropped, the worker notifies them.
 pub(super) struct AnnounceGuard<'a>(Option<&'a CatalogSync>);
 
 impl AnnounceGuard<'_> {
-    /// See [`CatalogSync::sync_members`].
+    /// Notifies the other members now, by [`CatalogSync::sync_members`].
     pub(super) async fn announce(mut self) -> ControlResult<Vec<(Box<str>, MemberSyncState)>> {
         let Some(catalog_sync) = self.0 else { return Ok(Vec::new()) };
-        let standings = catalog_sync.sync_members().await?;
+        let sync_states = catalog_sync.sync_members().await?;
         self.0 = None;
-        Ok(standings)
+        Ok(sync_states)
     }
 
-    /// Nothing was changed.
+    /// Disarms the guard, because nothing was changed.
     pub(super) fn cancel(mut self) {
         self.0 = None;
     }
@@ -66,7 +66,7 @@ impl Drop for AnnounceGuard<'_> {
 }
 
 impl CatalogSync {
-    /// Answers [`Self::sync_members`] of another member. The answer is empty if the store failed.
+    /// Handles [`Self::sync_members`] of another member. The response is empty if the store failed.
     pub(crate) async fn handle_sync_request(&self) -> Bytes {
         let Ok(known) = self.catch_up().await else { return Bytes::new() };
         let missing_profile =
@@ -80,24 +80,24 @@ impl CatalogSync {
         AnnounceGuard(Some(self))
     }
 
-    /// Makes all other members apply the changes that the store has now. Returns their names and answers.
+    /// Makes all other members apply the changes that the store has now. Returns their names and responses.
     ///
     /// # Errors
-    /// A member did not answer in time, and is still a member.
+    /// A member did not respond in time, and is still a member.
     pub(super) async fn sync_members(&self) -> ControlResult<Vec<(Box<str>, MemberSyncState)>> {
         let Some(membership) = &self.member else { return Ok(Vec::new()) };
         let times = (DOMAIN_RETRY_DELAY, DOMAIN_CHANGE_TIMEOUT);
         let administration = &self.administration;
         let LocalMembership { id, cluster, .. } = membership;
-        let answers = request_from_all_members(
+        let responses = request_from_all_members(
             administration,
             cluster,
-            |it| it.0 != id,
+            |entry| entry.0 != id,
             MemberAdminRequest::Domains,
             |_| true,
             times,
         );
         let then = "the server goes on by itself once it does, or has left";
-        answers.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not answer; {then}")))
+        responses.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not answer; {then}")))
     }
 }

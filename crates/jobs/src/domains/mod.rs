@@ -1,6 +1,6 @@
 //! Domains that change while the server runs. The catalog in the store has them, and each member follows it.
 //!
-//! - `catalog.rs` reads the catalog, and `keeper.rs` applies it to this member's table.
+//! - `catalog.rs` reads the catalog, and `sync.rs` applies it to this member's table.
 //! - `changes.rs` adds, closes, opens and removes domains. `members.rs` waits until all members know of a change.
 //! - `rules.rs` changes the defaults for rooms and the banned addresses, which the catalog has too.
 //! - `worker.rs` finishes what a command has only begun. `removal.rs` erases the data of a domain.

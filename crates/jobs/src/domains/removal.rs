@@ -1,8 +1,8 @@
 //! Erases the data of a domain that is being removed: its accounts, rooms, nodes and services, one step after another.
 //!
-//! A step asks each entity to erase itself, a few at a time. An entity that still has mail to send stays, and the next
-//! pass asks it again. The catalog stores the next step when a whole pass has found nothing left. So a restart, or
-//! another member, continues there.
+//! A step asks each entity to erase itself, a few at a time. An entity that still has reliable messages to send stays,
+//! and the next pass retries it. The catalog stores the next step when a whole pass has found nothing left. So a
+//! restart, or another member, continues there.
 
 use futures_util::{StreamExt, stream};
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, LogId, QueryResult, StoreQuery};
@@ -97,7 +97,7 @@ impl CatalogSync {
     }
 }
 
-/// Runs this work, a few pieces at a time. Returns true if all did.
+/// Runs these futures, a few at a time. Returns true if all of them returned true.
 async fn all(work: impl Iterator<Item = impl Future<Output = bool>>) -> bool {
     stream::iter(work)
         .buffer_unordered(CONCURRENT_ERASURES_MAX)
@@ -110,7 +110,7 @@ async fn erase(runtime_handle: &RuntimeHandle, key: EntityKey) -> bool {
     retry_until_done(runtime_handle, &key, erasure::erase_all_command()).await
 }
 
-/// The same for a service. Its large collections go first, in portions.
+/// Erases a service, starting with its large collections, in batches. False if it has something left.
 async fn erase_service(runtime_handle: &RuntimeHandle, key: EntityKey) -> bool {
     // Most parts of a publish-subscribe service have nothing, and are not loaded.
     let mut is_used = key.jid().local().is_none();
@@ -126,7 +126,7 @@ async fn erase_service(runtime_handle: &RuntimeHandle, key: EntityKey) -> bool {
             |(collection, query_result)| match query_result {
                 QueryResult::Records(records) if !records.is_empty() => Some(erasure::erase_batch_command(
                     collection,
-                    &records.iter().map(|it| &*it.key).collect::<Vec<_>>(),
+                    &records.iter().map(|record| &*record.key).collect::<Vec<_>>(),
                 )),
                 _ => None,
             },
@@ -140,7 +140,7 @@ async fn erase_service(runtime_handle: &RuntimeHandle, key: EntityKey) -> bool {
     }
 }
 
-/// Repeats a request, with growing pauses in which the entity's mail arrives. Returns true once it is done.
+/// Retries a request, with growing pauses in which the entity delivers its reliable messages. True once it is done.
 async fn retry_until_done(runtime_handle: &RuntimeHandle, key: &EntityKey, request: EntityCommand) -> bool {
     for attempt in 0..ERASE_ATTEMPTS_MAX {
         match runtime_handle.request(key.clone(), request.clone()).await {

@@ -18,7 +18,7 @@ impl CatalogSync {
         host: &str,
         change: impl Fn(&mut HostRules) -> ControlResult<()>,
     ) -> ControlResult<HostRules> {
-        let turn = self.change_lock.lock().await;
+        let guard = self.change_lock.lock().await;
         let begun = Instant::now();
         let unannounced = self.announce_guard();
         let earlier = loop {
@@ -46,7 +46,7 @@ impl CatalogSync {
             }
             sleep(DOMAIN_RETRY_DELAY).await;
         };
-        drop(turn);
+        drop(guard);
         unannounced.announce().await?;
         Ok(earlier)
     }

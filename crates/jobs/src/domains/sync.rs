@@ -22,7 +22,7 @@ pub struct CatalogSync {
     /// `None` for a single server.
     pub(super) member: Option<LocalMembership>,
     state: Mutex<CatalogSyncState>,
-    /// The changes of one process take turns, so that they do not refuse each other.
+    /// Serialises the changes of one process, so that they do not conflict with each other.
     pub(super) change_lock: Mutex<()>,
     /// Gets each record after this member has applied it.
     pub applied: broadcast::Sender<DomainRecord>,
@@ -36,7 +36,7 @@ pub struct CatalogSync {
     pub(super) is_unannounced: AtomicBool,
 }
 
-/// What this member's table has.
+/// The catalog position and the configuration that this member's table reflects.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CatalogSyncState {
     /// The last change of the catalog.
@@ -48,7 +48,7 @@ pub(super) struct CatalogSyncState {
 }
 
 impl CatalogSync {
-    /// For a runtime whose table has this catalog, and a configuration with this digest.
+    /// Creates the synchroniser for a runtime whose table has this catalog, and a configuration with this digest.
     pub fn new(
         runtime_handle: RuntimeHandle,
         membership: Option<LocalMembership>,

@@ -44,16 +44,17 @@ impl DomainWorker<'_> {
             Err(error) if error.kind == ControlErrorKind::Conflict => false,
             agreed => agreed.map(|()| true)?,
         };
-        let passing: Vec<_> = catalog_sync.administration.hosts().domains.transitional().cloned().collect();
-        if is_in_charge && !passing.is_empty() {
-            let standings = catalog_sync.sync_members().await?;
-            let added = passing.iter().filter(|host| host.state == DomainState::Adding);
+        let transitional: Vec<_> =
+            catalog_sync.administration.hosts().domains.transitional().cloned().collect();
+        if is_in_charge && !transitional.is_empty() {
+            let sync_states = catalog_sync.sync_members().await?;
+            let added = transitional.iter().filter(|host| host.state == DomainState::Adding);
             let added: Vec<_> = added.map(|host| host.domain.to_string()).collect();
             let mut opened = Ok(());
             for domains in added.chunks(DOMAINS_PER_CHANGE_MAX) {
-                opened = opened.and(catalog_sync.open_added(domains, &standings).await);
+                opened = opened.and(catalog_sync.open_added(domains, &sync_states).await);
             }
-            for host in &passing {
+            for host in &transitional {
                 catalog_sync.erase(host).await?;
             }
             opened?;
@@ -80,7 +81,7 @@ impl Job for DomainWorker<'_> {
         DOMAIN_WORK_DELAY
     }
 
-    /// A member that has died may have told nobody of its last change. So a change of the members ends the pause too.
+    /// A member may have died before it announced its last change, so a membership change ends the pause too.
     async fn wait_for_wakeup(&mut self) {
         let changed = async {
             let (tables, before) = self.tables.as_mut().zip(self.members.take())?;

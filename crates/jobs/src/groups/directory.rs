@@ -1,4 +1,4 @@
-//! The groups that a directory keeps. Every function is safe to repeat, and writes nothing if nothing has changed.
+//! The groups that a directory manages. Every function is idempotent, and writes nothing if nothing has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use stentor_xmpp::BareJid;
 
 use super::{check_name, source_conflict_error};
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, GROUP_ROOMS_TRIED_MAX};
-use crate::{ControlError, ControlErrorKind as Kind, ControlResult, JobContext};
+use crate::{ControlError, ControlErrorKind, ControlResult, JobContext};
 
 /// A group as a directory has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,8 +18,8 @@ pub struct DirectoryGroup {
     pub entry: Option<String>,
     /// The name that people see.
     pub name: String,
-    /// All members, each with the name under which the others see it. Order and repeats do not matter. A member without
-    /// an account is left out.
+    /// All members, each with the name under which the others see it. Order and duplicates do not matter. A member
+    /// without an account is left out.
     pub members: Vec<(BareJid, Option<String>)>,
     /// True if it has a room.
     pub has_room: bool,
@@ -45,7 +45,7 @@ impl JobContext {
         let mut after = None;
         loop {
             let page = self
-                .group_heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |it| it.is_directory)
+                .group_heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |head| head.is_directory)
                 .await?;
             after = page.get(CONTROL_PAGE_ENTRIES_MAX - 1).map(|(id, _)| id.clone());
             groups.extend(page);
@@ -72,7 +72,10 @@ impl JobContext {
             let address = address(domain, &id)?;
             let has_other_room = group.has_room
                 && number <= GROUP_ROOMS_TRIED_MAX
-                && self.room_rejection(&address, None).await?.is_some_and(|it| it.kind == Kind::Conflict);
+                && self
+                    .room_rejection(&address, None)
+                    .await?
+                    .is_some_and(|error| error.kind == ControlErrorKind::Conflict);
             // Another round may just have created this group, and then its room. So the group is read last.
             let head = self.stored_group(&address).await?.head;
             let is_same = head.is_directory && (&head.name, &head.entry) == (&group.name, &group.entry);
@@ -89,7 +92,9 @@ impl JobContext {
         group_record: Option<&GroupRecord>,
     ) -> ControlResult<Option<ControlError>> {
         match self.check_room_available_for_head(group, group_record).await {
-            Err(error) if matches!(error.kind, Kind::Conflict | Kind::Refused) => Ok(Some(error)),
+            Err(error) if matches!(error.kind, ControlErrorKind::Conflict | ControlErrorKind::Refused) => {
+                Ok(Some(error))
+            }
             other => other.map(|()| None),
         }
     }
@@ -124,7 +129,10 @@ impl JobContext {
         let names: BTreeMap<&BareJid, Option<&String>> =
             group.members.iter().map(|(jid, name)| (jid, name.as_ref())).collect();
         let known = |jid: &BareJid| {
-            let local = jid.local().filter(|_| jid.domain() == domain)?;
+            if jid.domain() != domain {
+                return None;
+            }
+            let local = jid.local()?;
             let name = None;
             Some(NewGroupMember { local: local.to_owned(), created: stored.member(local)?.created, name })
         };
@@ -133,18 +141,17 @@ impl JobContext {
         let mut members = Vec::new();
         for (jid, name) in names {
             let Some(member) = known(jid).or_else(|| found.next()?) else { continue };
-            let name = name.filter(|name| !name.trim().is_empty()).filter(|name| {
-                let is_fit = check_name(name).is_ok();
-                if !is_fit {
-                    tracing::warn!(account = %jid, "a name in the directory is too long, or has a control character");
-                }
-                is_fit
-            });
+            let mut name = name.filter(|name| !name.trim().is_empty());
+            if name.is_some_and(|name| check_name(name).is_err()) {
+                tracing::warn!(account = %jid, "a name in the directory is too long, or has a control character");
+                name = None;
+            }
             members.push(NewGroupMember { name: name.cloned(), ..member });
         }
 
-        let is_stored =
-            |member: &NewGroupMember| stored.member(&member.local).is_some_and(|it| it.name == member.name);
+        let is_stored = |member: &NewGroupMember| {
+            stored.member(&member.local).is_some_and(|existing| existing.name == member.name)
+        };
         let is_same =
             (&head.name, head.has_room, head.size, &head.entry) == (&name, has_room, members.len(), &entry);
         if head.exists && is_same && members.iter().all(is_stored) {

@@ -18,7 +18,7 @@ fn not_found(group: &BareJid) -> ControlError {
 
 /// Refuses a name of a group or a member that a roster cannot show.
 pub fn check_name(name: &str) -> ControlResult<()> {
-    let is_unfit = |it: char| it.is_control() || matches!(it, '\u{fffe}' | '\u{ffff}');
+    let is_unfit = |character: char| character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}');
     if name.trim().is_empty() || name.len() > GROUP_NAME_BYTES_MAX || name.contains(is_unfit) {
         return Err(ControlError::refused(format!(
             "{name:.80?}: a name has 1 to {GROUP_NAME_BYTES_MAX} bytes, and no control characters"
@@ -43,7 +43,9 @@ impl JobContext {
 
     /// The records of a group that exists.
     pub async fn group(&self, group: &BareJid) -> ControlResult<StoredGroup> {
-        Some(self.stored_group(group).await?).filter(|it| it.head.exists).ok_or_else(|| not_found(group))
+        Some(self.stored_group(group).await?)
+            .filter(|stored| stored.head.exists)
+            .ok_or_else(|| not_found(group))
     }
 
     /// At most `limit` groups of a host, with ids that are greater than `after`.
@@ -56,7 +58,8 @@ impl JobContext {
         self.group_heads(host, after, limit, |group_record| group_record.exists).await
     }
 
-    /// The same for the records that are wanted, also those of deleted groups.
+    /// At most `limit` group records of a host that pass `is_wanted`, with ids greater than `after`. The records of
+    /// deleted groups are considered too.
     pub(super) async fn group_heads(
         &self,
         host: &str,
@@ -108,7 +111,8 @@ impl JobContext {
         self.check_room_available_for_head(group, Some(&head).filter(|head| head.exists)).await
     }
 
-    /// The same for the group with this record, or for a new one.
+    /// Refuses a room for the group with this record (`None` for a new group), if its host has no rooms, or if another
+    /// room has the address.
     pub(super) async fn check_room_available_for_head(
         &self,
         group: &BareJid,
@@ -139,9 +143,9 @@ impl JobContext {
             return Err(too_large(group));
         }
         let mut people = Vec::new();
-        for some in accounts.chunks(GROUP_ACCOUNT_READ_BATCH_SIZE) {
+        for batch in accounts.chunks(GROUP_ACCOUNT_READ_BATCH_SIZE) {
             let read =
-                try_join_all(some.iter().map(|account| self.administration.group_member(account))).await;
+                try_join_all(batch.iter().map(|account| self.administration.group_member(account))).await;
             people.extend(read.map_err(ControlError::unavailable)?);
         }
         Ok(people)

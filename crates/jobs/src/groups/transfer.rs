@@ -1,4 +1,4 @@
-//! The import and export of a group. It is one piece.
+//! The import and export of a group, which is a single transfer record.
 
 use stentor_entities::groups::{GroupEdit, GroupImport, NewGroupMember};
 use stentor_transfer::{
@@ -39,9 +39,10 @@ impl JobContext {
             [TransferRecord::Group(group)] => group,
             _ => return Err(ControlError::bad_request("a group is one piece")),
         };
-        std::iter::once(&group.name)
-            .chain(group.members.values().flatten())
-            .try_for_each(|it| check_name(it))?;
+        check_name(&group.name)?;
+        for name in group.members.values().flatten() {
+            check_name(name)?;
+        }
         let named = group.members.iter().filter_map(|(jid, name)| Some((BareJid::parse(jid).ok()?, name)));
         let (accounts, names): (Vec<_>, Vec<_>) = named.unzip();
         let people = self.resolve_members(address, &accounts.iter().collect::<Vec<_>>()).await?;
@@ -52,7 +53,7 @@ impl JobContext {
         let members = people
             .into_iter()
             .zip(names)
-            .filter_map(|(it, name)| Some(NewGroupMember { name: name.clone(), ..it? }));
+            .filter_map(|(member, name)| Some(NewGroupMember { name: name.clone(), ..member? }));
         let name = group.name.clone();
         let has_room = group.has_room;
         let revision = batch.source.clone();
@@ -72,8 +73,9 @@ impl JobContext {
     /// The only page of a group's export.
     pub async fn export_group(&self, address: &BareJid) -> ControlResult<ExportPage> {
         let stored = self.group(address).await?;
-        let members =
-            stored.members().map(|(local, it)| (format!("{local}@{}", address.domain()), it.name.clone()));
+        let members = stored
+            .members()
+            .map(|(local, member)| (format!("{local}@{}", address.domain()), member.name.clone()));
         let name = stored.head.name.clone();
         let has_room = stored.head.has_room;
         let is_directory = stored.head.is_directory;

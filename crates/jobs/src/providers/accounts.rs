@@ -1,8 +1,8 @@
-//! The accounts of a provider's people. Each change is safe to repeat, and is on disk when its answer comes.
+//! The accounts of a provider's users. Each change is idempotent, and is on disk when the call returns.
 
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
 use stentor_entities::protocol::accounts::{
-    AdmitLogin, AdmitLoginResponse as Outcome, CreateExternalAccount, ExpireSessions, SuspendAccount,
+    AdmitLogin, AdmitLoginResponse, CreateExternalAccount, ExpireSessions, SuspendAccount,
 };
 use stentor_entities::protocol::{InternalElement, IqPayload};
 use stentor_entities::user::{
@@ -16,7 +16,7 @@ use super::ProviderRegistry;
 use crate::requests::check_reply;
 use crate::{ControlError, ControlResult, JobContext};
 
-/// What became of a person whom the provider knows.
+/// The outcome of admitting a person whom the provider knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AdmissionOutcome {
     /// The account is new.
@@ -42,7 +42,7 @@ pub struct ExternalAccountState {
     pub is_level_3: bool,
     /// True if anybody has disabled it.
     pub is_disabled: bool,
-    /// True if that was the provider.
+    /// True if the provider has disabled it.
     pub is_suspended: bool,
 }
 
@@ -73,7 +73,7 @@ impl ProviderRegistry {
     /// Reads the store, and loads no entity. `None` if there is no account.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store did not respond.
     pub async fn external_state(&self, jid: &BareJid) -> ControlResult<Option<ExternalAccountState>> {
         let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
         let state = |key| record(collection::STATE, key);
@@ -102,7 +102,10 @@ impl ProviderRegistry {
     pub async fn is_reserved(&self, jid: &BareJid) -> ControlResult<bool> {
         // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
         let name = jid.local().filter(|name| stentor_xmpp::prepare_localpart(name).is_ok());
-        let Some(name) = name.filter(|_| !stentor_xmpp::is_guest(jid)) else { return Ok(true) };
+        let Some(name) = name else { return Ok(true) };
+        if stentor_xmpp::is_guest(jid) {
+            return Ok(true);
+        }
         match &self.administration.read(EntityKey::User(jid.to_domain()), vec![removed_name(name)]).await[..]
         {
             [removed @ QueryResult::Record(_)] => {
@@ -113,18 +116,19 @@ impl ProviderRegistry {
         }
     }
 
-    /// Creates the account or marks it, and lifts what the provider has disabled. It writes nothing if nothing changes.
+    /// Creates the account or links it to the provider, and lifts a suspension by the provider. It writes nothing if
+    /// nothing changes.
     ///
     /// # Errors
-    /// The store has not answered, the account is being imported, or the format level is too low.
+    /// The store did not respond, the account is being imported, or the format level is too low.
     pub async fn admit(&self, jid: &BareJid, identity: &ProviderIdentity) -> ControlResult<AdmissionOutcome> {
         self.admit_with(jid, identity, false, false).await
     }
 
-    /// The same, and the account takes this person's id in place of its own.
+    /// Admits a person as `admit` does, and replaces the id that the account has with this person's.
     ///
     /// # Errors
-    /// The same.
+    /// The store did not respond, the account is being imported, or the format level is too low.
     pub async fn relink(
         &self,
         jid: &BareJid,
@@ -133,7 +137,7 @@ impl ProviderRegistry {
         self.admit_with(jid, identity, false, true).await
     }
 
-    /// The same as [`Self::admit`], and notes that the person has just shown a signed token.
+    /// Admits a person as [`Self::admit`] does, and records that the person has just shown a signed token.
     pub(super) async fn admit_confirmed(
         &self,
         jid: &BareJid,
@@ -157,8 +161,8 @@ impl ProviderRegistry {
                 "the provider's id or time for the person is too long, or is no text",
             ));
         }
-        let password_changed = identity.password_changed.clone().filter(|_| self.is_level_3());
-        let issuer = || identity.id.as_ref().filter(|_| self.is_level_3()).map(|_| identity.issuer.clone());
+        let password_changed = if self.is_level_3() { identity.password_changed.clone() } else { None };
+        let issuer = || (identity.id.is_some() && self.is_level_3()).then(|| identity.issuer.clone());
         match self.external_state(jid).await? {
             Some(state) if !is_confirmed && !relinks && state.is_up_to_date(identity) => {
                 return Ok(AdmissionOutcome::Admitted);
@@ -191,7 +195,7 @@ impl ProviderRegistry {
                 }
             },
         }
-        let Some(CommandReply::Response(control_result)) = self
+        let Some(CommandReply::Response(response)) = self
             .send_command(
                 jid,
                 AdmitLogin {
@@ -206,10 +210,10 @@ impl ProviderRegistry {
         else {
             return Err(no_response_error());
         };
-        match Outcome::decode(control_result.payload().as_ref()) {
-            Some(Outcome::LoginAdmitted(_)) => Ok(AdmissionOutcome::Admitted),
-            Some(Outcome::AccountDisabled(_)) => Ok(AdmissionOutcome::Disabled),
-            Some(Outcome::IdentityMismatch(_)) => Ok(AdmissionOutcome::OtherIdentity),
+        match AdmitLoginResponse::decode(response.payload().as_ref()) {
+            Some(AdmitLoginResponse::LoginAdmitted(_)) => Ok(AdmissionOutcome::Admitted),
+            Some(AdmitLoginResponse::AccountDisabled(_)) => Ok(AdmissionOutcome::Disabled),
+            Some(AdmitLoginResponse::IdentityMismatch(_)) => Ok(AdmissionOutcome::OtherIdentity),
             _ => Err(no_response_error()),
         }
     }
@@ -235,7 +239,7 @@ impl ProviderRegistry {
     /// or if it is disabled. Only the log gets the reason.
     ///
     /// # Errors
-    /// The store has not answered, or the format level is too low.
+    /// The store did not respond, or the format level is too low.
     pub async fn suspend(&self, jid: &BareJid, reason: &str) -> ControlResult<()> {
         if self.external_state(jid).await?.is_none_or(|state| state.is_disabled) {
             return Ok(());
@@ -257,7 +261,7 @@ impl ProviderRegistry {
 
     async fn execute_command(&self, jid: &BareJid, element: impl InternalElement) -> ControlResult<()> {
         match self.send_command(jid, element).await? {
-            Some(CommandReply::Response(control_result)) if !control_result.is_error() => Ok(()),
+            Some(CommandReply::Response(response)) if !response.is_error() => Ok(()),
             Some(CommandReply::NotFound) => Ok(()),
             _ => Err(no_response_error()),
         }

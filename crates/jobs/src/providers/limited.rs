@@ -1,4 +1,4 @@
-//! One provider, with the limits on the number and the time of its calls. So one that hangs holds up no other.
+//! A login provider with a concurrency limit and a timeout, so that a hanging provider does not block the others.
 
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
@@ -17,24 +17,24 @@ const LOG_TARGET: &str = "stentor_jobs::providers::gate";
 
 /// A provider behind its limits.
 pub struct LimitedProvider {
-    /// The provider, for questions that need no limit.
+    /// The inner provider, for calls that need no limit.
     pub provider: LoginProvider,
     pub(super) recheck_interval: Duration,
     pub(super) calls_max: usize,
     timeout: Duration,
-    /// A permit for each call under way.
+    /// One permit for each call in flight.
     call_permits: Semaphore,
-    /// A permit for each of those, and for each that waits.
+    /// One permit for each call that is in flight or queued.
     queue_permits: Semaphore,
     outage_log: Mutex<LogThrottle>,
-    /// Why the last call got no answer, if it got none.
+    /// The reason why the last call got no response. `None` if it got one.
     last_failure: Mutex<Option<String>>,
 }
 
 impl LimitedProvider {
     pub(super) fn new(provider: LoginProvider, settings: &LoginSettings) -> Self {
         let calls_max = match provider {
-            // A token is checked here. Those that wait for a new key share one call, and must not hold up the others.
+            // Tokens are verified locally. Logins that wait for a new key share one call, and must not block others.
             LoginProvider::Jwt(_) => PROVIDER_REQUESTS_MAX,
             _ => settings.calls_max as usize,
         };
@@ -67,7 +67,7 @@ impl LimitedProvider {
         login: LoginCredentials<'_>,
         login_trace: &mut LoginTrace,
     ) -> Result<ProviderIdentity, ProviderLoginError> {
-        // A directory can take a name without a password as an anonymous login, and say yes.
+        // A directory may accept a name without a password as an anonymous bind.
         if login.secret.is_empty() {
             return Err(ProviderLoginError::Denied("the password is empty".to_owned()));
         }
@@ -83,7 +83,7 @@ impl LimitedProvider {
         verdict
     }
 
-    /// Asks whether a person is still enabled.
+    /// Queries whether a user is still enabled.
     pub async fn account_status(
         &self,
         user: &str,
@@ -92,7 +92,7 @@ impl LimitedProvider {
     ) -> Result<ProviderUserStatus, ProviderUnavailableError> {
         let status =
             self.with_limits(self.provider.user_status(user, domain, login_trace)).await.unwrap_or_else(Err);
-        // A provider that knows no standing was not asked.
+        // `Unknown` means that the provider cannot report a status, and was not called.
         if !matches!(status, Ok(ProviderUserStatus::Unknown)) {
             self.record_result(status.as_ref().err());
         }

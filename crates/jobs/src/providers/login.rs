@@ -25,7 +25,7 @@ impl LoginProviders for ProviderRegistry {
         self.for_domain(domain).is_some()
     }
 
-    /// The call continues if the client leaves. Otherwise leaving would be a way past the limit on calls.
+    /// The call continues if the client disconnects. Otherwise a disconnect would bypass the concurrency limit.
     fn verify(self: Arc<Self>, login: ProviderLogin) -> ProviderFuture<ProviderVerdict> {
         let call = tokio::spawn(async move { self.log_in(&login).await });
         Box::pin(async move { call.await.unwrap_or(Err(SaslFailure::TemporaryAuthFailure)) })
@@ -42,7 +42,7 @@ impl LoginProviders for ProviderRegistry {
 }
 
 impl LimitedProvider {
-    /// The account whose password or token this is. It changes nothing.
+    /// Returns the account that the password or token belongs to. Changes nothing.
     pub async fn identify(
         &self,
         login: &ProviderLogin,
@@ -65,7 +65,7 @@ impl LimitedProvider {
 }
 
 impl AdmissionOutcome {
-    /// Why the person cannot log in, if that is so.
+    /// The reason why the user cannot log in. `None` if the login is allowed.
     pub fn rejection_reason(self) -> Option<&'static str> {
         match self {
             Self::Created | Self::Admitted => None,
@@ -105,7 +105,7 @@ impl ProviderRegistry {
             }
         };
         self.record_outcome(ProviderOutcome::Denied);
-        // The limits on failures of an address also limit these lines.
+        // The per-address limits on failed logins also limit these log lines.
         let account = login.account.as_ref().map_or(login.domain.as_str(), BareJid::as_str);
         tracing::info!(account, reason, "refused a login for its provider");
         Err(failure)
@@ -124,7 +124,10 @@ impl ProviderRegistry {
         let admission = admission.map_err(|error| ProviderUnavailableError(error.message))?;
         let hosts = self.administration.hosts();
         let has_scripts = ScriptHook::NAMED.iter().any(|(_, hook)| hosts.has_hook(*hook, account.domain()));
-        if let Some(json) = person.claims.filter(|_| has_scripts && admission.rejection_reason().is_none()) {
+        if has_scripts
+            && admission.rejection_reason().is_none()
+            && let Some(json) = person.claims
+        {
             let key = EntityKey::User(account.clone());
             let reply = self
                 .administration
@@ -135,24 +138,24 @@ impl ProviderRegistry {
         Ok((account, admission))
     }
 
-    /// See [`LoginProviders::confirm`]. If the provider says no, the account is disabled.
+    /// Implements [`LoginProviders::confirm`]. If the provider reports the user as disabled, the account is disabled.
     pub async fn is_still_admitted(&self, account: &BareJid, seen: u64) -> ControlResult<bool> {
         let Some(gate) = self.for_domain(account.domain()) else { return Ok(true) };
         if let LoginProvider::Jwt(jwt) = &gate.provider {
             return Ok(self
                 .external_state(account)
                 .await?
-                .is_some_and(|it| it.identity.confirmed >= token_expiry_cutoff(jwt)));
+                .is_some_and(|state| state.identity.confirmed >= token_expiry_cutoff(jwt)));
         }
         match gate
             .account_status(account.local().unwrap_or_default(), account.domain(), &mut LoginTrace::default())
             .await
         {
             Ok(ProviderUserStatus::Enabled(identity)) => {
-                // The permit was checked before the account learns of the new password, which ends it.
+                // The permit was checked before the account records the password change, which revokes it.
                 let known = self.external_state(account).await?;
-                let has_ended = known.is_some_and(|it| {
-                    it.identity.password_changed.is_some() && it.is_password_outdated(&identity)
+                let has_ended = known.is_some_and(|state| {
+                    state.identity.password_changed.is_some() && state.is_password_outdated(&identity)
                 });
                 Ok(self.admit(account, &identity).await?.rejection_reason().is_none() && !has_ended)
             }

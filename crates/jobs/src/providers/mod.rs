@@ -1,8 +1,8 @@
-//! The services that check logins in place of the server, for each host or profile that names one.
+//! External login providers, which check logins in place of the server for each host or profile that names one.
 //!
-//! `gate.rs` bounds the calls to one of them. `login.rs` decides a login, and `accounts.rs` stores what follows from
-//! it. `recheck.rs` finds people who were disabled there. `ldap/` follows a directory. Nothing on the way
-//! of a message comes here.
+//! `limited.rs` limits the calls to a provider. `login.rs` decides a login, and `accounts.rs` stores the resulting
+//! account state. `recheck.rs` finds users that the provider has disabled. `ldap/` synchronizes with a directory.
+//! Message delivery never calls this module.
 
 mod accounts;
 pub mod ldap;
@@ -27,14 +27,14 @@ use crate::{ControlError, ControlResult, JobContext};
 pub use accounts::{AdmissionOutcome, ExternalAccountState};
 pub use limited::LimitedProvider;
 
-/// The providers in force, and the counts of their answers.
+/// The active login providers, and counters of their outcomes.
 pub struct ProviderRegistry {
     administration: RuntimeHandle,
     table: watch::Sender<Arc<ProviderTable>>,
     /// The number of each [`ProviderOutcome`] since the start.
     counts: [AtomicU64; 5],
     ldap_changes: ldap::LdapSyncCounters,
-    /// The time of the last listing of loaded accounts, and those of each provider that has not taken them yet.
+    /// When the loaded accounts were last listed, and the listed accounts that each provider has not taken yet.
     listing: Mutex<(Instant, HashMap<ProviderScope, Vec<BareJid>>)>,
 }
 
@@ -79,9 +79,11 @@ impl ProviderTable {
     /// A provider cannot be built from its settings.
     pub fn new(config: &Config) -> Result<Self, String> {
         let hosts = config.hosts.iter().map(|host| (ProviderScope::Host(host.domain.clone()), &host.login));
-        let profiles =
-            config.profiles.iter().map(|it| (ProviderScope::Profile(it.name.clone()), &it.settings.login));
-        let gate = |(provider_scope, settings): (ProviderScope, &LoginSettings)| {
+        let profiles = config
+            .profiles
+            .iter()
+            .map(|profile| (ProviderScope::Profile(profile.name.clone()), &profile.settings.login));
+        let build_provider = |(provider_scope, settings): (ProviderScope, &LoginSettings)| {
             let mut settings = settings.clone();
             settings.jwt.is_shared = matches!(provider_scope, ProviderScope::Profile(_));
             let provider = LoginProvider::new(&settings).transpose()?;
@@ -92,12 +94,12 @@ impl ProviderTable {
                     .map(|provider| (provider_scope, Arc::new(LimitedProvider::new(provider, &settings)))),
             )
         };
-        hosts.chain(profiles).filter_map(gate).collect::<Result<_, _>>().map(Self)
+        hosts.chain(profiles).filter_map(build_provider).collect::<Result<_, _>>().map(Self)
     }
 }
 
 impl ProviderRegistry {
-    /// The providers at the start.
+    /// Creates the registry with the providers of the initial configuration.
     pub fn new(runtime_handle: RuntimeHandle, table: ProviderTable) -> Arc<Self> {
         Arc::new(Self {
             administration: runtime_handle,
@@ -108,11 +110,13 @@ impl ProviderRegistry {
         })
     }
 
-    /// Puts the providers of a reload in force. Calls under way end with the old ones.
+    /// Activates the providers of a reloaded configuration. Calls in flight finish with the old providers.
     pub fn replace(&self, table: ProviderTable) {
         let before = Arc::clone(&self.table.borrow());
-        for (gate, before) in table.0.iter().filter_map(|(owner, gate)| Some((gate, before.0.get(owner)?))) {
-            gate.provider.inherit(&before.provider);
+        for (limited, before) in
+            table.0.iter().filter_map(|(owner, limited)| Some((limited, before.0.get(owner)?)))
+        {
+            limited.provider.inherit(&before.provider);
         }
         self.table.send_replace(Arc::new(table));
     }
@@ -129,10 +133,11 @@ impl ProviderRegistry {
             .cloned()
     }
 
-    /// The providers whose last call got no answer: the name of their host or profile, and the reason.
+    /// The providers whose last call got no response: the name of their host or profile, and the reason.
     pub fn failures(&self) -> Vec<(String, String)> {
         let table = self.table.borrow();
-        let failed = table.0.iter().filter_map(|(owner, gate)| Some((owner.name(), gate.last_failure()?)));
+        let failed =
+            table.0.iter().filter_map(|(owner, limited)| Some((owner.name(), limited.last_failure()?)));
         let mut failures: Vec<_> = failed.collect();
         failures.sort();
         failures
@@ -144,20 +149,21 @@ impl ProviderRegistry {
         }
     }
 
-    /// None if no domain has a provider.
+    /// Returns the provider metrics, or an empty list if no domain has a provider.
     pub fn metrics(&self) -> Vec<Metric> {
         let table = Arc::clone(&self.table.borrow());
         if table.0.is_empty() {
             return Vec::new();
         }
-        let count =
-            |it: ProviderOutcome| self.counts.get(it as usize).map_or(0, |it| it.load(Ordering::Relaxed));
+        let count = |outcome: ProviderOutcome| {
+            self.counts.get(outcome as usize).map_or(0, |counter| counter.load(Ordering::Relaxed))
+        };
         let logins =
             [ProviderOutcome::Accepted, ProviderOutcome::Denied, ProviderOutcome::Unavailable].map(count);
         let logins = ["accepted", "denied", "unavailable"].into_iter().zip(logins);
         let rechecks =
             [("done", count(ProviderOutcome::Rechecked)), ("failed", count(ProviderOutcome::RecheckFailed))];
-        let calls: usize = table.0.values().map(|gate| gate.in_flight()).sum();
+        let calls: usize = table.0.values().map(|limited| limited.in_flight()).sum();
         let checked = "Logins that a provider had to check";
         let searches = "Searches for people whom a provider has disabled";
         let waiting = "Calls to login providers that are under way, or wait for their turn";
@@ -166,7 +172,7 @@ impl ProviderRegistry {
             Metric::counters("stentor_provider_rechecks_total", searches, "outcome", rechecks),
             Metric::gauge("stentor_provider_calls", waiting, calls as f64),
         ];
-        metrics.extend(self.ldap_changes.metrics(table.0.values().filter_map(|gate| gate.ldap())));
+        metrics.extend(self.ldap_changes.metrics(table.0.values().filter_map(|limited| limited.ldap())));
         metrics
     }
 }

@@ -1,5 +1,5 @@
-//! Ends the sessions of people whom their provider has disabled. Each member does so for the accounts that it serves, so
-//! the cost follows the number of people who are online. An outage ends no session.
+//! Ends the sessions of users whom their provider has disabled. Each member does so for the accounts that it serves,
+//! so the cost grows with the number of users who are online. An outage ends no session.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::limits::{
 };
 use crate::{ControlError, ControlResult, JobContext};
 
-/// The job that asks one provider about its people.
+/// The job that rechecks the users of one provider.
 struct RecheckJob {
     context: JobContext,
     owner: ProviderScope,
@@ -89,7 +89,7 @@ impl ProviderRegistry {
         found.remove(provider_scope).unwrap_or_default()
     }
 
-    /// Also true if a stream waits to be resumed, or if the account does not answer.
+    /// True if the account has a session, including one that waits to be resumed, or if it does not respond.
     async fn has_sessions(&self, jid: &BareJid) -> bool {
         match self.administration.request(EntityKey::User(jid.clone()), EntityCommand::ListSessions).await {
             Some(CommandReply::Sessions(sessions)) => !sessions.is_empty(),
@@ -97,7 +97,8 @@ impl ProviderRegistry {
         }
     }
 
-    /// Nobody can ask the issuer of tokens about a person. But it gives no new token to one whom it has disabled.
+    /// Ends sessions whose token is too old. An issuer cannot be queried about a user, but it gives no new token to a
+    /// disabled one.
     async fn end_expired_sessions(&self, jwt: &JwtProvider, accounts: Vec<BareJid>) -> Result<(), String> {
         // While the issuer is down, nobody could get a new token.
         jwt.refresh(&mut LoginTrace::default()).await.map_err(|why| why.0)?;
@@ -109,7 +110,7 @@ impl ProviderRegistry {
         results.fold(Ok(()), |all, one| async { all.and(one) }).await.map_err(|error| error.message)
     }
 
-    /// Asks about each account that has a session. Half of the calls stay free for logins.
+    /// Queries the status of each account that has a session. Half of the call permits stay free for logins.
     async fn recheck_accounts(
         &self,
         provider: &LimitedProvider,
@@ -118,7 +119,9 @@ impl ProviderRegistry {
         let ask = |jid: BareJid| async move {
             let user = jid.local()?;
             let mut login_trace = LoginTrace::default();
-            self.has_sessions(&jid).await.then_some(())?;
+            if !self.has_sessions(&jid).await {
+                return None;
+            }
             let status = provider.account_status(user, jid.domain(), &mut login_trace).await;
             Some((jid, status))
         };
@@ -137,7 +140,8 @@ impl ProviderRegistry {
                 Ok(ProviderUserStatus::Enabled(person)) => {
                     has_enabled = true;
                     // This notices a name that has passed to another person.
-                    result = result.and(self.admit(&jid, &person).await.map(drop).map_err(|it| it.message));
+                    result =
+                        result.and(self.admit(&jid, &person).await.map(drop).map_err(|error| error.message));
                 }
                 Ok(ProviderUserStatus::Disabled(reason)) => disabled.push((jid, reason)),
                 Ok(ProviderUserStatus::Unknown) => {}

@@ -1,4 +1,4 @@
-//! Takes disabled accounts out of the events that list a room's absent members. The room does not know their standing,
+//! Removes disabled accounts from the events that list a room's absent members. The room does not know their status,
 //! and a backend would send its text to their phones.
 
 use std::collections::BTreeSet;
@@ -9,10 +9,10 @@ use stentor_entities::webhooks::WebhookEvent;
 use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 
-/// Accounts whose standing is read at once.
+/// The number of accounts whose status is read concurrently.
 const READ_BATCH_SIZE: usize = 200;
 
-/// Also removes the events that then list nobody. `None` if the store has failed.
+/// Removes disabled accounts from the events, and drops events that then list nobody. `None` if the store has failed.
 pub(super) async fn remove_disabled_accounts(
     runtime_handle: &RuntimeHandle,
     events: &mut Vec<WebhookEvent>,
@@ -23,11 +23,12 @@ pub(super) async fn remove_disabled_accounts(
     let accounts = named.into_iter().filter_map(|jid| BareJid::parse(jid).ok());
     let accounts: Vec<BareJid> = accounts.filter(|jid| hosts.get(jid.domain()).is_some()).collect();
     let mut stopped = BTreeSet::new();
-    for some in accounts.chunks(READ_BATCH_SIZE) {
-        for (jid, permits) in
-            some.iter().zip(join_all(some.iter().map(|jid| runtime_handle.permits(jid))).await)
-        {
-            stopped.extend(permits?.status.check_active().err().map(|_| jid.as_str()));
+    for batch in accounts.chunks(READ_BATCH_SIZE) {
+        let results = join_all(batch.iter().map(|jid| runtime_handle.permits(jid))).await;
+        for (jid, permits) in batch.iter().zip(results) {
+            if permits?.status.check_active().is_err() {
+                stopped.insert(jid.as_str());
+            }
         }
     }
     events.retain_mut(|event| {

@@ -40,10 +40,17 @@ impl WebhookEndpoints {
     /// A file cannot be used. The text names the webhook or the script, and quotes no secret.
     pub fn new(config: &Config) -> Result<Self, String> {
         fn named<T>(noun: &str, name: &str, made: Result<T, String>) -> Result<(String, Arc<T>), String> {
-            made.map(|it| (name.to_owned(), Arc::new(it))).map_err(|why| format!("the {noun} {name}: {why}"))
+            made.map(|value| (name.to_owned(), Arc::new(value)))
+                .map_err(|why| format!("the {noun} {name}: {why}"))
         }
-        let webhooks = config.webhooks.iter().map(|it| named("webhook", &it.name, WebhookEndpoint::new(it)));
-        let scripts = config.scripts.iter().map(|it| named("script", &it.name, ScriptServiceClient::new(it)));
+        let webhooks = config
+            .webhooks
+            .iter()
+            .map(|webhook| named("webhook", &webhook.name, WebhookEndpoint::new(webhook)));
+        let scripts = config
+            .scripts
+            .iter()
+            .map(|script| named("script", &script.name, ScriptServiceClient::new(script)));
         Ok(Self {
             webhooks: webhooks.collect::<Result<_, _>>()?,
             scripts: scripts.collect::<Result<_, _>>()?,
@@ -85,12 +92,12 @@ pub struct WebhookEndpoint {
     client: HttpClient,
 }
 
-/// A receiver has not accepted a request.
+/// The error when a receiver has not accepted a request.
 #[derive(Debug, PartialEq, Eq)]
 pub struct WebhookError {
-    /// The reason, for the operator. It has nothing that the receiver wrote.
+    /// The reason, for the operator. It quotes nothing from the receiver's response.
     pub reason: String,
-    /// The pause that the receiver has asked for.
+    /// The retry delay that the receiver has requested.
     pub retry_after: Option<Duration>,
 }
 
@@ -112,10 +119,10 @@ impl WebhookEndpoint {
         Ok(Self { config: config.clone(), uri, keys, client: HttpClient::new(config.authority.as_deref())? })
     }
 
-    /// Posts events, and returns the status of the answer.
+    /// Posts events, and returns the status of the response.
     ///
     /// # Errors
-    /// There was no answer, or its status is not from 200 to 299.
+    /// There was no response, or its status is not from 200 to 299.
     pub async fn post(&self, events: &[WebhookEvent]) -> Result<StatusCode, WebhookError> {
         let body = serde_json::to_vec(&WebhookBody { events }).map_err(WebhookError::new)?;
         let request =
@@ -135,7 +142,7 @@ impl WebhookEndpoint {
         Err(WebhookError {
             reason: format!("the answer has the status {}{hint}", status.as_u16()),
             retry_after: stentor_outbound::retry_after(&answer, SystemTime::now())
-                .map(|it| it.min(RETRY_AFTER_MAX)),
+                .map(|delay| delay.min(RETRY_AFTER_MAX)),
         })
     }
 }
@@ -150,7 +157,7 @@ fn request_id(events: &[WebhookEvent]) -> String {
 fn signatures(keys: &[Zeroizing<Vec<u8>>], id: &str, timestamp: u64, body: &[u8]) -> String {
     let macs = keys.iter().filter_map(|key| Hmac::<Sha256>::new_from_slice(key).ok());
     let signed = macs.map(|mac| mac.chain_update(format!("{id}.{timestamp}.")).chain_update(body).finalize());
-    signed.map(|it| format!("v1,{}", STANDARD.encode(it.into_bytes()))).collect::<Vec<_>>().join(" ")
+    signed.map(|mac| format!("v1,{}", STANDARD.encode(mac.into_bytes()))).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 //!
 //! - `endpoint.rs` signs a batch and posts it.
 //! - `worker.rs` empties one queue, on the member that owns the queue's slot.
-//! - `scripts.rs` carries out the actions of scripts, which wait in such queues too, and asks their services.
-//! - `metrics.rs` has what the couriers of this member have seen, for the metrics.
+//! - `scripts.rs` executes the actions of scripts, which wait in such queues too, and calls their web services.
+//! - `metrics.rs` collects the metrics of this member's workers.
 
 mod absent;
 mod endpoint;
@@ -47,31 +47,33 @@ impl WebhookDispatcher {
         })
     }
 
-    /// Puts reloaded settings in force. Queues that wait after a failure try again at once.
+    /// Activates reloaded settings. Queues that wait after a failure retry at once.
     pub fn reconfigure(&self, endpoints: WebhookEndpoints) {
         self.endpoints.send_replace(endpoints);
     }
 
-    /// The settings and secrets in force of the webhook with this name.
+    /// The current settings and secrets of the webhook with this name.
     pub fn endpoint(&self, name: &str) -> Option<Arc<WebhookEndpoint>> {
         self.endpoints.borrow().webhooks.get(name).cloned()
     }
 
-    /// The name of each webhook, with its figures at this member.
+    /// The name of each webhook, with its statistics at this member.
     pub fn stats(&self) -> Vec<(String, WebhookStats)> {
         self.endpoints.borrow().webhooks.keys().map(|name| (name.clone(), self.metrics.stats(name))).collect()
     }
 }
 
 impl JobContext {
-    /// Keeps a courier running for each queue, until the future is dropped.
+    /// Keeps a worker running for each queue, until the future is dropped.
     pub(crate) async fn send_webhooks(&self) {
         let mut endpoints = self.webhooks.endpoints.subscribe();
         let mut workers: BTreeMap<String, JoinSet<()>> = BTreeMap::new();
         loop {
             let names: Vec<String> = endpoints.borrow_and_update().queues();
             let level = self.administration.level().require(FormatLevel::V2, "sending webhooks");
-            if let Some(error) = level.err().filter(|_| !names.is_empty()) {
+            if !names.is_empty()
+                && let Err(error) = level
+            {
                 tracing::warn!(%error, "webhooks get no events yet");
             }
             workers.retain(|name, _| names.contains(name));

@@ -1,4 +1,4 @@
-//! Asks the web services of scripts, and carries out their actions.
+//! Calls the web services of scripts, and executes their actions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use super::endpoint::{SigningKeys, read_keys, signed};
 use super::limits::{ACTION_ATTEMPTS_MAX, SERVICE_REQUESTS_MAX, SERVICE_RESPONSE_BYTES_MAX};
 use crate::{ControlErrorKind, ControlResult, JobContext};
 
-/// An action whose turn has come.
+/// A script action that is due for execution.
 #[derive(Debug)]
 pub struct DueScriptAction {
     /// The script's name.
@@ -42,7 +42,7 @@ pub type ActionExecutor = Box<dyn Fn(DueScriptAction) -> BoxFuture<'static, Cont
 pub(super) struct ScriptServiceClient {
     uris: BTreeMap<String, Uri>,
     keys: SigningKeys,
-    /// `None` without services, since a client reads the system's authorities.
+    /// `None` if the script has no services, since creating a client reads the system's CA certificates.
     client: Option<HttpClient>,
     timeout: Duration,
     permits: Semaphore,
@@ -73,35 +73,37 @@ impl ScriptServiceClient {
             .get(&service_request.service)
             .zip(self.client.as_ref())
             .ok_or("it is not in the settings")?;
-        let _place = self
+        let _permit = self
             .permits
             .try_acquire()
             .map_err(|_| format!("{SERVICE_REQUESTS_MAX} questions are under way"))?;
         let id = format!("ask_{:016x}", getrandom::u64().unwrap_or_default());
         let request = signed(uri, &self.keys, &id, Bytes::from(service_request.body.to_string()))?;
-        let answer = client
+        let response = client
             .call(request, self.timeout, SERVICE_RESPONSE_BYTES_MAX)
             .await
             .map_err(|why| why.to_string())?;
-        match answer.status() {
+        match response.status() {
             status if !status.is_success() => Err(format!("the answer has the status {}", status.as_u16())),
-            _ if answer.body().is_empty() => Ok(Value::Null),
-            _ => serde_json::from_slice(answer.body()).map_err(|why| format!("the answer is no JSON: {why}")),
+            _ if response.body().is_empty() => Ok(Value::Null),
+            _ => {
+                serde_json::from_slice(response.body()).map_err(|why| format!("the answer is no JSON: {why}"))
+            }
         }
     }
 }
 
 impl JobContext {
-    /// Asks a web service for the entity that has sent this request, and tells it the answer.
+    /// Calls a web service for the entity that has sent this request, and sends the response back to it.
     pub async fn handle_script_request(self, request: Stanza) {
-        let Some((ScriptServiceRequest { id, script, request: question }, owner)) =
+        let Some((ScriptServiceRequest { id, script, request: service_request }, owner)) =
             ScriptServiceRequest::from_stanza(&request).zip(request.from().cloned())
         else {
             return;
         };
         let services = self.webhooks.endpoints.borrow().scripts.get(&script).map(Arc::clone);
         let answer = match services {
-            Some(services) => services.call(question).await,
+            Some(services) => services.call(service_request).await,
             None => Err("a reload has removed the script".to_owned()),
         };
         let response =
@@ -117,7 +119,7 @@ struct ScriptActionPayload {
 }
 
 impl WebhookDispatcher {
-    /// Sets the function that carries out actions. They wait until then.
+    /// Sets the function that executes actions. Actions stay queued until it is set.
     pub fn set_action_executor(&self, executor: ActionExecutor) {
         // Only the first call counts.
         let _ = self.action_executor.set(executor);
@@ -134,11 +136,9 @@ impl WebhookDispatcher {
         use ControlErrorKind::{Fault, TimedOut, TooManyRequests, Unavailable};
         let action_executor = self.action_executor.get().ok_or("the server starts")?;
         let fail = |owner: &str, reason: &str| {
-            self.administration
-                .hosts()
-                .script(script)
-                .into_iter()
-                .for_each(|it| it.record_failure(owner, reason))
+            if let Some(loaded_script) = self.administration.hosts().script(script) {
+                loaded_script.record_failure(owner, reason);
+            }
         };
         for event in events {
             let Ok(ScriptActionPayload { owner, action }) = ScriptActionPayload::deserialize(&event.data)

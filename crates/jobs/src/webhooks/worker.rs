@@ -1,7 +1,7 @@
 //! Sends the events of one queue: a batch at a time, and each until its receiver accepts it.
 //!
-//! A batch always begins with the oldest event that is not settled. So first arrivals stay in order, even if two
-//! members send for a moment, or one dies between the receiver's answer and the write.
+//! A batch always begins with the oldest event that is not settled. So first deliveries stay in order, even if two
+//! members send for a moment, or one dies between the receiver's response and the write.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) struct WebhookWorker {
     key: EntityKey,
     /// The attempts that have failed since the last success.
     failures: u32,
-    /// The size of the batch that has failed. Its repeat has the same events, and so the same id.
+    /// The size of the batch that has failed. Its retry has the same events, and so the same id.
     retry_batch_size: Option<u32>,
     /// The metrics have counted the dropped events up to this serial number.
     counted_drops: u64,
@@ -41,7 +41,7 @@ pub(super) struct WebhookWorker {
 }
 
 impl WebhookWorker {
-    /// Runs the courier of a webhook's queue with this number.
+    /// Runs the worker for a webhook's queue with this number.
     pub(super) async fn run(context: JobContext, name: String, queue_number: u16) {
         let Some(key) = queue_key(&name, queue_number) else { return };
         let job = format!("webhook {name}, queue {queue_number}");
@@ -72,7 +72,7 @@ impl WebhookWorker {
         .ok()?
     }
 
-    /// Waits for events, and makes one attempt. `None` if the queue or the store has not answered.
+    /// Waits for events, and makes one attempt. `None` if the queue or the store has not responded.
     async fn attempt(&mut self) -> Option<Result<(), String>> {
         match self.send_request(WebhookQueueRequest::Wait).await? {
             CommandReply::Done => {}
@@ -86,8 +86,9 @@ impl WebhookWorker {
         let reloads = self.webhooks.endpoints.subscribe();
         // Each action of a script is settled before the next begins, so a crash repeats at most one.
         let endpoint = self.webhooks.endpoint(&self.name);
-        let events_max =
-            endpoint.as_ref().map_or(1, |it| u32::try_from(it.config.batch_events_max).unwrap_or(u32::MAX));
+        let events_max = endpoint
+            .as_ref()
+            .map_or(1, |endpoint| u32::try_from(endpoint.config.batch_events_max).unwrap_or(u32::MAX));
         let events_max = self.retry_batch_size.unwrap_or(events_max).min(events_max);
         let head = self.read_head().await?;
         let queries = head.batch_queries(events_max, BATCH_BYTES_MAX);
@@ -111,7 +112,7 @@ impl WebhookWorker {
             Ok(()) => return self.settle(&head, &batch).await.map(Ok),
             Err(webhook_error) => webhook_error,
         };
-        // Each queue would say the same.
+        // Throttled per webhook, since all of its queues would log the same failure.
         if self.webhooks.metrics.record_failure(&self.name) {
             tracing::warn!(target: LOG_TARGET, webhook = self.name, reason, "could not deliver events; trying again");
         }
@@ -137,7 +138,7 @@ impl WebhookWorker {
         (self.send_request(batch.settle_request()).await? == CommandReply::Done).then_some(())
     }
 
-    /// Reads the beginning of the queue, and notes it for the metrics.
+    /// Reads the head of the queue, and records it in the metrics.
     async fn read_head(&mut self) -> Option<QueueHead> {
         let head = QueueHead::from_rows(
             &self.webhooks.administration.read(self.key.clone(), QueueHead::queries()).await,
@@ -189,7 +190,7 @@ impl Job for WebhookWorker {
     }
 }
 
-/// The pause after so many failures. `random` takes up to a quarter off, so that the queues do not return together.
+/// The retry delay after `failures` failures. `random` takes up to a quarter off, so queues do not retry together.
 fn pause(failures: u32, random: u32) -> Duration {
     RETRY_BACKOFF
         .delay(failures.saturating_sub(1))

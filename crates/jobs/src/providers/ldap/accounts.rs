@@ -16,10 +16,10 @@ use super::round::require_open;
 use crate::limits::{WALK_FAILURES_MAX, WALK_PAGE_SIZE, WALK_RETRY_DELAY};
 use crate::providers::AdmissionOutcome;
 use crate::walk::{EntityWalk, WalkTarget};
-use crate::{ControlError, ControlErrorKind as Kind, ControlResult};
+use crate::{ControlError, ControlErrorKind, ControlResult};
 
 impl LdapSyncRound<'_> {
-    /// Reads the store, and loads no account.
+    /// Plans the account changes. It reads the store, and loads no account.
     pub(super) async fn compare(&mut self, ldap_users: &LdapUsers) -> ControlResult<LdapSyncPlan> {
         let context = self.context;
         let mut plan = LdapSyncPlan::default();
@@ -52,7 +52,8 @@ impl LdapSyncRound<'_> {
         Ok(plan)
     }
 
-    /// Disables first, so that many new people do not delay it. It rests as long as it has worked.
+    /// Applies the plan. Disabling goes first, so that many new people do not delay it. After each batch, it pauses
+    /// for as long as the batch took, up to `WALK_RETRY_DELAY`.
     pub(super) async fn apply(&mut self, plan: LdapSyncPlan, ldap_users: &LdapUsers) -> ControlResult<()> {
         let total = plan.changes.len();
         let mut done = 0;
@@ -77,7 +78,7 @@ impl LdapSyncRound<'_> {
         Ok(())
     }
 
-    /// False if the change is not needed any more.
+    /// Applies one change. Returns false if it is no longer needed.
     async fn apply_change(
         &self,
         jid: &BareJid,
@@ -104,7 +105,8 @@ impl LdapSyncRound<'_> {
         }
     }
 
-    /// Asks the directory for this one person first. A listing takes time, and can miss an entry that moves meanwhile.
+    /// Disables an account, after querying the directory for this one person again. A listing takes time, and can miss
+    /// an entry that moves meanwhile.
     async fn disable(&self, jid: &BareJid, disable_reason: DisableReason) -> ControlResult<bool> {
         let status = self
             .ldap
@@ -120,14 +122,15 @@ impl LdapSyncRound<'_> {
         }
     }
 
-    /// Names an account or a group that could not be changed. A round goes on without a few.
+    /// Reports an account or a group that could not be changed. A round tolerates a few such failures.
     pub(super) fn record_failure(
         &mut self,
         what: &impl std::fmt::Display,
         error: &ControlError,
     ) -> ControlResult<()> {
         self.report.problems.add(format!("{what}: {error}"));
-        self.failures += u64::from(!matches!(error.kind, Kind::Conflict | Kind::Refused));
+        self.failures +=
+            u64::from(!matches!(error.kind, ControlErrorKind::Conflict | ControlErrorKind::Refused));
         if self.failures < WALK_FAILURES_MAX {
             return Ok(());
         }

@@ -28,7 +28,9 @@ impl LdapSyncRound<'_> {
         let mut groups = groups.to_vec();
         let has_entries = self.context.has_group_identities();
         for group in &mut groups {
-            group.id.take_if(|id| !has_entries || id.len() > EXTERNAL_ID_BYTES_MAX);
+            if !has_entries || group.id.as_ref().is_some_and(|id| id.len() > EXTERNAL_ID_BYTES_MAX) {
+                group.id = None;
+            }
         }
         let stored = self.context.directory_groups(self.domain).await?;
         let mut used: BTreeSet<String> = stored.iter().map(|(id, _)| id.clone()).collect();
@@ -71,7 +73,7 @@ impl LdapSyncRound<'_> {
         let unfit = || ControlError::refused(format!("{:?} cannot be the name of a group", group.name));
         let is_new = id.is_none();
         let id = id.or_else(|| group_id(&group.name)).ok_or_else(unfit)?;
-        // A bad name must not keep those in the group who have left it.
+        // An invalid name must not block the update, or people who have left the group would stay in it.
         let name = if is_new || check_name(&group.name).is_ok() { group.name.clone() } else { id.clone() };
         let entry = group.id.clone();
         let has_room = self.ldap.settings().group_rooms;

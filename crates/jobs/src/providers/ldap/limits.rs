@@ -9,5 +9,5 @@ pub(super) const CONCURRENT_DISABLES_MAX: usize = 4;
 /// The names in each list of a report. The rest is only counted.
 pub(super) const NAMES_MAX: usize = 100;
 
-/// The characters of one such name or problem.
+/// The characters of one name or problem in a report.
 pub(super) const NAME_CHARACTERS_MAX: usize = 400;

@@ -18,10 +18,10 @@ pub(super) struct GroupMatches {
     pub(super) removed: Vec<String>,
 }
 
-/// Something by which a listed group and a stored one are known to be the same.
+/// A key by which a listed group is matched with a stored one: a function for each side.
 type GroupMatchKey = (fn(&LdapGroup) -> Option<String>, fn(&str, &GroupRecord) -> Option<String>);
 
-/// The surest comes first. Only its entry brings a deleted group back.
+/// The match keys, the most reliable first. Only the directory's id can bring a deleted group back.
 const MATCH_KEYS: [GroupMatchKey; 3] = [
     (|group| group.id.clone(), |_, head| head.entry.clone()),
     (|group| Some(group.name.clone()), |_, head| head.exists.then(|| head.name.clone())),
@@ -32,10 +32,13 @@ impl GroupMatches {
     pub(super) fn new(groups: Vec<LdapGroup>, stored: Vec<(String, GroupRecord)>, relinks: bool) -> Self {
         // An entry that changes during a listing can come twice.
         let groups: BTreeMap<_, _> = groups.into_iter().map(|group| (group.dn.clone(), group)).collect();
-        let mut pairs: Vec<(LdapGroup, Option<String>)> = groups.into_values().map(|it| (it, None)).collect();
+        let mut pairs: Vec<(LdapGroup, Option<String>)> =
+            groups.into_values().map(|group| (group, None)).collect();
         let entries = counts(pairs.iter().filter_map(|(group, _)| group.id.clone()));
         for (group, _) in &mut pairs {
-            group.id.take_if(|id| entries.get(id) != Some(&1));
+            if group.id.as_ref().is_some_and(|id| entries.get(id) != Some(&1)) {
+                group.id = None;
+            }
         }
         let mut stored: BTreeMap<_, _> = stored.into_iter().collect();
         for (of_group, of_head) in MATCH_KEYS {
@@ -65,7 +68,7 @@ impl GroupMatches {
         Self {
             pairs,
             ambiguous,
-            removed: stored.into_iter().filter(|(_, it)| it.exists).map(|(id, _)| id).collect(),
+            removed: stored.into_iter().filter(|(_, head)| head.exists).map(|(id, _)| id).collect(),
         }
     }
 }

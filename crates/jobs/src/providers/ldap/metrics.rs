@@ -1,4 +1,4 @@
-//! The metrics of directories.
+//! Metrics of LDAP synchronization.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,7 +12,7 @@ use super::LdapSyncReport;
 pub(crate) struct LdapSyncCounters([AtomicU64; 3]);
 
 impl LdapSyncCounters {
-    /// None without a directory.
+    /// Returns the LDAP metrics, or an empty list if no directory is configured.
     pub(crate) fn metrics<'a>(&self, directories: impl Iterator<Item = &'a LdapProvider>) -> Vec<Metric> {
         let Some(down) = directories.map(LdapProvider::servers_down).reduce(|sum, down| sum + down) else {
             return Vec::new();

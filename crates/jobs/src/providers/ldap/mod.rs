@@ -1,7 +1,7 @@
-//! Makes the accounts and groups of a domain follow its LDAP directory, in rounds.
+//! Synchronizes the accounts and groups of a domain with its LDAP directory, in rounds.
 //!
-//! A round lists the directory, compares it with the store, and asks only the accounts that differ. It deletes no
-//! account. Each step is safe to repeat, so the next round completes one that was cut short, on whichever member.
+//! A round lists the directory, compares it with the store, and sends requests only to the accounts that differ. It
+//! deletes no account. Each step is idempotent, so the next round, on any member, completes an interrupted one.
 
 mod accounts;
 mod groups;

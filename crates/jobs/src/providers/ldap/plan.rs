@@ -1,4 +1,4 @@
-//! Decides what an account needs, and how much of that one round may do.
+//! Decides which change each account needs, and limits the changes of one round.
 
 use stentor_logins::ldap::LdapUserStatus;
 use stentor_xmpp::BareJid;
@@ -6,13 +6,13 @@ use stentor_xmpp::BareJid;
 use super::limits::DISABLE_GUARD_MIN;
 use crate::providers::ExternalAccountState;
 
-/// What an account needs.
+/// The change that brings an account in line with the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LdapAccountChange {
     Create,
-    /// It exists, but is not yet known as this person's, or does not know of a new password.
+    /// The account exists, but is not linked to this directory user yet, or has not recorded a password change.
     Link,
-    /// It has another id, and an operator says that the person is the same.
+    /// The account has a different id, and an operator has confirmed that the person is the same.
     Relink,
     Enable,
     Disable(DisableReason),
@@ -69,8 +69,9 @@ pub(super) struct LdapSyncPlan {
 }
 
 impl LdapSyncPlan {
-    /// Holds back a plan that disables too many, and says why. A wrong filter or lost rights make a listing that looks
-    /// whole. People whom the directory itself calls disabled stay in the plan, unless they alone are too many.
+    /// Holds back a plan that disables too many accounts, and returns the reason. A wrong filter or lost permissions
+    /// yield a listing that only looks complete. Users that the directory itself marks as disabled stay in the plan,
+    /// unless they alone exceed the limit.
     pub(super) fn limit_disables(&mut self, percent_max: u64) -> Result<(), String> {
         let allowed = DISABLE_GUARD_MIN.max(self.enabled * percent_max as usize / 100);
         let enabled = self.enabled;

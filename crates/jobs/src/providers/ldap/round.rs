@@ -1,4 +1,4 @@
-//! One round, from the listing to the report.
+//! One round of LDAP synchronization, from the listing to the report.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -13,16 +13,16 @@ use crate::job::is_in_charge;
 use crate::providers::ProviderScope;
 use crate::{ControlError, ControlResult, JobContext};
 
-/// How an operator has asked for a round.
+/// The operator's options for a round.
 #[derive(Clone, Copy, Default)]
 pub struct LdapSyncOptions<'a> {
-    /// It changes nothing.
+    /// True if the round only reports, and changes nothing.
     pub is_dry_run: bool,
-    /// It may disable any number of accounts, and remove all groups.
+    /// True if the round may disable any number of accounts, and remove all groups.
     pub is_forced: bool,
-    /// Accounts take the ids of the people who have their names now.
+    /// True if accounts are linked to the directory users who now have their names.
     pub relinks: bool,
-    /// Receives the progress for an operator who waits.
+    /// Receives progress messages for a waiting operator.
     pub progress: Option<&'a watch::Sender<String>>,
 }
 
@@ -124,7 +124,7 @@ impl<'a> LdapSyncRound<'a> {
         }
     }
 
-    /// Counts the people, and names those who can have no account.
+    /// Counts the enabled users, and reports the users who cannot have an account.
     fn record_listing(&mut self, ldap_users: &LdapUsers) {
         let Self { report, domain, taken, .. } = self;
         for name in taken.iter() {
@@ -155,7 +155,7 @@ impl<'a> LdapSyncRound<'a> {
     }
 }
 
-/// Stores the report. The log gets changes, and problems if they differ from those of the last round.
+/// Stores the report and logs its changes. Problems are logged only if they differ from those of the last round.
 async fn record(context: &JobContext, domain: &str, report: &LdapSyncReport) -> ControlResult<()> {
     let LdapSyncReport {
         created, linked, enabled, disabled, groups_changed, groups_removed, problems, ..
@@ -188,7 +188,7 @@ async fn record(context: &JobContext, domain: &str, report: &LdapSyncReport) -> 
     report.store(context, domain).await
 }
 
-/// A domain can be closed or removed during a round.
+/// Fails unless the domain is served and open. It can be closed or removed during a round.
 pub(super) fn require_open(context: &JobContext, domain: &str) -> ControlResult<()> {
     context.require_served(domain)?;
     context.require_open(domain)
