@@ -39,7 +39,7 @@ struct AdministratorRecord {
     jid: String,
 }
 
-/// An account's place in the list. An address may be longer than a record's name.
+/// An account's key in the list. It consists of digests, because an address may be longer than a record's name.
 fn index_key(jid: &BareJid) -> [String; 2] {
     [digest(jid.domain()), digest(jid.as_str())]
 }
@@ -48,8 +48,8 @@ impl AdminContext {
     /// An account's rights, also if it is disabled.
     pub(crate) async fn role_grant(&self, jid: &BareJid) -> OperationResult<Option<RoleGrant>> {
         let role = StoreQuery::Record { collection: collection::STATE, key: ROLE.into() };
-        let query_result = self.read(EntityKey::User(jid.clone()), vec![role]).await?;
-        let [QueryResult::Record(Some(role))] = &query_result[..] else { return Ok(None) };
+        let results = self.read(EntityKey::User(jid.clone()), vec![role]).await?;
+        let [QueryResult::Record(Some(role))] = &results[..] else { return Ok(None) };
         Ok(decode(ROLE, &role.value))
     }
 
@@ -62,10 +62,10 @@ impl AdminContext {
     /// When an account was created, in milliseconds since 1970 UTC. 0 if that is not on record.
     pub(crate) async fn account_created_at(&self, jid: &BareJid) -> OperationResult<u64> {
         let created = StoreQuery::Record { collection: collection::STATE, key: "created".into() };
-        let query_result = self.read(EntityKey::User(jid.clone()), vec![created]).await?;
-        let [QueryResult::Record(Some(created))] = &query_result[..] else { return Ok(0) };
+        let results = self.read(EntityKey::User(jid.clone()), vec![created]).await?;
+        let [QueryResult::Record(Some(created))] = &results[..] else { return Ok(0) };
         Ok(decode::<serde_json::Value>("created", &created.value)
-            .and_then(|it| it.get("at")?.as_u64())
+            .and_then(|record| record.get("at")?.as_u64())
             .unwrap_or(0))
     }
 
@@ -106,30 +106,31 @@ impl AdminContext {
     /// An account as a caller. `None` if it has no role, is disabled, or its domain is not open.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn caller_for_account(&self, jid: &BareJid) -> OperationResult<Option<Caller>> {
         self.caller_for_account_since(jid, u64::MAX).await
     }
 
-    /// The same for a permit that was given at this time. It must not be older than the role or the generation.
+    /// An account as a caller, for a credential that was issued at `issued_at`. The credential must not be older than
+    /// the role or the generation.
     pub(crate) async fn caller_for_account_since(
         &self,
         jid: &BareJid,
-        given: u64,
+        issued_at: u64,
     ) -> OperationResult<Option<Caller>> {
         let Some(RoleGrant { role, domain, since, .. }) = self.role_grant(jid).await? else {
             return Ok(None);
         };
         let is_open = self.require_served(jid.domain()).and(self.require_open(jid.domain())).is_ok();
-        let holds = is_open && given >= since && self.permits(jid).await?.is_valid(given);
+        let holds = is_open && issued_at >= since && self.permits(jid).await?.is_valid(issued_at);
         let is_valid = holds && self.is_same_domain_since(domain.as_deref(), since).await?;
         Ok(is_valid.then(|| Caller::new(CallerIdentity::Account(jid.clone()), role, domain)))
     }
 
-    /// The same, if this is its password. Wrong ones count against `address`, as at a client's login.
+    /// An account as a caller, if this is its password. Wrong ones count against `address`, as at a client's login.
     ///
     /// # Errors
-    /// There were too many wrong passwords, or the store has not answered.
+    /// There were too many wrong passwords, or the store has not responded.
     pub async fn authenticate_password(
         &self,
         address: IpAddr,
@@ -145,7 +146,7 @@ impl AdminContext {
     /// True if this is the account's password. Wrong ones count against `address`.
     ///
     /// # Errors
-    /// The same.
+    /// There were too many wrong passwords, or the store or the login provider has not responded.
     pub async fn verify_password(
         &self,
         address: IpAddr,

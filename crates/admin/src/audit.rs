@@ -2,8 +2,8 @@
 //! [`OperationTarget`]. Each entry is stored, and is also a line in the process's log.
 //!
 //! For a caller from the network, the entry is on disk before the operation begins, and gets its outcome afterwards.
-//! The operator at the socket must be able to work while the store is away. So that entry is written once, after the
-//! operation, and the answer waits only a moment for it.
+//! The operator at the socket must be able to work while the store is unavailable. So that entry is written once, after
+//! the operation, and the response waits only a moment for it.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -63,7 +63,7 @@ pub(crate) struct AuditRecord {
     pub(crate) event: AuditEvent,
 }
 
-/// The entry of an operation under way.
+/// The entry of an operation in flight.
 pub(crate) struct PendingAudit<'a> {
     context: &'a AdminContext,
     about: &'a OperationMetadata,
@@ -97,7 +97,7 @@ impl<'a> PendingAudit<'a> {
         target: OperationTarget,
     ) -> OperationResult<Option<Self>> {
         let is_local = caller.identity == CallerIdentity::Operator;
-        // What users do to their own accounts would push the entries of administrators out of the log.
+        // Users' actions on their own accounts would push the entries of administrators out of the log.
         let is_own = matches!(caller.identity, CallerIdentity::Owner(_));
         if metadata.effect == OperationEffect::Reads || is_own || is_local && target.is_continued {
             return Ok(None);
@@ -133,7 +133,8 @@ impl<'a> PendingAudit<'a> {
         let AuditEvent { by, account, room, detail, outcome, created, error, .. } = &mut self.entry.event;
         match result {
             Ok(name) => {
-                let (invitation, made) = if command == "invite" { (&name, &None) } else { (&None, &name) };
+                let invitation = if command == "invite" { &name } else { &None };
+                let made = if command == "invite" { &None } else { &name };
                 tracing::info!(
                     command,
                     by,
@@ -159,7 +160,7 @@ impl<'a> PendingAudit<'a> {
     }
 
     async fn try_to_store(&mut self) {
-        // After a time-out the write is still under way.
+        // After a timeout, the write is still in flight.
         if let Ok(Err(error)) = timeout(AUDIT_WRITE_TIMEOUT, self.store()).await {
             tracing::warn!(operation = self.about.name, %error, "could not store an entry of the audit log");
         }

@@ -42,7 +42,7 @@ impl fmt::Display for AdminRole {
     }
 }
 
-/// Who a caller is.
+/// The identity of a caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallerIdentity {
     /// Root or the server's own user, by the control socket.
@@ -76,15 +76,15 @@ impl fmt::Display for CallerIdentity {
 /// The caller of an operation.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// Who it is.
+    /// Its identity.
     pub identity: CallerIdentity,
-    /// What it may do.
+    /// Its role.
     pub role: AdminRole,
     /// The only domain that it may touch, with that domain's rooms and nodes. `None` for the whole server.
     pub domain: Option<String>,
-    /// When its token ends, in milliseconds since 1970 UTC.
+    /// When its token expires, in milliseconds since 1970 UTC.
     pub expires: Option<u64>,
-    /// The places of its request. See [`AdminContext::admit`](crate::AdminContext::admit).
+    /// The permits of its request. See [`AdminContext::admit`](crate::AdminContext::admit).
     pub permits: Option<Arc<RequestPermits>>,
     /// Receives the progress of a long operation.
     pub progress: Option<watch::Sender<String>>,
@@ -101,14 +101,14 @@ impl Caller {
         Self::new(CallerIdentity::Operator, AdminRole::Administer, None)
     }
 
-    /// Tells the caller how far a long operation is. Only the latest text is kept, so this may be called often.
+    /// Reports the progress of a long operation. Only the latest text is kept, so this may be called often.
     pub fn report_progress(&self, progress: impl Into<String>) {
         if let Some(sender) = &self.progress {
             sender.send_replace(progress.into());
         }
     }
 
-    /// True if its role, and the way by which it has come, allow such an operation. The domain depends on the input.
+    /// True if its role and the interface that it uses allow this operation. The domain depends on the input.
     pub fn may_call(&self, metadata: &OperationMetadata) -> bool {
         self.role >= metadata.role && (!metadata.is_local || self.identity == CallerIdentity::Operator)
     }
@@ -118,7 +118,7 @@ impl Caller {
         self.role >= role && self.domain.as_deref().is_none_or(|own| Some(own) == domain)
     }
 
-    /// The name of its share: its domain if it is limited to one, or else its own.
+    /// The key of its quota: its domain if it is limited to one, or else its identity.
     pub(crate) fn quota_key(&self) -> String {
         self.domain.clone().unwrap_or_else(|| self.identity.to_string())
     }

@@ -1,4 +1,4 @@
-//! Takes the requests that entities pass to the server, and carries out the actions of scripts.
+//! Handles the requests that entities pass to the server, and executes the actions of scripts.
 
 use clap::ValueEnum;
 use serde_json::Value;
@@ -19,30 +19,28 @@ use crate::{
 };
 
 impl AdminContext {
-    /// The receiver of the requests: questions of scripts, notifications of block lists and for apps, requests to the
-    /// proxy, and administrators' commands.
-    /// From now on, the actions of scripts are carried out too.
+    /// The handler for the requests of entities: web requests of scripts, notifications of block lists and for apps,
+    /// requests to the proxy, and administrators' commands. Creating it also starts the execution of scripts' actions.
     pub fn call_handler(&self) -> CallHandler {
         let context = self.clone();
         self.webhooks
             .set_action_executor(Box::new(move |due| Box::pin(context.clone().run_script_action(due))));
         let jobs = self.jobs.clone();
-        let thread = Handle::current();
+        let runtime = Handle::current();
         let commands = ad_hoc::request_handler(self);
         Box::new(move |request| match (request.kind(), request.from()) {
             (StanzaKind::Message, Some(from)) => jobs.block_lists.on_notification(from),
-            // Entities and the services' places limit these tasks.
+            // The entities and the services' permits limit the number of these tasks.
             _ if ScriptServiceRequest::is_in(&request) => {
-                drop(thread.spawn(jobs.clone().handle_script_request(request)))
+                drop(runtime.spawn(jobs.clone().handle_script_request(request)))
             }
-            _ if PushRequest::is_in(&request) => drop(thread.spawn(jobs.clone().notify_app(request))),
+            _ if PushRequest::is_in(&request) => drop(runtime.spawn(jobs.clone().notify_app(request))),
             _ if request.has_child("query", ns::BYTESTREAMS) => {
                 let jobs = jobs.clone();
-                thread.spawn(async move {
-                    jobs.proxy
-                        .handle_request(&request)
-                        .await
-                        .map(|it| jobs.administration.respond_to_call(it))
+                runtime.spawn(async move {
+                    if let Some(response) = jobs.proxy.handle_request(&request).await {
+                        jobs.administration.respond_to_call(response);
+                    }
                 });
             }
             _ => commands(request),
@@ -58,10 +56,10 @@ impl AdminContext {
             ScriptAction::HookCall { operation, input } => (operation, input),
         };
         let config = self.config();
-        let settings = config.scripts.iter().find(|it| it.name == script);
-        let role = settings.and_then(|it| AdminRole::from_str(it.role?, false).ok());
+        let settings = config.scripts.iter().find(|settings| settings.name == script);
+        let role = settings.and_then(|settings| AdminRole::from_str(settings.role?, false).ok());
         let role = role.ok_or_else(|| ControlError::forbidden("the script has no role any more"))?;
-        let domain = settings.filter(|it| !it.domains.is_empty()).map(|_| host);
+        let domain = settings.filter(|settings| !settings.domains.is_empty()).map(|_| host);
         if OperationEntry::find(&operation)?.fields().iter().any(|field| field.name == "idempotency_key")
             && let Value::Object(input) = &mut input
         {

@@ -27,7 +27,7 @@ pub enum ServerPhase {
     Ending,
 }
 
-/// What only the program can do, because it has built the server's parts.
+/// The controls that only the main program can provide, because it has built the server's parts.
 pub trait ProcessControl: Send + Sync {
     /// The configuration in force.
     fn config(&self) -> Arc<Config>;
@@ -59,9 +59,9 @@ pub struct AdminContext {
     pub process: Arc<dyn ProcessControl>,
     /// Records the last minutes, for the overview.
     pub monitor: Arc<crate::monitor::HealthMonitor>,
-    /// The rates and places of callers from the network.
+    /// The rate limits and permits of callers from the network.
     pub quotas: Arc<crate::CallerQuotas>,
-    /// A change of it stops the server.
+    /// Changing the phase stops the server.
     pub phase: watch::Sender<ServerPhase>,
     /// When the server began to run.
     pub started: Instant,
@@ -94,8 +94,8 @@ impl AdminContext {
     pub fn can_users_invite(&self, domain: &str) -> bool {
         let host =
             self.hosts().domains.host(domain).and_then(|served| self.config().host_config(served.host));
-        host.is_some_and(|it| {
-            it.users_invite && it.registration != RegistrationPolicy::Off && !it.login.has_provider()
+        host.is_some_and(|host| {
+            host.users_invite && host.registration != RegistrationPolicy::Off && !host.login.has_provider()
         })
     }
 
@@ -124,7 +124,9 @@ impl AdminContext {
         caller: &Caller,
     ) -> OperationResult<Option<String>> {
         let host = host.map(|host| host.0.clone()).or_else(|| caller.domain.clone());
-        host.iter().try_for_each(|host| self.require_served(host))?;
+        if let Some(host) = &host {
+            self.require_served(host)?;
+        }
         Ok(host)
     }
 
@@ -133,7 +135,7 @@ impl AdminContext {
         stentor_jobs::JobContext::now()
     }
 
-    /// Such a time in the format of RFC 3339, to the second.
+    /// Formats milliseconds since 1970 UTC as in RFC 3339, to the second.
     pub fn timestamp(milliseconds: u64) -> String {
         stentor_jobs::JobContext::timestamp(milliseconds)
     }

@@ -1,4 +1,4 @@
-//! The one way into every operation: rights, format level, time limit and audit log.
+//! The single entry point of every operation: rights, format level, timeout and audit log.
 
 use futures_util::future::try_join_all;
 use serde_json::Value;
@@ -37,7 +37,7 @@ impl AdminContext {
     /// Calls an operation as [`Self::dispatch`] does, with types instead of JSON.
     ///
     /// # Errors
-    /// The same.
+    /// The input or the caller is refused, or the operation has failed.
     pub async fn call<O: Operation>(&self, caller: &Caller, operation: O) -> OperationResult<O::Output> {
         let input = serde_json::to_value(operation).map_err(ControlError::internal)?;
         serde_json::from_value(self.dispatch(caller, O::METADATA.name, input).await?)
@@ -53,14 +53,15 @@ impl AdminContext {
         Err(ControlError::forbidden(format!("your rights are limited to the domain {own}")))
     }
 
-    /// Otherwise a domain's administrator could set the password of the server's, or a moderator lock one out.
+    /// Checks that the caller has at least the rights of each affected account. Otherwise a domain's administrator
+    /// could set the password of a server administrator, or a moderator could lock one out.
     async fn check_rank(
         &self,
         metadata: &OperationMetadata,
         caller: &Caller,
         target: &OperationTarget,
     ) -> OperationResult<()> {
-        let is_owner = matches!(&caller.identity, CallerIdentity::Owner(own) if target.subjects.iter().all(|it| it == own));
+        let is_owner = matches!(&caller.identity, CallerIdentity::Owner(own) if target.subjects.iter().all(|subject| subject == own));
         if metadata.effect == OperationEffect::Reads
             || is_owner
             || caller.has_rights(AdminRole::Administer, None)
@@ -69,9 +70,11 @@ impl AdminContext {
         }
         // A limited caller changes no account of another domain, and must not learn which of them have a role.
         let is_own = |jid: &&BareJid| caller.domain.as_ref().is_none_or(|own| own == jid.domain());
-        for some in target.subjects.chunks(WALK_PAGE_SIZE) {
-            try_join_all(some.iter().filter(is_own).map(|subject| self.require_rights_over(caller, subject)))
-                .await?;
+        for batch in target.subjects.chunks(WALK_PAGE_SIZE) {
+            try_join_all(
+                batch.iter().filter(is_own).map(|subject| self.require_rights_over(caller, subject)),
+            )
+            .await?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! A line of the table: an operation without its type.
+//! An entry of the operation table: a type-erased operation.
 
 use std::pin::Pin;
 
@@ -24,12 +24,12 @@ pub struct OperationEntry {
     format_output: fn(&Value, &Value) -> Option<Vec<String>>,
     input: fn(&mut SchemaGenerator) -> Schema,
     output: fn(&mut SchemaGenerator) -> Schema,
-    /// A reference to the schema of its answer, which the generator keeps under a name.
+    /// A reference to the schema of its output, which the generator keeps under a name.
     pub(crate) named_output: fn(&mut SchemaGenerator) -> Schema,
 }
 
 impl OperationEntry {
-    /// The line of an operation.
+    /// Creates the entry of an operation.
     pub const fn new<O: Operation>() -> Self {
         Self {
             metadata: O::METADATA,
@@ -37,7 +37,7 @@ impl OperationEntry {
                 Ok(Box::new(serde_path_to_error::deserialize::<_, O>(input).map_err(input_error)?))
             },
             arguments: O::augment_args,
-            command: |matches, terminal| O::from_arg_matches(matches).map_err(usage_error)?.run_cli(terminal),
+            command: |matches, session| O::from_arg_matches(matches).map_err(usage_error)?.run_cli(session),
             format_output: |input, output| {
                 let output = serde_json::from_value(output.clone()).ok()?;
                 Some(serde_json::from_value::<O>(input.clone()).ok()?.format_output(&output))
@@ -68,12 +68,12 @@ impl OperationEntry {
         (self.input)(&mut settings().for_deserialize().into_generator()).to_value()
     }
 
-    /// The same for its answer.
+    /// The JSON schema of its output. It refers to no other schema.
     pub fn output_schema(&self) -> Value {
         (self.output)(&mut settings().for_serialize().into_generator()).to_value()
     }
 
-    /// The answer to this input as text for people, as the command prints it.
+    /// The output for this input as text for people, as the command prints it.
     pub fn format_output(&self, input: &Value, output: &Value) -> Vec<String> {
         (self.format_output)(input, output).unwrap_or_default()
     }
@@ -92,7 +92,7 @@ fn usage_error(error: clap::Error) -> CliError {
     CliError::with_kind(CliErrorKind::Usage, error.to_string())
 }
 
-/// The answer of an operation, and the name of what it has created.
+/// The output of an operation, and the name of what it has created.
 pub(crate) type OperationFuture<'a> =
     Pin<Box<dyn Future<Output = OperationResult<(Value, Option<String>)>> + Send + 'a>>;
 

@@ -13,7 +13,7 @@ pub struct InputField {
     pub name: String,
     /// Its help text.
     pub description: String,
-    /// What it takes.
+    /// The kind of value that it takes.
     pub kind: FieldKind,
     /// The format of a text: `account`, `room`, `group`, `session`, `address`, `domain`, or another.
     pub format: String,
@@ -21,7 +21,7 @@ pub struct InputField {
     pub is_list: bool,
     /// True if it needs a value.
     pub is_required: bool,
-    /// The value that counts if it is left out.
+    /// The value that applies if it is left out.
     pub default: Option<String>,
     /// True for a typed setting of a room. Its description is its label. A form must show its current value.
     pub is_setting: bool,
@@ -52,11 +52,12 @@ impl OperationEntry {
         let schema = self.input_schema();
         let is_required = |name: &str| list(schema.get("required")).any(|required| required == name);
         let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
-        let mut fields: Vec<_> = properties.map(|(name, it)| field(name, it, is_required(name))).collect();
+        let mut fields: Vec<_> =
+            properties.map(|(name, property)| field(name, property, is_required(name))).collect();
         let command = (self.arguments)(clap::Command::new(self.metadata.name));
-        let place = |name: &str| command.get_arguments().position(|argument| argument.get_id() == name);
+        let position = |name: &str| command.get_arguments().position(|argument| argument.get_id() == name);
         let setting = |name: &str| schema.get("properties")?.get(name)?.get("x-setting")?.as_u64();
-        fields.sort_by_key(|field| (setting(&field.name), place(&field.name).unwrap_or(usize::MAX)));
+        fields.sort_by_key(|field| (setting(&field.name), position(&field.name).unwrap_or(usize::MAX)));
         fields
     }
 
@@ -108,7 +109,7 @@ fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
 fn field(name: &str, schema: &Value, is_required: bool) -> InputField {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let description = schema.get("description").map(text).unwrap_or_default().replace('\n', " ");
-    let default = schema.get("default").filter(|it| !it.is_null() && !it.is_array()).map(text);
+    let default = schema.get("default").filter(|value| !value.is_null() && !value.is_array()).map(text);
     let items = schema.get("items");
     let one = items.unwrap_or(schema);
     // An optional value is its own schema or null.
@@ -149,7 +150,7 @@ mod tests {
         let check = |name: &str, expected: &[(&str, FieldKind, bool)]| {
             let fields = OperationEntry::find(name).unwrap().fields();
             let found: Vec<_> =
-                fields.iter().map(|it| (&*it.name, it.kind.clone(), it.is_required)).collect();
+                fields.iter().map(|field| (&*field.name, field.kind.clone(), field.is_required)).collect();
             assert_eq!(found, expected, "{name}");
         };
         let address = FieldKind::Address;

@@ -6,7 +6,7 @@ use crate::limits::{INPUT_VALUES_MAX, TABLE_ROWS_MAX};
 use crate::operations::account_sheet::AccountSheet;
 use crate::{OPERATIONS, json};
 
-/// A body of the API that is read is flat and within the limit. Each operation takes it, or names the mistake.
+/// An accepted API body is flat and within the limit. Each operation accepts it, or returns an error.
 pub fn body(bytes: &[u8]) {
     let Ok(fields) = json::read(bytes) else { return };
     let items = fields.values().flat_map(|value| {

@@ -37,8 +37,8 @@ fn check_shape(text: &[u8]) -> OperationResult<()> {
             (b'"', _) => is_in_string = !is_in_string,
             (b'\\', true) => _ = bytes.next(),
             (b'{' | b'[', false) => {
-                depth = depth + 1;
-                values = values + 1;
+                depth += 1;
+                values += 1;
             }
             (b'}' | b']', false) => depth = depth.saturating_sub(1),
             (b',', false) => values += 1,

@@ -15,7 +15,7 @@ pub const CONTROL_CONNECTIONS_MAX: usize = 60;
 /// for one at worst.
 pub const INPUT_BYTES_MAX: usize = 64 << 10;
 
-/// The same if it holds a file, such as a list of a hundred thousand accounts.
+/// The largest input of an operation that holds a file, such as a list of a hundred thousand accounts.
 pub const LARGE_INPUT_BYTES_MAX: usize = 16 << 20;
 
 /// Values of one input. The longest list is that of a group's members.
@@ -27,7 +27,7 @@ pub const INPUT_DEPTH_MAX: usize = 2;
 /// Rows of a table of accounts.
 pub const TABLE_ROWS_MAX: usize = 250_000;
 
-/// Bytes of one such row. This also limits the columns, of which a spreadsheet has up to 16,384.
+/// Bytes of one row of a table of accounts. This also limits the columns, of which a spreadsheet has up to 16,384.
 pub const TABLE_ROW_BYTES_MAX: usize = 64 << 10;
 
 /// The longest line of a request on the control socket: an input, and what is around it.
@@ -46,10 +46,10 @@ pub const INVITATION_GROUPS_MAX: usize = 50;
 /// greater.
 pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;
 
-/// Bytes of an account's data that one answer has. The server holds it in memory about three times.
+/// Bytes of an account's data in one export. The server holds it in memory about three times.
 pub const EXPORT_BYTES_MAX: usize = 64 << 20;
 
-/// Such answers that one member prepares at a time.
+/// Exports of account data that one member prepares at a time.
 pub const CONCURRENT_EXPORTS_MAX: usize = 2;
 
 /// The time limit for the next request, and for writing a reply.
@@ -77,10 +77,10 @@ const _: () = assert!(6 * (3_071 + 4_096) + 256 < INPUT_BYTES_MAX);
 /// accounts.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The time between two checks whether a connection is open that an operator has ordered.
+/// The polling interval while waiting for a connection to another server that an operator has requested.
 pub const PEER_CONNECT_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The time limit for such a connection. An attempt ends after a minute in any case.
+/// The timeout for a connection that an operator has requested. An attempt ends after a minute in any case.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(65);
 
 /// The size of an announcement.
@@ -95,13 +95,13 @@ pub const RETRACTIONS_MAX: u64 = 100;
 /// Reports in a page. One can have some kilobytes.
 pub const REPORTS_PAGE_SIZE: u16 = 100;
 
-/// Accounts or rooms whose size is counted at a time. Each has a portion of its messages in memory.
+/// Accounts or rooms whose size is counted at a time. Each has a batch of its messages in memory.
 pub const CONCURRENT_MEASUREMENTS_MAX: usize = 20;
 
 /// Accounts of a table that are created at a time. Logins wait behind the hashing of their passwords.
 pub const CONCURRENT_CREATIONS_MAX: usize = 4;
 
-/// Bad rows of such a table that are named.
+/// Bad rows of a table of accounts that are reported individually.
 pub const BAD_ROWS_MAX: usize = 1_000;
 
 const _: () = assert!(DOMAINS_PER_CHANGE_MAX * 1_100 < INPUT_BYTES_MAX);
@@ -110,7 +110,7 @@ const _: () = assert!(DOMAINS_PER_CHANGE_MAX * 1_100 < INPUT_BYTES_MAX);
 /// member.
 pub const LEVEL_CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// The least time between two questions for the format level, to the store or to a member.
+/// The least time between two requests for the format level, to the store or to a member.
 pub const LEVEL_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a login to the console lasts: a working day.
@@ -119,13 +119,13 @@ pub const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 /// How long a login to the page of an account lasts. People also use it on computers that they share.
 pub const OWNER_LOGIN_TTL: Duration = Duration::from_secs(3_600);
 
-/// Requests of one account to that page.
+/// Requests per second of one account to its account page.
 pub const OWNER_REQUESTS_PER_SECOND_MAX: u64 = 10;
 
 /// Wrong codes of a second factor in a row, after which the next one must wait.
 pub const WRONG_CODES_MAX: u32 = 5;
 
-/// That wait. It doubles with each further wrong code, up to about 17 hours.
+/// The delay after too many wrong codes. It doubles with each further wrong code, up to about 17 hours.
 pub const WRONG_CODE_DELAY: Duration = Duration::from_secs(60);
 
 /// Expired logins that are deleted with each new one.
@@ -137,10 +137,10 @@ pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Samples that a member keeps: five minutes. Longer histories are a job for Prometheus.
 pub const SAMPLES_MAX: usize = 150;
 
-/// Steps between two looks at certificates and disks.
+/// Samples between two checks of certificates and disks.
 pub const SAMPLES_PER_ALERT_CHECK: usize = 3;
 
-/// Domains or settings that one concern names.
+/// Domains or settings that one alert names.
 pub const ALERT_NAMES_MAX: usize = 5;
 
 /// How long the overview waits for a member. It must stay live while one hangs.
@@ -149,7 +149,7 @@ pub const MEMBER_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A disk with a smaller free part needs attention, unless it has [`FREE_BYTES_ENOUGH`].
 pub const FREE_PERCENT_MIN: u64 = 10;
 
-/// See [`FREE_PERCENT_MIN`].
+/// A disk with this much free space needs no attention, even if that is less than [`FREE_PERCENT_MIN`].
 pub const FREE_BYTES_ENOUGH: u64 = 20_000_000_000;
 
 /// The store needs attention if one commit in 100 takes longer. The alert for Prometheus has the same bound.
@@ -158,7 +158,7 @@ pub const COMMIT_SECONDS_MAX: f64 = 0.5;
 /// The format level from which the audit log is stored.
 pub const AUDIT_LEVEL: u16 = 2;
 
-/// How long an answer waits for an entry of the audit log that it can do without.
+/// How long a response waits for an optional write to the audit log.
 pub const AUDIT_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The longest detail or error in the audit log. A longer one ends with an ellipsis.
@@ -176,7 +176,7 @@ pub const TOKEN_DAYS_MAX: u16 = 3_650;
 /// Connections of the port for administration. Further ones are closed at once.
 pub const HTTP_CONNECTIONS_MAX: usize = 256;
 
-/// The same for one address, unless it is of loopback.
+/// Connections to the port for administration from one address, unless it is a loopback address.
 pub const HTTP_ADDRESS_CONNECTIONS_MAX: usize = 64;
 
 /// The time limit for the TLS handshake, and for the head of the first request.
@@ -188,7 +188,7 @@ pub const HTTP_BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a connection may stay without a request.
 pub const HTTP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The longest time from an answer to the next request, whatever the peer sends or reads meanwhile.
+/// The longest time from a response to the next request, whatever the peer sends or reads meanwhile.
 pub const HTTP_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a connection may take to close.
@@ -201,7 +201,7 @@ pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// gets at most half of them.
 pub const CONCURRENT_CALLS_MAX: usize = 256;
 
-/// The same for those with a large body. Each can take some times its size in memory.
+/// Concurrent calls with a large body on one member. Each can take several times its size in memory.
 pub const CONCURRENT_LARGE_CALLS_MAX: usize = 3;
 
 /// A body with more bytes is large.
@@ -210,7 +210,7 @@ pub const SMALL_BODY_BYTES_MAX: usize = 512 << 10;
 /// Logins that one caller from the network may try with `check login`.
 pub const LOGIN_CHECKS_PER_SECOND_MAX: u64 = 2;
 
-/// A sender may use the requests of so much time at once.
+/// The burst size: a sender may use the request allowance of this much time at once.
 pub const API_BURST_WINDOW: Duration = Duration::from_secs(5);
 
 /// Wrong tokens of one address. A token cannot be guessed, so this only protects the store.
@@ -225,7 +225,7 @@ pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 /// How long an idempotency key is remembered at least.
 pub const RECEIPT_TTL: Duration = Duration::from_secs(24 * 3_600);
 
-/// Receipts whose age is checked with each new one. So at most about one in so many is too old.
+/// Receipts whose age is checked with each new one. So at most about one in this many has expired.
 pub const RECEIPT_SWEEP_BATCH_SIZE: u32 = 8;
 
 /// Ad-hoc commands whose sender's role is looked up at the same time on one member.

@@ -1,4 +1,4 @@
-//! Lists that go through several hosts, and have a position instead of a last name.
+//! Lists that span several hosts, and are paged by a cursor instead of the last entry's name.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -25,10 +25,10 @@ pub type CursorPage<T> = ResultPage<T, PageCursor>;
 pub(crate) trait PerHostList: Sync {
     type Entry: Send;
 
-    /// Questions to the store that find no row at a host whose list is empty.
+    /// Store queries that find no row at a host whose list is empty.
     fn probe_queries(&self) -> Vec<StoreQuery>;
 
-    /// A host's entries behind a position, and the position of further ones. A position has no `@`.
+    /// A host's entries after a position, and the position of the next ones. A position has no `@`.
     fn read_page(
         &self,
         context: &AdminContext,
@@ -44,7 +44,7 @@ impl<T: Send> CursorPage<T> {
         Self { entries, has_more: next.is_some(), position: PageCursor { next } }
     }
 
-    /// The page behind `after` of a list that was read whole. `key` names an entry.
+    /// The page after `after` of a list that was read whole. `key` names an entry.
     pub(crate) fn paginate(
         all: impl Iterator<Item = T>,
         after: Option<String>,
@@ -54,7 +54,7 @@ impl<T: Send> CursorPage<T> {
         entries.sort_by(|one, other| key(one).cmp(key(other)));
         let has_more = entries.len() > CONTROL_PAGE_ENTRIES_MAX;
         entries.truncate(CONTROL_PAGE_ENTRIES_MAX);
-        let next = entries.last().filter(|_| has_more).map(|last| key(last).clone());
+        let next = if has_more { entries.last().map(|last| key(last).clone()) } else { None };
         Self::from_entries(entries, next)
     }
 

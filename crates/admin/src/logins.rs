@@ -1,5 +1,5 @@
 //! Logins to the console, the links that lead to one, and logins to the page of an account.
-//! The registry has them, so they hold on every member.
+//! They are stored in the registry, so they are valid on every member.
 //!
 //! A login has no rights of its own. It names a token or an account, whose rights are read at each request. Its secret
 //! is the time at which it ends, a dot, and 256 random bits. Its record is named by that time and the secret's digest,
@@ -29,7 +29,7 @@ struct LoginRecord {
     holder: LoginPrincipal,
 }
 
-/// Whose rights a login has.
+/// The principal whose rights a login has.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum LoginPrincipal {
@@ -46,7 +46,7 @@ fn parse_expiry(secret: &str) -> Option<u64> {
     secret.split_once('.')?.0.parse().ok()
 }
 
-/// The name of the record for a secret. `None` if its time is over, or it is none.
+/// The name of the record for a secret. `None` if the secret has expired or is malformed.
 fn record_name(kind: &str, secret: &str) -> Option<String> {
     let ends = parse_expiry(secret)?;
     (AdminContext::now() < ends).then(|| format!("{kind} {ends:020} {}", digest(secret)))
@@ -93,7 +93,7 @@ impl AdminContext {
     async fn caller_for_principal(
         &self,
         principal: &LoginPrincipal,
-        given: u64,
+        issued_at: u64,
     ) -> OperationResult<Option<Caller>> {
         match principal {
             LoginPrincipal::Token(id) | LoginPrincipal::Link(id) => match self.token_with_id(id).await? {
@@ -105,8 +105,8 @@ impl AdminContext {
                 None => Ok(None),
             },
             LoginPrincipal::Account { .. } => match self.principal_account(principal).await? {
-                Some(jid) if self.second_factor_since(&jid).await? <= Some(given) => {
-                    self.caller_for_account_since(&jid, given).await
+                Some(jid) if self.second_factor_since(&jid).await? <= Some(issued_at) => {
+                    self.caller_for_account_since(&jid, issued_at).await
                 }
                 _ => Ok(None),
             },
@@ -117,10 +117,10 @@ impl AdminContext {
     async fn principal_account(&self, principal: &LoginPrincipal) -> OperationResult<Option<BareJid>> {
         let LoginPrincipal::Account { jid, credential } = principal else { return Ok(None) };
         let Ok(jid) = BareJid::parse(jid) else { return Ok(None) };
-        // A login is shorter than the time for which an outage is excused.
-        let holds = self.credential_digest(&jid).await?.as_ref() == Some(credential)
+        // A login is shorter than the time for which an outage of the provider is tolerated.
+        let is_valid = self.credential_digest(&jid).await?.as_ref() == Some(credential)
             && self.providers.is_still_admitted(&jid, Self::now()).await?;
-        Ok(holds.then_some(jid))
+        Ok(is_valid.then_some(jid))
     }
 
     async fn account_principal(&self, jid: &BareJid) -> OperationResult<LoginPrincipal> {
@@ -134,7 +134,7 @@ impl AdminContext {
     /// account may not act.
     ///
     /// # Errors
-    /// The format level is too low, the account has used up its rate, or the store has not answered.
+    /// The format level is too low, the account has exceeded its rate limit, or the store has not responded.
     pub async fn log_in_owner(&self, jid: &BareJid) -> OperationResult<Option<String>> {
         let needed = FormatLevel::new(3);
         self.administration
@@ -150,26 +150,26 @@ impl AdminContext {
             .map(Some)
     }
 
-    /// The owner who is logged in with this secret, if that login is still a permit.
+    /// The owner who is logged in with this secret, if that login is still valid.
     ///
     /// # Errors
-    /// The account has used up its rate, or the store has not answered.
+    /// The account has exceeded its rate limit, or the store has not responded.
     pub async fn authenticate_owner_login(&self, secret: &str) -> OperationResult<Option<AccountJid>> {
         let Some(name) = record_name(OWNER, secret) else { return Ok(None) };
         let Some(LoginRecord { holder, .. }) = self.registry_record(&name).await? else { return Ok(None) };
         let Some(jid) = self.principal_account(&holder).await? else { return Ok(None) };
         self.quotas.rate_limits.admit_owner(&jid, Instant::now())?;
-        let given = parse_expiry(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TTL.as_millis() as u64);
-        let holds = self.require_served(jid.domain()).is_ok()
-            && self.permits(&jid).await?.is_valid(given)
-            && self.account_created_at(&jid).await? <= given;
-        Ok(holds.then_some(AccountJid(jid)))
+        let issued_at = parse_expiry(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TTL.as_millis() as u64);
+        let is_valid = self.require_served(jid.domain()).is_ok()
+            && self.permits(&jid).await?.is_valid(issued_at)
+            && self.account_created_at(&jid).await? <= issued_at;
+        Ok(is_valid.then_some(AccountJid(jid)))
     }
 
-    /// Ends such a login on all members.
+    /// Ends a login to the page of an account, on all members.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn log_out_owner(&self, secret: &str) -> OperationResult<()> {
         self.take_login(OWNER, secret).await.map(drop)
     }
@@ -179,10 +179,10 @@ impl AdminContext {
         self.store_login(LINK, LoginPrincipal::Link(token.to_owned()), milliseconds).await
     }
 
-    /// Uses a link up. Returns the secret of its login, or `None` if the link is not valid.
+    /// Consumes a link. Returns the secret of its login, or `None` if the link is not valid.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn log_in_by_link(&self, link: &str) -> OperationResult<Option<String>> {
         let Some(holder) = self.take_login(LINK, link).await? else { return Ok(None) };
         if self.caller_for_principal(&holder, Self::now()).await?.is_none() {
@@ -194,7 +194,7 @@ impl AdminContext {
     /// Returns the secret of a new login for a caller who has shown a token or a password.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn log_in(&self, caller: &Caller) -> OperationResult<String> {
         let principal = match &caller.identity {
             CallerIdentity::Token { id, .. } => LoginPrincipal::Token(id.clone()),
@@ -209,18 +209,18 @@ impl AdminContext {
     /// The caller who is logged in with this secret. `None` if the login, its token or its account's role has ended.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn authenticate_login(&self, secret: &str) -> OperationResult<Option<Caller>> {
         let Some(name) = record_name(LOGIN, secret) else { return Ok(None) };
         let Some(LoginRecord { holder, .. }) = self.registry_record(&name).await? else { return Ok(None) };
-        let given = parse_expiry(secret).unwrap_or(0).saturating_sub(LOGIN_TTL.as_millis() as u64);
-        self.caller_for_principal(&holder, given).await
+        let issued_at = parse_expiry(secret).unwrap_or(0).saturating_sub(LOGIN_TTL.as_millis() as u64);
+        self.caller_for_principal(&holder, issued_at).await
     }
 
     /// Ends a login on all members.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store has not responded.
     pub async fn log_out(&self, secret: &str) -> OperationResult<()> {
         if let Some(LoginPrincipal::Link(id)) = self.take_login(LOGIN, secret).await?
             && let Some(token) = self.token_with_id(&id).await?

@@ -1,4 +1,4 @@
-//! Requests in an account's name. The account answers them as it answers its clients, so they have the same rules.
+//! Requests in an account's name. The account handles them like those of its clients, so the same rules apply.
 
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entities::protocol::InternalElement;

@@ -16,19 +16,19 @@ pub type OperationResult<T = Done> = Result<T, ControlError>;
 /// A request to the running server. The struct is its input: the arguments of the command, the body in the API, and
 /// the fields of a form. Its documentation is the help text, so its fields stay flat.
 ///
-/// After a time-out, nobody knows whether it was carried out. So it must be safe to repeat.
+/// After a timeout, nobody knows whether it was executed. So it must be safe to retry.
 pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Send + 'static {
     /// Its name, and who may call it.
     const METADATA: OperationMetadata;
 
-    /// The answer. `--json` prints it.
+    /// The output. `--json` prints it.
     type Output: Serialize + DeserializeOwned + JsonSchema;
 
-    /// What it touches. This decides whether a caller who is limited to a domain may call it, and is all that the
+    /// Its target. This decides whether a caller who is limited to a domain may call it, and is all that the
     /// audit log keeps of the input.
     fn target(&self) -> OperationTarget;
 
-    /// Carries it out in the server. The caller's rights are checked. The future is dropped at the time limit.
+    /// Executes it in the server. The caller's rights are already checked. The future is dropped at the timeout.
     fn run(
         self,
         context: &AdminContext,
@@ -40,11 +40,11 @@ pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Se
         None
     }
 
-    /// The answer as text for people.
+    /// The output as text for people.
     fn format_output(&self, output: &Self::Output) -> Vec<String>;
 
-    /// The command, in the process of the command line. Commands that read a password or a file, or ask for several
-    /// pages, have their own.
+    /// Runs the command in the process of the command line. Commands that read a password or a file, or request
+    /// several pages, override this.
     ///
     /// # Errors
     /// The command prints the failure, and ends with its exit code.
@@ -53,7 +53,7 @@ pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Se
     }
 }
 
-/// What an operation does to the server. All but [`OperationEffect::Reads`] are in the audit log.
+/// The effect of an operation on the server. All but [`OperationEffect::Reads`] are in the audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperationEffect {
     /// It shows the server's state.
@@ -143,7 +143,7 @@ pub struct Done {
 }
 
 impl Done {
-    /// The answer of an operation that has no more to say.
+    /// The result of an operation that has no other output.
     pub const OK: OperationResult = Ok(Self { done: true });
 }
 

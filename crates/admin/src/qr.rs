@@ -40,7 +40,7 @@ pub fn qr_lines(text: &str) -> Vec<String> {
     rows.chunks(2).map(line).collect()
 }
 
-/// The code as a picture for a page. It is empty if the text is too long.
+/// Renders the code as SVG for a web page. Returns an empty string if the text is too long.
 pub fn svg(text: &str) -> String {
     let Some(rows) = modules(text) else { return String::new() };
     let width = rows.len();

@@ -1,7 +1,7 @@
-//! The share of a member that each caller from the network gets: a rate, and places for calls under way.
+//! The quota that each network caller gets on a cluster member: a request rate, and permits for calls in flight.
 //!
-//! All tokens and accounts that are limited to one domain are one *tenant*, and have one share. The API, the console
-//! and ad-hoc commands draw from the same shares.
+//! All tokens and accounts that are limited to one domain are one *tenant*, and share one quota. The API, the console
+//! and ad-hoc commands draw from the same quotas.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -16,17 +16,17 @@ use crate::limits::{CONCURRENT_CALLS_MAX, CONCURRENT_LARGE_CALLS_MAX, SMALL_BODY
 use crate::rate_limits::ApiRateLimits;
 use crate::{AdminContext, Caller, ControlError, OperationResult};
 
-/// The rates and places of one member.
+/// The rate limits and permit pools of one cluster member.
 pub struct CallerQuotas {
     pub(crate) rate_limits: ApiRateLimits,
     calls: Arc<CallPermitPool>,
     large_calls: Arc<CallPermitPool>,
-    /// Checks of second factors take turns, so that each wrong code counts.
+    /// Serialises the checks of second factors, so that each wrong code is counted.
     pub(crate) totp_lock: tokio::sync::Mutex<()>,
 }
 
 impl CallerQuotas {
-    /// Shares in which each token and each tenant has this rate.
+    /// Creates quotas in which each token and each tenant has this rate.
     pub fn new(requests_per_second: u64) -> Self {
         let calls = CallPermitPool::new(CONCURRENT_CALLS_MAX);
         let large_calls = CallPermitPool::new(CONCURRENT_LARGE_CALLS_MAX);
@@ -38,27 +38,27 @@ impl CallerQuotas {
         }
     }
 
-    /// Changes that rate.
+    /// Changes the rate of each token and each tenant.
     pub fn set_rate(&self, requests_per_second: u64) {
         self.rate_limits.set_rate(requests_per_second);
     }
 }
 
-/// A number of places, and how many of them each holder has.
+/// A fixed number of permits, and how many of them each holder has.
 #[derive(Debug)]
 struct CallPermitPool {
     size: usize,
     held: Mutex<HashMap<String, usize>>,
 }
 
-/// A place in a pool. It is free again when this is dropped.
+/// A permit from a pool. Dropping it releases it.
 #[derive(Debug)]
 struct CallPermit {
     pool: Arc<CallPermitPool>,
     holder: String,
 }
 
-/// The places of one call.
+/// The permits that one call holds.
 #[derive(Debug)]
 pub struct RequestPermits {
     _permit: CallPermit,
@@ -71,17 +71,18 @@ impl CallPermitPool {
         Arc::new(Self { size, held: Mutex::default() })
     }
 
-    /// A holder gets a place while it has fewer than are free. Tenants leave a quarter of all places to the others.
+    /// Grants a permit if the caller holds fewer than are free. Tenants must leave a quarter of the pool to others.
     fn try_acquire(self: &Arc<Self>, caller: &Caller) -> Option<CallPermit> {
         let holder = caller.quota_key();
         let mut held = self.held.lock();
         let reserved = if caller.domain.is_some() { self.size.div_ceil(4) } else { 0 };
         let free = self.size.saturating_sub(reserved + held.values().sum::<usize>());
         let own = held.get(&holder).copied().unwrap_or_default();
-        (own < free).then(|| {
-            held.insert(holder.clone(), own + 1);
-            CallPermit { pool: Arc::clone(self), holder }
-        })
+        if own >= free {
+            return None;
+        }
+        held.insert(holder.clone(), own + 1);
+        Some(CallPermit { pool: Arc::clone(self), holder })
     }
 }
 
@@ -95,14 +96,16 @@ impl Drop for CallPermit {
 }
 
 impl AdminContext {
-    /// Counts a request of a caller from the network. Returns the caller with a place. That lasts as long as its copies,
-    /// and so until its operations have ended.
+    /// Counts a request of a network caller, and returns the caller with a permit. The permit is held until all clones
+    /// of the caller are dropped, and therefore until its operations have ended.
     ///
     /// # Errors
-    /// The caller has used up its share.
+    /// The caller has used up its quota.
     pub fn admit(&self, caller: Caller) -> OperationResult<Caller> {
         let CallerQuotas { rate_limits, calls, large_calls, .. } = &*self.quotas;
-        caller.domain.iter().try_for_each(|domain| rate_limits.admit_tenant(domain, Instant::now()))?;
+        if let Some(domain) = &caller.domain {
+            rate_limits.admit_tenant(domain, Instant::now())?;
+        }
         let busy = || ControlError::too_many_requests("too many operations are under way; try again");
         let permit = calls.try_acquire(&caller).ok_or_else(busy)?;
         let large_calls = Arc::clone(large_calls);
@@ -110,10 +113,11 @@ impl AdminContext {
         Ok(Caller { permits: Some(Arc::new(permits)), ..caller })
     }
 
-    /// The holder of the token with this secret text. `None` if it is wrong or has ended, which counts against `address`.
+    /// Returns the holder of the token with this secret text. `None` if the token is wrong or no longer valid, which
+    /// counts against `address`.
     ///
     /// # Errors
-    /// The token or the address has used up its rate, or the store has not answered.
+    /// The token or the address has exceeded its rate, or the store did not respond.
     pub async fn authenticate_token(&self, text: &str, address: IpAddr) -> OperationResult<Option<Caller>> {
         self.quotas
             .rate_limits
@@ -128,10 +132,10 @@ impl AdminContext {
     }
 }
 
-/// The body of a request. `None` if it has more than `bytes_max` bytes. Only an admitted caller can send a large one.
+/// Reads a request body. `None` if it has more than `bytes_max` bytes. Only an admitted caller can send a large one.
 ///
 /// # Errors
-/// It has broken off, or there is no place for a large one.
+/// The body was cut off, or no permit for a large body is free.
 pub async fn read_body(
     mut body: Payload,
     bytes_max: usize,
@@ -170,7 +174,7 @@ mod tests {
             [(CONCURRENT_CALLS_MAX, 96, 48, 32), (CONCURRENT_LARGE_CALLS_MAX, 1, 1, 1)]
         {
             let pool = CallPermitPool::new(size);
-            // Each call comes with another token, unless it is for the whole server.
+            // Each call uses a different token, unless the caller is not limited to a domain.
             let all_of = |domain: Option<String>| {
                 let id = |number: usize| domain.as_ref().map_or(0, |_| number).to_string();
                 let token = |number| CallerIdentity::Token { id: id(number), name: String::new() };

@@ -6,11 +6,11 @@ use crate::{ControlError, OperationResult};
 /// The longest localpart (RFC 7622 3.3), which is more than anybody types.
 const PREFIX_BYTES_MAX: usize = 1_023;
 
-/// The addresses with a prefix that follow an address. Reading begins at the first of them, so a search costs no more
-/// than a page.
+/// The addresses that have a given prefix and sort after a given address. Reading starts at the first match, so a
+/// search costs no more than a page.
 pub(crate) struct AddressRange {
     prefix: String,
-    /// A text that is less than all of them.
+    /// An exclusive lower bound of the addresses in the range.
     pub(crate) after: Option<String>,
     pub(crate) limit: usize,
 }

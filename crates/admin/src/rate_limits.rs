@@ -1,7 +1,8 @@
-//! The limits for the rate of requests.
+//! Request rate limits.
 //!
-//! Each token has a rate, and so has each tenant. Wrong tokens count against their address, because each costs a question
-//! to the store. A token that was right lately is not held up by them, so a stranger behind the same proxy locks nobody out.
+//! Each token and each tenant has a rate. Invalid tokens count against the sender's IP address, because each costs a
+//! store query. A token that was recently valid is exempt from that limit, so an unauthenticated peer behind the same
+//! proxy cannot lock anybody out.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -19,16 +20,16 @@ use crate::tokens::digest;
 use crate::{ControlError, OperationResult};
 
 pub(crate) struct ApiRateLimits {
-    /// By the digests of right tokens.
+    /// Keyed by the digests of valid tokens.
     tokens: Mutex<KeyedRateLimiter<String>>,
     addresses: Mutex<KeyedRateLimiter<IpAddr>>,
     tenants: Mutex<KeyedRateLimiter<String>>,
-    /// By [`Caller::quota_key`](crate::Caller::quota_key).
+    /// Keyed by [`Caller::quota_key`](crate::Caller::quota_key).
     login_checks: Mutex<KeyedRateLimiter<String>>,
     owners: Mutex<KeyedRateLimiter<BareJid>>,
 }
 
-/// For each sender, the time at which its earlier requests are paid for.
+/// A rate limiter per sender. Each request costs a fixed time, and `paid_at` is when a sender's debt is paid off.
 struct KeyedRateLimiter<K> {
     cost: Duration,
     paid_at: HashMap<K, Instant>,
@@ -45,14 +46,20 @@ impl<K: Hash + Eq + Clone> KeyedRateLimiter<K> {
 
     /// Counts a request. `None` if the allowance is spent.
     fn try_charge(&mut self, sender: K, now: Instant) -> Option<()> {
-        (!self.is_exhausted(&sender, now)).then(|| self.charge(sender, now))
+        if self.is_exhausted(&sender, now) {
+            return None;
+        }
+        self.charge(sender, now);
+        Some(())
     }
 
-    /// If there are too many senders, the one that was silent for longest is forgotten.
+    /// Counts a request unconditionally. If there are too many senders, evicts the one that has been idle longest.
     fn charge(&mut self, sender: K, now: Instant) {
         if self.paid_at.len() >= API_RATES_MAX && !self.paid_at.contains_key(&sender) {
-            let oldest = self.paid_at.iter().min_by_key(|(_, paid_at)| **paid_at).map(|(it, _)| it.clone());
-            oldest.and_then(|oldest| self.paid_at.remove(&oldest));
+            let oldest = self.paid_at.iter().min_by_key(|(_, paid_at)| **paid_at).map(|(key, _)| key.clone());
+            if let Some(oldest) = oldest {
+                self.paid_at.remove(&oldest);
+            }
         }
         let paid_at = self.paid_at.entry(sender).or_insert(now);
         *paid_at = now.max(*paid_at) + self.cost;
@@ -75,8 +82,8 @@ impl ApiRateLimits {
     }
 
     pub(crate) fn set_rate(&self, per_second: u64) {
-        for it in [&self.tokens, &self.tenants] {
-            it.lock().cost = cost(per_second);
+        for limiter in [&self.tokens, &self.tenants] {
+            limiter.lock().cost = cost(per_second);
         }
     }
 
@@ -89,7 +96,7 @@ impl ApiRateLimits {
             .ok_or_else(|| ControlError::too_many_requests(message))
     }
 
-    /// Counts a request to the page of an account. It takes nothing from the share of the domain's administrators.
+    /// Counts a request to the page of an account. It does not use the quota of the domain's administrators.
     pub(crate) fn admit_owner(&self, account: &BareJid, now: Instant) -> OperationResult<()> {
         let message = "this account has sent too many requests";
         self.owners
@@ -107,7 +114,7 @@ impl ApiRateLimits {
             .ok_or_else(|| ControlError::too_many_requests(message))
     }
 
-    /// Decides about a request before its token is checked. The error is the reason, for the caller.
+    /// Admits or rejects a request before its token is checked. The error is the reason to report to the caller.
     pub(crate) fn admit(&self, text: &str, address: IpAddr, now: Instant) -> Result<(), &'static str> {
         let name = digest(text);
         let mut tokens = self.tokens.lock();
@@ -119,7 +126,7 @@ impl ApiRateLimits {
         tokens.try_charge(name, now).ok_or(message)
     }
 
-    /// Notes whether the token of an admitted request was right.
+    /// Records whether the token of an admitted request was valid.
     pub(crate) fn record_token_check(&self, text: &str, address: IpAddr, is_valid: bool, now: Instant) {
         let name = digest(text);
         let mut tokens = self.tokens.lock();
@@ -136,16 +143,15 @@ impl ApiRateLimits {
 mod tests {
     use super::*;
 
-    /// The number of requests that pass at once.
+    /// Counts the requests that are admitted in one burst.
     fn count_admitted(limits: &ApiRateLimits, text: &str, now: Instant) -> u64 {
         let address = [192, 0, 2, 1].into();
-        let pass = || {
-            limits
-                .admit(text, address, now)
-                .ok()
-                .map(|()| limits.record_token_check(text, address, text != "wrong", now))
-        };
-        std::iter::from_fn(pass).count() as u64
+        let mut admitted = 0;
+        while limits.admit(text, address, now).is_ok() {
+            limits.record_token_check(text, address, text != "wrong", now);
+            admitted += 1;
+        }
+        admitted
     }
 
     #[test]
@@ -165,7 +171,7 @@ mod tests {
             |domain| std::iter::from_fn(|| limits.admit_tenant(domain, now).ok()).count() as u64;
         assert_eq!(
             [count_admitted("a"), count_admitted("a"), count_admitted("b")],
-            [10, 0, 10].map(|it| it * API_BURST_WINDOW.as_secs())
+            [10, 0, 10].map(|rate| rate * API_BURST_WINDOW.as_secs())
         );
     }
 

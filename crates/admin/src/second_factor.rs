@@ -1,7 +1,7 @@
 //! The second factor of an account's logins to the console: the codes of an authenticator app (TOTP, RFC 6238).
 //!
-//! The registry has its secret, and in another record its last use. So a login never writes a secret back that the shell
-//! has just removed. A factor that is older than its account belongs to an earlier one, and does not count.
+//! The registry stores the secret in one record and its last use in another, so a login never writes back a secret that
+//! the shell has just removed. A factor that is older than its account belongs to an earlier account, and is ignored.
 
 use data_encoding::BASE32_NOPAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
@@ -34,15 +34,15 @@ struct TotpSecret {
 #[derive(Default, Serialize, Deserialize)]
 struct TotpUsage {
     v: u8,
-    /// The step of the last right code. RFC 6238 5.2 allows each code once.
+    /// The time step of the last valid code. RFC 6238 5.2 allows each code once.
     step: u64,
-    /// Wrong codes since then.
+    /// The number of wrong codes since the last valid one.
     wrong: u32,
     /// No code is checked before this time.
     barred_until: u64,
 }
 
-/// The names of the two records.
+/// The names of an account's two registry records: the secret, and its last use.
 fn record_names(jid: &BareJid) -> [String; 2] {
     ["second-factor", "second-factor-use"].map(|kind| format!("{kind} {}", digest(jid.as_str())))
 }
@@ -57,7 +57,7 @@ pub fn new_secret() -> OperationResult<String> {
     Ok(BASE32_NOPAD.encode(&bytes))
 }
 
-/// The code of a secret at a time, in milliseconds since 1970 UTC. `None` if that is no secret.
+/// Computes the code of a secret at `time`, in milliseconds since 1970 UTC. `None` if the secret is malformed.
 pub fn code(secret: &str, time: u64) -> Option<String> {
     let key = BASE32_NOPAD.decode(secret.as_bytes()).ok().filter(|key| key.len() == SECRET_BYTES)?;
     let counter = (time / STEP_MILLISECONDS).to_be_bytes();
@@ -67,7 +67,7 @@ pub fn code(secret: &str, time: u64) -> Option<String> {
     Some(format!("{:06}", (u32::from_be_bytes(*four) & 0x7fff_ffff) % 1_000_000))
 }
 
-/// The step of a code that somebody has typed. A phone's clock may be one step off.
+/// Returns the time step for which the typed code is valid. A phone's clock may be one step off.
 fn matching_step(secret: &str, typed: &str, now: u64) -> Option<u64> {
     let typed = typed.replace(' ', "");
     let is_right =
@@ -92,7 +92,7 @@ impl AdminContext {
     /// When an account has set up its second factor, if it has one.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store did not respond.
     pub async fn second_factor_since(&self, jid: &BareJid) -> OperationResult<Option<u64>> {
         Ok(self.totp_secret(jid).await?.map(|factor| factor.since))
     }
@@ -100,7 +100,7 @@ impl AdminContext {
     /// Gives an account its second factor, once its owner has shown a code. That ends its logins to the console.
     ///
     /// # Errors
-    /// The code is wrong, the account has a factor, the format level is too low, or the store has not answered.
+    /// The code is wrong, the account has a factor, the format level is too low, or the store did not respond.
     pub async fn set_second_factor(&self, jid: &BareJid, secret: &str, typed: &str) -> OperationResult<()> {
         let needed = FormatLevel::new(3);
         self.administration
@@ -121,13 +121,13 @@ impl AdminContext {
     /// Checks the code of a login, if the account has a second factor.
     ///
     /// # Errors
-    /// The code is missing or wrong, too many were wrong, or the store has not answered.
+    /// The code is missing or wrong, too many were wrong, or the store did not respond.
     pub async fn check_second_factor(&self, jid: &BareJid, typed: &str) -> OperationResult<()> {
         let Some(factor) = self.totp_secret(jid).await? else { return Ok(()) };
         if typed.is_empty() {
             return Err(ControlError::forbidden("this account also needs the code of its authenticator app"));
         }
-        let _turn = self.quotas.totp_lock.lock().await;
+        let _guard = self.quotas.totp_lock.lock().await;
         let [_, name] = record_names(jid);
         let now = Self::now();
         let last: TotpUsage = self.registry_record(&name).await?.unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Submits a stanza to the entity that decides about it, at most once for each idempotency key.
 //!
 //! The entity stores a receipt with the stanza. Each submission also looks at the few receipts that follow its own in
-//! the order of their names, and has the old ones deleted. The names are digests, so all get their turn.
+//! name order, and has the expired ones deleted. The names are digests, so every receipt is eventually visited.
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use crate::requests::check_reply;
 use crate::tokens::digest;
 use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
 
-/// The receipts of this process's requests that are under way. The limits for running operations bound them.
+/// The receipt names of this process's requests in flight. The limits on running operations bound their number.
 static IN_FLIGHT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// A stanza that is on disk.
@@ -36,7 +36,7 @@ impl SubmissionResult {
     }
 }
 
-/// A request that may be a repeat.
+/// A request that may be a retry of an earlier one.
 pub(crate) struct IdempotentRequest {
     entity: EntityKey,
     /// The name of its receipt, and the digest of its input.
@@ -44,7 +44,7 @@ pub(crate) struct IdempotentRequest {
 }
 
 impl IdempotentRequest {
-    /// Fails while another request with this key is under way.
+    /// Fails while another request with this key is in flight.
     pub(crate) fn new(entity: EntityKey, key: Option<&str>, input: &impl Serialize) -> OperationResult<Self> {
         let Some(key) = key else { return Ok(Self { entity, receipt: None }) };
         if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
@@ -60,7 +60,7 @@ impl IdempotentRequest {
         Ok(Self { entity, receipt: Some((name, digest(&input))) })
     }
 
-    /// The answer to the earlier request with this key, if there was one.
+    /// Returns the result of the earlier request with this key, if there was one.
     pub(crate) async fn previous_result(
         &self,
         context: &AdminContext,
@@ -109,7 +109,7 @@ impl IdempotentRequest {
         if matches!(reply, None | Some(CommandReply::Failed | CommandReply::Exists))
             && let Some(first) = self.previous_result(context).await?
         {
-            // Another member was first, or only the answer was lost.
+            // Another member was first, or only the response was lost.
             return Ok(first);
         }
         if matches!(reply, Some(CommandReply::Exists)) {
@@ -137,7 +137,7 @@ fn in_flight_error() -> ControlError {
     ControlError::conflict("a request with this idempotency key is under way; try again")
 }
 
-/// The names of the receipts whose time is over.
+/// Returns the names of the receipts that have expired.
 fn expired(records: &[StoredRecord], now: u64) -> Vec<String> {
     let is_over =
         |receipt: SubmissionReceipt| u128::from(now.saturating_sub(receipt.at)) > RECEIPT_TTL.as_millis();

@@ -1,8 +1,8 @@
-//! What an operation touches.
+//! The domains, accounts and rooms that an operation affects.
 
 use stentor_xmpp::BareJid;
 
-/// What an operation touches. It goes into the audit log, so it must hold no secret and no text of a message.
+/// The target of an operation. It goes into the audit log, so it must hold no secret and no message text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperationTarget {
     /// A limited caller must own all of these. Without any, the operation is about the whole server.
@@ -45,35 +45,37 @@ impl OperationTarget {
         Self { is_filtered: true, ..domain.map_or_else(Self::server, Self::domain) }
     }
 
-    /// It changes this account, which may be of any domain. A caller with fewer rights than the account is refused.
+    /// Adds an account that the operation changes, and names it in the audit log. It may be of any domain. A caller
+    /// with fewer rights than the account is refused.
     pub fn with_subject(self, jid: &BareJid) -> Self {
         self.with_audited_account(jid).with_subjects([jid])
     }
 
-    /// The same for further accounts, which the audit log does not name.
+    /// Adds accounts that the operation changes, without naming them in the audit log. A caller with fewer rights
+    /// than one of them is refused.
     pub fn with_subjects<'a>(mut self, accounts: impl IntoIterator<Item = &'a BareJid>) -> Self {
         self.subjects.extend(accounts.into_iter().cloned());
         self
     }
 
-    /// It also touches this domain.
+    /// Adds a domain that the operation affects.
     pub fn with_domain(mut self, domain: &str) -> Self {
         self.domains.push(domain.to_owned());
         self
     }
 
-    /// The audit log names this account, which may be of any domain.
+    /// Names this account in the audit log. It may be of any domain.
     pub fn with_audited_account(self, account: &impl ToString) -> Self {
         Self { account: Some(account.to_string()), ..self }
     }
 
-    /// If true, it is a later portion of one command. From the control socket, only the first is in the audit log.
-    /// Other callers could hide their work this way, so all their portions are.
+    /// Marks the operation as a later batch of one command. From the control socket, only the first batch is audited.
+    /// Other callers could hide their work this way, so all their batches are audited.
     pub fn continued(self, is_continued: bool) -> Self {
         Self { is_continued, ..self }
     }
 
-    /// The audit log has this text too.
+    /// Adds this text to the audit log entry.
     pub fn detail(self, detail: impl Into<Option<String>>) -> Self {
         Self { detail: detail.into(), ..self }
     }

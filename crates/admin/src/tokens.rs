@@ -24,20 +24,20 @@ pub struct ApiToken {
     pub id: String,
     /// The name that its creator gave it.
     pub name: String,
-    /// What its holder may do.
+    /// The role of its holder.
     pub role: AdminRole,
     /// The domain to which it is limited.
     pub domain: Option<String>,
     /// When it was created, in milliseconds since 1970 UTC.
     pub created: u64,
-    /// When it ends. `None` if it lasts until it is revoked.
+    /// When it expires. `None` if it lasts until it is revoked.
     pub expires: Option<u64>,
     /// SHA-256 of the whole token.
     digest: String,
 }
 
 impl ApiToken {
-    /// The beginning of every token, by which scanners for secrets can find one.
+    /// The prefix of every token, by which secret scanners can find one.
     pub const PREFIX: &str = "stentor_";
 
     /// A new token that does not expire, and its secret text. It is not stored yet.
@@ -55,7 +55,7 @@ impl ApiToken {
         Ok((Self { v: VERSION, id, name, role, domain, created, expires: None, digest }, text))
     }
 
-    /// True if its time is over.
+    /// True if the token has expired.
     pub fn is_expired(&self) -> bool {
         self.expires.is_some_and(|expires| expires <= AdminContext::now())
     }
@@ -65,7 +65,7 @@ impl ApiToken {
     }
 }
 
-/// The beginning of the names of a domain's tokens, or of those for the whole server.
+/// The prefix of the index records of a domain's tokens, or of the tokens for the whole server.
 fn index(domain: Option<&str>) -> String {
     format!("token-of {}", domain.map_or_else(|| "*".to_owned(), digest))
 }
@@ -76,10 +76,10 @@ pub(crate) fn digest(text: &str) -> String {
 }
 
 impl AdminContext {
-    /// Stores a new token, and deletes those of its domain that have ended.
+    /// Stores a new token, and deletes the tokens of its domain that are no longer valid.
     ///
     /// # Errors
-    /// The domain has too many, or the store has not answered.
+    /// The domain has too many tokens, or the store did not respond.
     pub async fn store_token(&self, token: &ApiToken) -> OperationResult<()> {
         let others = self.registry_records(&index(token.domain.as_deref()), "", TOKENS_MAX).await?;
         let expired = others.iter().filter_map(|record| decode::<ApiToken>(&record.key, &record.value));
@@ -98,7 +98,7 @@ impl AdminContext {
     /// Revokes a token. Of several calls at the same time, on any members, only one returns true.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store did not respond.
     pub async fn revoke_token(&self, token: &ApiToken) -> OperationResult<bool> {
         Ok(matches!(
             self.update_registry(RegistryRequest::Take(token.record_names().into())).await?,
@@ -109,7 +109,7 @@ impl AdminContext {
     /// The stored token with this id. It may have expired.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store did not respond.
     pub async fn token_with_id(&self, id: &str) -> OperationResult<Option<ApiToken>> {
         if id.len() != 2 * ID_BYTES || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Ok(None);
@@ -120,19 +120,19 @@ impl AdminContext {
     /// The stored token with this secret text. It may have expired.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store did not respond.
     pub async fn token_with_secret(&self, text: &str) -> OperationResult<Option<ApiToken>> {
         let Some((id, _)) = text.strip_prefix(ApiToken::PREFIX).and_then(|rest| rest.split_once('_')) else {
             return Ok(None);
         };
-        let is_it = |token: &ApiToken| token.digest.as_bytes().ct_eq(digest(text).as_bytes()).into();
-        Ok(self.token_with_id(id).await?.filter(is_it))
+        let is_match = |token: &ApiToken| token.digest.as_bytes().ct_eq(digest(text).as_bytes()).into();
+        Ok(self.token_with_id(id).await?.filter(is_match))
     }
 
     /// The holder of a token. `None` if it has expired, or its domain was removed.
     ///
     /// # Errors
-    /// The store has not answered.
+    /// The store did not respond.
     pub async fn caller_for_token(&self, token: ApiToken) -> OperationResult<Option<Caller>> {
         let is_valid =
             !token.is_expired() && self.is_same_domain_since(token.domain.as_deref(), token.created).await?;

@@ -16,7 +16,7 @@ pub async fn follow_format_level(runtime_handle: RuntimeHandle, cluster: Option<
         match runtime_handle.refresh_level().await {
             Ok(FormatLevel::NEWEST) => return,
             Ok(_) if tables.changed().await.is_err() => return,
-            // The store has failed, or the table has changed. It does so with each slot that moves.
+            // The store failed, or the routing table changed, which happens whenever a slot moves.
             Ok(_) | Err(_) => sleep(LEVEL_RETRY_DELAY).await,
         }
     }
@@ -25,7 +25,7 @@ pub async fn follow_format_level(runtime_handle: RuntimeHandle, cluster: Option<
 /// Waits until the newest level, which the store has, is in force at all members.
 ///
 /// # Errors
-/// Names who did not answer in time.
+/// The error names the party that did not respond in time.
 pub(crate) async fn propagate_format_level(
     runtime_handle: &RuntimeHandle,
     cluster: &ClusterHandle,
@@ -35,7 +35,7 @@ pub(crate) async fn propagate_format_level(
     request_from_all_members(
         runtime_handle,
         cluster,
-        |it| *it.1.info.name != *cluster.name(),
+        |entry| *entry.1.info.name != *cluster.name(),
         MemberAdminRequest::Level,
         is_newest,
         times,

@@ -1,4 +1,4 @@
-//! The command of an operation: its fields as a data form, and its answer as the command line prints it.
+//! The ad-hoc command of an operation: its fields as a data form, and its output as the command line prints it.
 
 use stentor_entities::user::OPERATION_NODES;
 use stentor_entities::xep_0004_forms::{self as forms, SubmittedForm};

@@ -1,7 +1,7 @@
 //! Ad-hoc commands (XEP-0050) for accounts that have a role: those of XEP-0133, and one for each other operation.
 //!
-//! The account passes its client's request to this module. Nothing is stored between the stages of a command: without a
-//! form it is answered by the form, and with one it runs.
+//! The account passes its client's request to this module. Nothing is stored between the stages of a command: a request
+//! without a form gets the form, and one with a form runs the command.
 
 mod derived;
 mod xep_0133;
@@ -20,27 +20,29 @@ use crate::limits::{AD_HOC_RESULT_BYTES_MAX, AD_HOC_ROLE_LOOKUPS_MAX};
 use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry, OperationResult};
 use xep_0133::{STANDARD_COMMANDS, StandardCommand};
 
-/// The receiver of the requests that accounts pass on. They run on the caller's thread.
+/// The handler for the requests that accounts forward. They run on the caller's runtime.
 pub(crate) fn request_handler(context: &AdminContext) -> CallHandler {
     let context = context.clone();
-    let thread = Handle::current();
-    let arriving = Arc::new(Semaphore::new(AD_HOC_ROLE_LOOKUPS_MAX));
+    let runtime = Handle::current();
+    let lookup_permits = Arc::new(Semaphore::new(AD_HOC_ROLE_LOOKUPS_MAX));
     Box::new(move |request| {
-        let Ok(arriving) = Arc::clone(&arriving).try_acquire_owned() else {
+        let Ok(lookup_permit) = Arc::clone(&lookup_permits).try_acquire_owned() else {
             return reply(&context, &request, Err(StanzaCondition::ResourceConstraint.into()));
         };
         let context = context.clone();
-        thread.spawn(async move {
-            reply(&context, &request, answer(&context, &request, arriving).await);
+        runtime.spawn(async move {
+            reply(&context, &request, answer(&context, &request, lookup_permit).await);
         });
     })
 }
 
-fn reply(context: &AdminContext, request: &Stanza, answer: Result<Element, StanzaError>) {
-    let reply = match answer {
+fn reply(context: &AdminContext, request: &Stanza, result: Result<Element, StanzaError>) {
+    let reply = match result {
         Ok(payload) => Some(request.result_reply(Some(&payload))),
         Err(error) => request.error_reply(error).map(|mut reply| {
-            command_without_form(request).iter().for_each(|session| reply.push(session));
+            if let Some(session) = command_without_form(request) {
+                reply.push(&session);
+            }
             reply
         }),
     };
@@ -85,7 +87,7 @@ impl AdHocCommand {
     fn is_allowed_for(self, caller: &Caller) -> bool {
         match self {
             Self::Standard(command) => {
-                OperationEntry::find(command.operation).is_ok_and(|it| caller.may_call(&it.metadata))
+                OperationEntry::find(command.operation).is_ok_and(|entry| caller.may_call(&entry.metadata))
             }
             Self::Derived(entry) => caller.may_call(&entry.metadata),
         }
@@ -115,15 +117,19 @@ impl AdHocCommand {
 async fn answer(
     context: &AdminContext,
     request: &Stanza,
-    arriving: OwnedSemaphorePermit,
+    lookup_permit: OwnedSemaphorePermit,
 ) -> Result<Element, StanzaError> {
     let (payload, from) = request.payload().zip(request.from()).ok_or(StanzaCondition::BadRequest)?;
     let caller = context.caller_for_account(&from.to_bare()).await.map_err(to_stanza_error)?;
-    // A chat app has shown only the password.
+    // An XMPP client has authenticated only with the password.
     let has_factor = context.second_factor_since(&from.to_bare()).await.map_err(to_stanza_error)?.is_some();
-    let caller = caller.filter(|_| !has_factor && !context.config().admin.second_factor_required);
-    let caller = caller.map(|caller| context.admit(caller)).transpose().map_err(to_stanza_error)?;
-    drop(arriving);
+    let caller = match caller {
+        Some(caller) if !has_factor && !context.config().admin.second_factor_required => {
+            Some(context.admit(caller).map_err(to_stanza_error)?)
+        }
+        _ => None,
+    };
+    drop(lookup_permit);
     if payload.namespace() == ns::DISCO_ITEMS {
         return Ok(menu(request, from.domain(), caller.as_ref()));
     }
@@ -201,7 +207,7 @@ fn info(command: AdHocCommand) -> Element {
         .build()
 }
 
-/// The first lines of an answer that fit into a stanza. A last one says if there are more.
+/// The first lines of an output that fit into a stanza. A final line says if there are more.
 fn truncate_lines(lines: &[String], has_more: bool) -> Vec<&str> {
     let mut bytes = 0;
     let fits = |line: &&String| {

@@ -23,15 +23,15 @@ pub(super) struct StandardCommand {
     inputs: &'static [CommandField],
     /// The operation's fields that always have the same value, as a form would send it.
     fixed_fields: &'static [(&'static str, &'static str)],
-    /// The fields of the result. Without any, the answer is a note.
+    /// The fields of the result. Without any, the response is a note.
     results: &'static [ResultField],
-    /// Set if its form begins with the values in force.
+    /// Set if its form is prefilled with the current values.
     current_values: Option<CurrentValues>,
 }
 
-/// The values in force of a command's only field.
+/// The current values of a command's only field.
 struct CurrentValues {
-    /// The operation that shows them, and their place in its answer.
+    /// The operation that shows them, and a function that extracts them from its output.
     source: (&'static str, fn(&Value) -> Vec<String>),
     /// For a list: the operation for each value that the form has dropped. The command's own runs for each new one.
     remove_operation: Option<&'static str>,
@@ -46,7 +46,7 @@ struct CommandField {
     field: &'static str,
 }
 
-/// A field of a result: its name, its kind, its label, and its values in the operation's answer.
+/// A field of a result: its name, its kind, its label, and a function that extracts its values from the output.
 type ResultField = (&'static str, &'static str, &'static str, fn(&Value) -> Vec<String>);
 
 const ACCOUNT: CommandField =
@@ -63,7 +63,7 @@ const TEXT: CommandField =
 /// Only whole servers. A ban of one address deletes its messages, which nobody expects of a list.
 const SERVERS: CommandField =
     CommandField { name: "blacklistjids", kind: "jid-multi", label: "The blocked servers", field: "domain" };
-/// It cuts the lists of the result.
+/// Limits the length of the lists in the result.
 const ITEMS_MAX: CommandField =
     CommandField { name: "max_items", kind: "list-single", label: "The most addresses to show", field: "" };
 
@@ -121,20 +121,24 @@ pub(super) static STANDARD_COMMANDS: &[StandardCommand] = &[
         )
     },
     StandardCommand {
-        results: &[("registeredusersnum", "text-single", "Accounts", |it| number(it, "accounts"))],
+        results: &[("registeredusersnum", "text-single", "Accounts", |output| number(output, "accounts"))],
         ..command("get-registered-users-num", "Get Number of Registered Users", "user.count", &[])
     },
     StandardCommand {
-        results: &[("disabledusersnum", "text-single", "Disabled accounts", |it| number(it, "disabled"))],
+        results: &[("disabledusersnum", "text-single", "Disabled accounts", |output| {
+            number(output, "disabled")
+        })],
         ..command("get-disabled-users-num", "Get Number of Disabled Users", "user.count", &[])
     },
     StandardCommand {
-        results: &[("onlineusersnum", "text-single", "Accounts that are online", |it| number(it, "online"))],
+        results: &[("onlineusersnum", "text-single", "Accounts that are online", |output| {
+            number(output, "online")
+        })],
         ..command("get-online-users-num", "Get Number of Online Users", "user.count", &[])
     },
     StandardCommand {
-        results: &[("disableduserjids", "jid-multi", "Disabled accounts", |it| {
-            texts(it, "disabled_accounts")
+        results: &[("disableduserjids", "jid-multi", "Disabled accounts", |output| {
+            texts(output, "disabled_accounts")
         })],
         ..command("get-disabled-users-list", "Get List of Disabled Users", "user.count", &[ITEMS_MAX])
     },
@@ -163,7 +167,7 @@ pub(super) static STANDARD_COMMANDS: &[StandardCommand] = &[
     },
     StandardCommand {
         current_values: Some(CurrentValues {
-            source: ("s2s.blocked", |it| texts(it, "servers")),
+            source: ("s2s.blocked", |output| texts(output, "servers")),
             remove_operation: Some("s2s.unblock"),
         }),
         ..command("edit-blacklist", "Edit Blacklist", "s2s.block", &[SERVERS])
@@ -197,7 +201,7 @@ fn last_seen(page: &Value) -> Vec<String> {
     ages.map(|seconds| AdminContext::timestamp(AdminContext::now().saturating_sub(seconds * 1_000))).collect()
 }
 
-/// The result of `get-user-roster` has the roster behind its fields.
+/// Appends the roster to the fields of the result of `get-user-roster`.
 fn with_roster(form: &Element, page: &Value) -> Element {
     let item = |query: ElementBuilder, contact: &Value| {
         let attribute = |item: ElementBuilder, name| match contact.get(name).and_then(Value::as_str) {
@@ -327,18 +331,19 @@ impl StandardCommand {
         let wanted = form.values(input.name).ok_or_else(missing)?;
         let fixed = self.fixed_fields()?;
         // Another spelling of a listed address would add it, and then remove it.
-        let prepared = |it: &String| Jid::parse(it.trim()).map_or_else(|_| it.clone(), |jid| jid.to_string());
+        let prepared =
+            |value: &String| Jid::parse(value.trim()).map_or_else(|_| value.clone(), |jid| jid.to_string());
         let wanted: Vec<_> = wanted.iter().map(prepared).collect();
         let with = |mut call: serde_json::Map<_, _>, value: &String| {
             call.insert(input.field.to_owned(), json!(value));
             Value::Object(call)
         };
-        let added = wanted.iter().filter(|it| !it.is_empty() && !current.contains(it));
+        let added = wanted.iter().filter(|value| !value.is_empty() && !current.contains(value));
         let removed = current
             .iter()
-            .filter(|it| !wanted.contains(it))
-            .map(|it| (removed_by, with(serde_json::Map::new(), it)));
-        Ok(Some(added.map(|it| (self.operation, with(fixed.clone(), it))).chain(removed).collect()))
+            .filter(|value| !wanted.contains(value))
+            .map(|value| (removed_by, with(serde_json::Map::new(), value)));
+        Ok(Some(added.map(|value| (self.operation, with(fixed.clone(), value))).chain(removed).collect()))
     }
 
     /// Runs the command, which was sent to `domain`.
@@ -363,11 +368,11 @@ impl StandardCommand {
             let subject =
                 input.get("jid").and_then(Value::as_str).map(|jid| format!("{jid}: ")).unwrap_or_default();
             match context.dispatch(&caller, operation, input.clone()).await {
-                Ok(answer) => {
+                Ok(result) => {
                     lines.extend(
-                        entry.format_output(&input, &answer).iter().map(|line| format!("{subject}{line}")),
+                        entry.format_output(&input, &result).iter().map(|line| format!("{subject}{line}")),
                     );
-                    output = answer;
+                    output = result;
                 }
                 Err(error) if is_single => return Err(error),
                 Err(error) => failures.push(ControlError { message: format!("{subject}{error}"), ..error }),
@@ -381,14 +386,15 @@ impl StandardCommand {
             return Ok(note(&truncate_lines(&lines, false).join("\n")));
         }
         let items_max =
-            form.value(ITEMS_MAX.name).and_then(|it| it.parse().ok()).unwrap_or(CONTROL_PAGE_ENTRIES_MAX);
+            form.value(ITEMS_MAX.name).and_then(|text| text.parse().ok()).unwrap_or(CONTROL_PAGE_ENTRIES_MAX);
         let values_of = |(name, .., values): &ResultField| match self.node {
             ROSTER => form.values(name).unwrap_or_default().to_vec(),
             _ => values(&output),
         };
         let values: Vec<_> = self.results.iter().map(values_of).collect();
-        let is_cut = values.iter().any(|it| it.len() > items_max)
-            || self.fixed_fields.is_empty() && output.get("has_more").is_some_and(|it| it == true);
+        let is_cut = values.iter().any(|list| list.len() > items_max)
+            || self.fixed_fields.is_empty()
+                && output.get("has_more").is_some_and(|has_more| has_more == true);
         let fields = self.results.iter().zip(&values).map(|((name, kind, label, _), values)| {
             let values = values.iter().take(items_max).map(String::as_str).collect();
             FormField { name, kind, label, values, ..FormField::default() }

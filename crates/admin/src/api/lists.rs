@@ -1,25 +1,25 @@
-//! One shape for all lists: `entries`, `has_more` and `next`. An answer that is an object gets the keys that it lacks.
-//! One that is an array cannot, so its operation has a second route.
+//! One shape for all lists: `entries`, `has_more` and `next`. An output that is an object gets the keys that it lacks.
+//! An array cannot get keys, so its operation has a second route.
 
 use serde_json::{Map, Value, json};
 
 use crate::OperationEntry;
 
-/// The end of that second route.
+/// The suffix of the paged route of an operation that returns an array.
 pub(super) const PAGE_SUFFIX: &str = ".page";
-/// The keys under which an answer has its list.
+/// The keys under which an output has its list.
 const LIST_KEYS: [&str; 3] = ["entries", "webhooks", "scripts"];
-/// The keys by which an entry is `after` for the next page. The first that it has counts.
+/// The keys of an entry that can serve as `after` for the next page. The first one present is used.
 const CURSOR_KEYS: [&str; 5] = ["id", "jid", "group", "domain", "name"];
 
 impl OperationEntry {
-    /// True if its answer is a bare array.
+    /// True if its output is a bare array.
     pub(super) fn returns_array(&self) -> bool {
         self.output_schema().get("items").is_some()
     }
 }
 
-/// The value of `after` that continues a list. `None` if the list is complete, or the answer is none.
+/// The value of `after` that continues a list. `None` if the list is complete, or the output is not a list.
 pub fn next_cursor(output: &Value) -> Option<&Value> {
     let of_last = || {
         output.get("has_more").filter(|has_more| **has_more == true)?;
@@ -29,7 +29,7 @@ pub fn next_cursor(output: &Value) -> Option<&Value> {
     output.get("next").or_else(of_last).filter(|next| !next.is_null())
 }
 
-/// Adds the missing keys to an answer, if it is a list.
+/// Adds the missing paging keys to an output, if it is a list.
 pub(super) fn add_paging_keys(output: &mut Value) {
     let next = next_cursor(output).cloned();
     let Some((object, list)) = output.as_object_mut().and_then(with_list) else { return };
@@ -40,7 +40,7 @@ pub(super) fn add_paging_keys(output: &mut Value) {
     }
 }
 
-/// The same for the schema of an answer.
+/// Adds the missing paging keys to the schema of an output, if it is a list.
 pub(super) fn add_paging_schema(schema: &mut Value) {
     let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
     let Some((properties, list)) = properties.and_then(with_list) else { return };
@@ -58,6 +58,6 @@ pub(super) fn add_paging_schema(schema: &mut Value) {
 /// The object if it has a list, and a copy of that list if its key is not `entries`.
 fn with_list(object: &mut Map<String, Value>) -> Option<(&mut Map<String, Value>, Option<Value>)> {
     let key = LIST_KEYS.into_iter().find(|key| object.contains_key(*key))?;
-    let list = object.get(key).filter(|_| key != "entries").cloned();
+    let list = if key == "entries" { None } else { object.get(key).cloned() };
     Some((object, list))
 }

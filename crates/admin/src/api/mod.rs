@@ -26,7 +26,7 @@ use crate::{AdminContext, Caller, ControlError, OperationEntry, json, read_body}
 const IDEMPOTENCY_HEADER: &str = "Idempotency-Key";
 const IDEMPOTENCY_FIELD: &str = "idempotency_key";
 
-/// An answer that is no output.
+/// An error response.
 struct ApiError {
     status: u16,
     kind: Value,
@@ -68,7 +68,7 @@ pub(crate) fn routes(routes: &mut web::ServiceConfig) {
         .route("/api/v1/{operation}", web::to(operation));
 }
 
-/// The answer for a path that the port does not have.
+/// Responds to a request for an unknown path.
 pub(crate) async fn handle_not_found() -> HttpResponse {
     ApiError::new(404, "not-found", "there is nothing at this path").into_response()
 }
@@ -80,7 +80,7 @@ fn method_not_allowed(allowed: &'static str) -> HttpResponse {
         .json(json!({ "error": message, "kind": "bad-request" }))
 }
 
-/// It says nothing about this server, so it needs no token.
+/// Serves the OpenAPI description. It reveals nothing about this server, so it needs no token.
 async fn description(request: HttpRequest) -> HttpResponse {
     static TEXT: LazyLock<String> = LazyLock::new(|| openapi::description().to_string());
     match *request.method() {
@@ -119,18 +119,19 @@ async fn answer(
     let caller = context.admit(caller)?;
     let input = input(request, body, entry, &caller).await?;
     let context = context.clone();
-    // The operation goes on if the client leaves.
-    let answer = tokio::spawn(async move { context.dispatch(&caller, entry.metadata.name, input).await });
-    let answer = answer.await.map_err(|_| ControlError::failed())??;
-    let mut answer = if paged.is_some() { json!({ "entries": answer }) } else { answer };
-    lists::add_paging_keys(&mut answer);
-    Ok(answer)
+    // The operation continues if the client disconnects.
+    let task = tokio::spawn(async move { context.dispatch(&caller, entry.metadata.name, input).await });
+    let output = task.await.map_err(|_| ControlError::failed())??;
+    let mut output = if paged.is_some() { json!({ "entries": output }) } else { output };
+    lists::add_paging_keys(&mut output);
+    Ok(output)
 }
 
 async fn authenticate(request: &HttpRequest, context: &AdminContext) -> Result<Caller, ApiError> {
     let header = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let bearer =
-        header.and_then(|it| it.split_once(' ')).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
+    let bearer = header
+        .and_then(|value| value.split_once(' '))
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
     let Some((_, text)) = bearer else {
         let message = "send a token in the header `Authorization: Bearer`; `stentor token create` makes one";
         return Err(ApiError::new(401, "unauthorized", message));
@@ -158,7 +159,9 @@ async fn input(
     let bytes = timeout(HTTP_BODY_TIMEOUT, read_body(body, bytes_max, Some(caller))).await;
     let bytes = bytes.map_err(|_| ApiError::new(408, "timed-out", "the body did not arrive in time"))?;
     let mut fields = json::read(&bytes?.ok_or_else(too_large)?)?;
-    if let Some(key) = header(IDEMPOTENCY_HEADER).filter(|_| accepts_idempotency_key(entry)) {
+    if accepts_idempotency_key(entry)
+        && let Some(key) = header(IDEMPOTENCY_HEADER)
+    {
         let key = key
             .to_str()
             .map_err(|_| ControlError::bad_request("an idempotency key in a header must be ASCII"))?;

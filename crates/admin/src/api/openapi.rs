@@ -24,8 +24,8 @@ const ERROR_STATUSES: [(&str, &str); 12] = [
 
 pub(super) fn description() -> Value {
     let offered = OPERATIONS.iter().filter(|entry| !entry.metadata.is_local);
-    let settings =
-        SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
+    let settings = SchemaSettings::draft2020_12()
+        .with(|settings| settings.definitions_path = "/components/schemas".into());
     let mut named = settings.for_serialize().into_generator();
     let outputs: Vec<_> = offered.map(|entry| (entry, (entry.named_output)(&mut named).to_value())).collect();
     let mut schemas = named.take_definitions(true);
@@ -82,13 +82,13 @@ pub(super) fn description() -> Value {
     description
 }
 
-/// A choice of documented words is a `oneOf` of constants, at which generated clients fail.
+/// Rewrites each `oneOf` of documented constants as an `enum`, because generated clients fail on the former.
 fn write_choices_as_enums(part: &mut Value) {
     let word = |choice: &Value| Some((choice.get("const")?.clone(), choice.get("description").cloned()));
     let words = part
         .get("oneOf")
         .and_then(Value::as_array)
-        .and_then(|it| it.iter().map(word).collect::<Option<Vec<_>>>());
+        .and_then(|choices| choices.iter().map(word).collect::<Option<Vec<_>>>());
     match (part, words) {
         (Value::Object(schema), Some(words)) => {
             let meaning = |(word, text): &(Value, Option<Value>)| {
@@ -101,8 +101,16 @@ fn write_choices_as_enums(part: &mut Value) {
             schema.insert("description".to_owned(), lines.join("\n").into());
             schema.insert("enum".to_owned(), words.into_iter().map(|(word, _)| word).collect());
         }
-        (Value::Object(parts), None) => parts.values_mut().for_each(write_choices_as_enums),
-        (Value::Array(parts), _) => parts.iter_mut().for_each(write_choices_as_enums),
+        (Value::Object(parts), None) => {
+            for part in parts.values_mut() {
+                write_choices_as_enums(part);
+            }
+        }
+        (Value::Array(parts), _) => {
+            for part in parts {
+                write_choices_as_enums(part);
+            }
+        }
         _ => {}
     }
 }
@@ -166,9 +174,9 @@ mod tests {
         let schemas = &description["components"]["schemas"];
         assert!(!text.contains("\"const\""));
         assert_eq!(schemas["Role"]["enum"], json!(["read", "moderate", "administer"]));
-        let answer = &description["paths"]["/api/v1/user.list"]["post"]["responses"]["200"];
+        let success = &description["paths"]["/api/v1/user.list"]["post"]["responses"]["200"];
         assert_eq!(
-            answer["content"]["application/json"]["schema"]["$ref"],
+            success["content"]["application/json"]["schema"]["$ref"],
             "#/components/schemas/UserEntryPage"
         );
         for target in text.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next()) {
@@ -190,18 +198,16 @@ mod tests {
                 entry.metadata.role
             );
             let (settings, fields): (Vec<_>, Vec<_>) =
-                entry.fields().into_iter().partition(|it| it.is_setting);
+                entry.fields().into_iter().partition(|field| field.is_setting);
             for (index, field) in fields.iter().enumerate() {
                 let start = if index == 0 { "\n" } else { "" };
                 let bold = if field.is_required { "**" } else { "" };
                 let text = field.description.replace('[', "(").replace(']', ")");
                 page += &format!("{start}- {bold}`{}`{bold}: {text}\n", field.name);
             }
-            page.extend(
-                settings
-                    .first()
-                    .map(|_| "- each [setting of a room](room-settings.md), as a key with its type\n"),
-            );
+            if !settings.is_empty() {
+                page += "- each [setting of a room](room-settings.md), as a key with its type\n";
+            }
         }
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md");
         if std::env::var_os("STENTOR_BLESS").is_some() {

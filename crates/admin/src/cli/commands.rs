@@ -57,8 +57,11 @@ fn command(entry: &OperationEntry, word: &'static str) -> Command {
 
 fn with_examples(command: Command, name: &str) -> Command {
     let words = name.replace('.', " ") + " ";
-    let own: String =
-        EXAMPLES.iter().filter(|it| it.starts_with(&words)).map(|it| format!("\n  stentor {it}")).collect();
+    let own: String = EXAMPLES
+        .iter()
+        .filter(|example| example.starts_with(&words))
+        .map(|example| format!("\n  stentor {example}"))
+        .collect();
     if own.is_empty() { command } else { command.after_help(format!("Examples:{own}")) }
 }
 
@@ -113,9 +116,9 @@ fn is_interactive() -> bool {
 fn confirm(summary: &str) -> Result<(), CliError> {
     const FINAL: &str = ". This cannot be undone";
     write!(io::stderr(), "{}{FINAL}. Go on? [y/N] ", summary.trim_end_matches(FINAL))?;
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    let is_agreed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
+    let mut reply = String::new();
+    io::stdin().read_line(&mut reply)?;
+    let is_agreed = matches!(reply.trim().to_lowercase().as_str(), "y" | "yes");
     is_agreed.then_some(()).ok_or_else(|| CliError::new(ControlErrorKind::Refused, "nothing was done"))
 }
 

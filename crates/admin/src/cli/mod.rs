@@ -1,4 +1,4 @@
-//! The commands that ask the running server, derived from the table, and the output of all commands.
+//! The commands that call the running server, derived from the operation table, and the output of all commands.
 
 mod aliases;
 mod commands;

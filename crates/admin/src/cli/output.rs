@@ -16,7 +16,7 @@ use crate::{ControlError, ControlErrorKind};
 pub enum CliErrorKind {
     /// The command line cannot be understood.
     Usage,
-    /// The configuration is missing or has mistakes.
+    /// The configuration is missing or has errors.
     Configuration,
     /// No server is running.
     NotRunning,
@@ -43,7 +43,7 @@ pub struct CliError {
     pub kind: CliErrorKind,
     /// The reason, for people.
     pub message: String,
-    /// Mistakes of the configuration, as objects.
+    /// The errors in the configuration, as JSON objects.
     pub diagnostics: Vec<serde_json::Value>,
 }
 
@@ -118,11 +118,12 @@ impl CliOutput {
         }
     }
 
-    /// Prints a warning, after the mistakes that caused it.
+    /// Prints a warning, after the diagnostics that caused it.
     pub fn print_warning(&self, text: &str, diagnostics: Option<&ConfigDiagnostics>) {
         if self.is_json {
             let diagnostics = diagnostics.map(ConfigDiagnostics::to_json).unwrap_or_default();
-            return write_stderr([object(serde_json::json!({ "warning": text }), &diagnostics).to_string()]);
+            write_stderr([object(serde_json::json!({ "warning": text }), &diagnostics).to_string()]);
+            return;
         }
         let lines = diagnostics.map(ConfigDiagnostics::lines).unwrap_or_default();
         write_stderr(
@@ -130,7 +131,7 @@ impl CliOutput {
         );
     }
 
-    /// Prints how far a long command is.
+    /// Prints the progress of a long command.
     pub fn print_progress(&self, text: &str) {
         match self.is_json {
             true => write_stderr([serde_json::json!({ "progress": text }).to_string()]),
@@ -139,20 +140,22 @@ impl CliOutput {
     }
 
     /// Prints why a command failed, and returns the exit code.
-    pub fn print_error(&self, cli_error: &CliError) -> ExitCode {
+    pub fn print_error(&self, error: &CliError) -> ExitCode {
         if self.is_json {
-            let report = serde_json::json!({ "error": cli_error.message, "kind": cli_error.kind });
-            write_stderr([object(report, &cli_error.diagnostics).to_string()]);
+            let report = serde_json::json!({ "error": error.message, "kind": error.kind });
+            write_stderr([object(report, &error.diagnostics).to_string()]);
         } else {
-            write_stderr(cli_error.message.lines().map(|line| format!("stentor: {}", escaped(line))));
+            write_stderr(error.message.lines().map(|line| format!("stentor: {}", escaped(line))));
         }
-        ExitCode::from(cli_error.kind.exit_code())
+        ExitCode::from(error.kind.exit_code())
     }
 }
 
-/// Adds the mistakes to the object `report`, if there are any.
+/// Adds the diagnostics to the object `report`, if there are any.
 fn object(mut report: serde_json::Value, diagnostics: &[serde_json::Value]) -> serde_json::Value {
-    if let Some(object) = report.as_object_mut().filter(|_| !diagnostics.is_empty()) {
+    if !diagnostics.is_empty()
+        && let Some(object) = report.as_object_mut()
+    {
         object.insert("mistakes".to_owned(), diagnostics.into());
     }
     report

@@ -52,7 +52,7 @@ pub(super) fn read_unvalidated(arguments: &PasswordInput, jid: &BareJid) -> Resu
         Some(line(&mut BufReader::new(TextReader::new(stdin.lock())))?)
     } else if arguments.is_missing() && stdin.is_terminal() {
         Some(prompt_hidden(&format!("Password or token of {jid}, or nothing: "), read_optional_line)?)
-            .filter(|it| !it.is_empty())
+            .filter(|password| !password.is_empty())
     } else {
         arguments.password.clone()
     };
@@ -86,7 +86,8 @@ fn prompt_hidden(
 /// The first line, which must not be empty.
 fn line(input: &mut impl BufRead) -> Result<String, CliError> {
     let text = "no password was given: type one, or pass it on standard input with --password-stdin";
-    Some(read_optional_line(input)?).filter(|line| !line.is_empty()).ok_or_else(|| refused(text))
+    let line = read_optional_line(input)?;
+    if line.is_empty() { Err(refused(text)) } else { Ok(line) }
 }
 
 /// The first line, without its end.

@@ -13,13 +13,13 @@ use crate::{ControlErrorKind, Operation, OperationMetadata, ResultPage};
 /// A command's connection to the running server, and its output.
 #[derive(Debug)]
 pub struct CliSession {
-    /// Prints answers and warnings.
+    /// Prints results and warnings.
     pub output: CliOutput,
     socket: PathBuf,
 }
 
 impl CliSession {
-    /// For the server that listens on this socket.
+    /// Creates a session for the server that listens on this socket.
     pub fn new(socket: PathBuf, output: CliOutput) -> Self {
         Self { output, socket }
     }
@@ -47,20 +47,20 @@ impl CliSession {
         Ok(self.connect()?.call(metadata, input, &|text| self.output.print_progress(text))?)
     }
 
-    /// Calls an operation, and prints its answer.
+    /// Calls an operation, and prints its output.
     ///
     /// # Errors
-    /// The same.
+    /// No server is running, or the operation has failed.
     pub fn call_and_print<O: Operation>(&mut self, operation: &O) -> Result<O::Output, CliError> {
         let output = self.call(operation)?;
         self.output.print(&output, |output| operation.format_output(output))?;
         Ok(output)
     }
 
-    /// The entries of all pages. `advance` makes the operation ask for those after an entry.
+    /// Fetches the entries of all pages. `advance` sets the operation to continue after an entry.
     ///
     /// # Errors
-    /// The same.
+    /// No server is running, or the operation has failed.
     pub fn fetch_all_pages<T, O: Operation<Output = ResultPage<T>>>(
         &mut self,
         operation: &mut O,
@@ -69,8 +69,11 @@ impl CliSession {
         let mut entries = Vec::new();
         loop {
             let page = self.call(operation)?;
-            let last = page.entries.last().filter(|_| page.has_more);
-            let is_last = last.inspect(|last| advance(operation, last)).is_none();
+            let cursor = if page.has_more { page.entries.last() } else { None };
+            let is_last = cursor.is_none();
+            if let Some(cursor) = cursor {
+                advance(operation, cursor);
+            }
             entries.extend(page.entries);
             if is_last {
                 return Ok(entries);
@@ -81,7 +84,7 @@ impl CliSession {
     /// Prints all pages as one list.
     ///
     /// # Errors
-    /// The same.
+    /// No server is running, or the operation has failed.
     pub fn print_all_pages<T: serde::Serialize, O: Operation<Output = ResultPage<T>>>(
         &mut self,
         mut operation: O,
@@ -94,7 +97,7 @@ impl CliSession {
     /// Fills in a new password for this account: from its option, the standard input, or the terminal.
     ///
     /// # Errors
-    /// No server is running, so that nobody types in vain. Or the text cannot be a password.
+    /// No server is running, which is checked before prompting. Or the text is not a valid password.
     pub fn read_password(&self, password: &mut PasswordInput, account: &BareJid) -> Result<(), CliError> {
         self.connect()?;
         *password = password::read(password, account, &self.output)?;
@@ -118,7 +121,7 @@ impl CliSession {
     }
 }
 
-/// The failure for an answer that cannot be read, which a server of another build may send.
+/// The error for a response that cannot be parsed, which a server of another build may send.
 fn unexpected_response(error: serde_json::Error) -> CliError {
     CliError::new(ControlErrorKind::Fault, format!("the server's version does not fit this command: {error}"))
 }

@@ -58,7 +58,7 @@ const SETTINGS: &[(&str, &str, RoomSettingKind)] = &[
     ("avatarpresence", "The room's picture is also announced by presence", RoomSettingKind::Flag),
 ];
 
-/// The first so many settings have no default.
+/// The number of settings at the start of `SETTINGS` that have no default.
 const SETTINGS_WITHOUT_DEFAULT: usize = 4;
 
 impl RoomSettingKind {
@@ -153,12 +153,12 @@ impl<const IS_DEFAULT: bool> JsonSchema for RoomValues<IS_DEFAULT> {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let property = |(place, (name, label, kind)): (usize, (&str, &str, RoomSettingKind))| {
+        let property = |(position, (name, label, kind)): (usize, (&str, &str, RoomSettingKind))| {
             let mut schema = kind.schema();
             if let Value::Object(schema) = &mut schema {
                 schema.extend([
                     ("description".to_owned(), label.into()),
-                    ("x-setting".to_owned(), place.into()),
+                    ("x-setting".to_owned(), position.into()),
                 ]);
             }
             (name.to_owned(), schema)

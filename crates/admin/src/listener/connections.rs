@@ -1,7 +1,7 @@
 //! The open connections of the port: how many there may be, and how long one may stay without a request.
 //!
 //! The HTTP library has no time limit for the head of a later request, nor for the rest of a body that it has refused.
-//! Without one, a stranger could keep all places for ever.
+//! Without one, an unauthenticated peer could hold all connection permits for ever.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -15,15 +15,15 @@ use crate::limits::{HTTP_ADDRESS_CONNECTIONS_MAX, HTTP_CONNECTIONS_MAX, HTTP_STA
 /// A connection: the port's address, and the peer's.
 pub(super) type ConnectionEndpoints = (SocketAddr, SocketAddr);
 
-/// Each connection, with the time of its last answer. `None` while a request is being handled.
+/// Each connection, with the time of its last response. `None` while a request is being handled.
 #[derive(Clone, Default)]
 pub(super) struct AdminConnections(Rc<RefCell<HashMap<ConnectionEndpoints, Option<Instant>>>>);
 
-/// The place of one connection.
+/// The permit of one connection.
 pub(super) struct AdminConnectionPermit(AdminConnections, ConnectionEndpoints);
 
 impl AdminConnections {
-    /// `None` if a limit is reached. A proxy on loopback may use all places.
+    /// Acquires a permit. `None` if a limit is reached. A proxy on loopback may use all permits.
     pub(super) fn try_acquire(&self, endpoints: ConnectionEndpoints) -> Option<AdminConnectionPermit> {
         let mut open = self.0.borrow_mut();
         let address = endpoints.1.ip();
@@ -36,7 +36,7 @@ impl AdminConnections {
         Some(AdminConnectionPermit(self.clone(), endpoints))
     }
 
-    /// A request of this connection has begun, or was answered.
+    /// Records that a request of this connection has begun, or has got its response.
     pub(super) fn set_busy(&self, endpoints: ConnectionEndpoints, is_busy: bool) {
         self.0.borrow_mut().entry(endpoints).and_modify(|since| *since = (!is_busy).then(Instant::now));
     }
@@ -74,25 +74,25 @@ mod tests {
 
     #[test]
     fn one_address_cannot_take_all_places() {
-        let permits = AdminConnections::default();
+        let connections = AdminConnections::default();
         let all_of = |address| {
-            (1..1_000).map_while(|port| permits.try_acquire(endpoints(address, port))).collect::<Vec<_>>()
+            (1..1_000).map_while(|port| connections.try_acquire(endpoints(address, port))).collect::<Vec<_>>()
         };
         let first = all_of([192, 0, 2, 1]);
         assert_eq!(first.len(), HTTP_ADDRESS_CONNECTIONS_MAX);
         assert_eq!(all_of([127, 0, 0, 1]).len(), HTTP_CONNECTIONS_MAX - first.len());
         drop(first);
-        assert!(permits.0.borrow().is_empty());
+        assert!(connections.0.borrow().is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn connection_stalls_only_between_requests() {
-        let permits = AdminConnections::default();
+        let connections = AdminConnections::default();
         let ends = endpoints([192, 0, 2, 1], 1);
-        let permit = permits.try_acquire(ends).unwrap();
-        permits.set_busy(ends, true);
+        let permit = connections.try_acquire(ends).unwrap();
+        connections.set_busy(ends, true);
         assert!(timeout(10 * HTTP_STALL_TIMEOUT, permit.wait_until_stalled()).await.is_err());
-        permits.set_busy(ends, false);
+        connections.set_busy(ends, false);
         assert!(timeout(2 * HTTP_STALL_TIMEOUT, permit.wait_until_stalled()).await.is_ok());
     }
 }

@@ -1,6 +1,6 @@
 //! The port for administration. It has a thread of its own, so that its requests never delay a session.
 //!
-//! An address of loopback speaks plain HTTP. Every other one speaks only TLS, with the certificates of the hosts.
+//! A loopback address speaks plain HTTP. Every other one speaks only TLS, with the certificates of the hosts.
 
 mod connections;
 
@@ -26,14 +26,14 @@ use crate::limits::{ACCEPT_RETRY_DELAY, HTTP_HEAD_TIMEOUT, HTTP_IDLE_TIMEOUT, HT
 use crate::{AdminContext, api};
 use connections::AdminConnections;
 
-/// Adds routes to the port. They get `web::Data<Context>`, and [`TransportSecurity`] by `app_data`. They must check their
-/// callers themselves.
+/// Adds routes to the port. They get `web::Data<AdminContext>`, and [`TransportSecurity`] by `app_data`. They must
+/// check their callers themselves.
 pub type RouteInstaller = Arc<dyn Fn(&mut web::ServiceConfig) + Send + Sync>;
 
-/// How a request has come.
+/// How a request was received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransportSecurity {
-    /// By plain HTTP, to an address of loopback.
+    /// By plain HTTP, on a loopback address.
     Loopback,
     /// By TLS.
     Tls,
@@ -62,19 +62,19 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AdminStream for C {}
 pub fn start(
     ports: Vec<std::net::TcpListener>,
     context: &AdminContext,
-    mut installer: Vec<RouteInstaller>,
+    mut installers: Vec<RouteInstaller>,
 ) -> io::Result<()> {
     if ports.is_empty() {
         return Ok(());
     }
     if context.config().admin.api {
-        installer.push(Arc::new(api::routes));
+        installers.push(Arc::new(api::routes));
     }
     let context = context.clone();
     let serve = move || async move {
-        let permits = AdminConnections::default();
+        let connections = AdminConnections::default();
         for port in ports {
-            let accepting = accept(port, context.clone(), installer.clone(), permits.clone());
+            let accepting = accept(port, context.clone(), installers.clone(), connections.clone());
             spawn(async move {
                 if let Err(error) = accepting.await {
                     tracing::error!(%error, "the port for administration failed");
@@ -89,8 +89,8 @@ pub fn start(
 async fn accept(
     port: std::net::TcpListener,
     context: AdminContext,
-    installer: Vec<RouteInstaller>,
-    permits: AdminConnections,
+    installers: Vec<RouteInstaller>,
+    connections: AdminConnections,
 ) -> io::Result<()> {
     let local = port.local_addr()?;
     let security =
@@ -98,18 +98,22 @@ async fn accept(
     port.set_nonblocking(true)?;
     let port = TcpListener::from_std(port)?;
     let app = App::new().app_data(web::Data::new(context.clone())).app_data(security);
-    let app = app.configure(|config| installer.iter().for_each(|installer| installer(config)));
+    let app = app.configure(|config| {
+        for install in &installers {
+            install(config);
+        }
+    });
     let app = app.default_service(web::to(api::handle_not_found));
-    let watched = permits.clone();
+    let watched = connections.clone();
     let app = app.wrap_fn(move |request, service| {
-        let permits = watched.clone();
+        let connections = watched.clone();
         let ends = (local, request.peer_addr().unwrap_or(local));
-        permits.set_busy(ends, true);
-        let answer = service.call(request);
+        connections.set_busy(ends, true);
+        let response = service.call(request);
         async move {
-            let answer = answer.await;
-            permits.set_busy(ends, false);
-            answer
+            let response = response.await;
+            connections.set_busy(ends, false);
+            response
         }
     });
     let app = app.into_factory().map_err(|error: actix_web::Error| error.error_response());
@@ -126,13 +130,13 @@ async fn accept(
             continue;
         };
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let Some(permit) = permits.try_acquire((local, peer)) else { continue };
+        let Some(permit) = connections.try_acquire((local, peer)) else { continue };
         let service = Rc::clone(&service);
         let context = context.clone();
         spawn(async move {
-            let Some(admin_stream) = secure(stream, security, &context).await else { return };
+            let Some(stream) = secure(stream, security, &context).await else { return };
             tokio::select! {
-                served = service.call((admin_stream, Some(peer))) => if let Err(error) = served {
+                served = service.call((stream, Some(peer))) => if let Err(error) = served {
                     tracing::debug!(%peer, ?error, "a connection for administration failed");
                 },
                 () = permit.wait_until_stalled() => {}

@@ -1,4 +1,4 @@
-//! What needs an operator's attention at this process.
+//! The alerts of this process: conditions that need an operator's attention.
 
 use std::time::SystemTime;
 
@@ -73,7 +73,7 @@ pub(super) fn summarize_names(names: &[String]) -> String {
     if more > 0 { format!("{named} and {more} more") } else { named }
 }
 
-/// Looks at the process as it is now.
+/// Finds the current alerts of this process.
 pub(super) async fn find(context: &AdminContext) -> Vec<HealthAlert> {
     let mut found = Vec::new();
     let files = context.services.certificates.configured().into_iter();
@@ -107,7 +107,7 @@ pub(super) async fn find(context: &AdminContext) -> Vec<HealthAlert> {
         let text = format!("The login provider of {owner} does not answer: {reason}");
         found.push(concern(AlertSubject::Provider, true, text));
     }
-    // A webhook has a job for each of its queues, and one concern for them all.
+    // A webhook has a job for each of its queues, and one alert for them all.
     for job in context.job_statuses.all().into_iter().filter(|job| !job.name.starts_with("webhook ")) {
         let text = job.error.map(|error| format!("The job \"{}\" has failed: {error}", job.name));
         found.extend(text.map(|text| concern(AlertSubject::Job, false, text)));
@@ -181,7 +181,11 @@ mod tests {
             (space("a", 50 * GB, 4_000 * GB), None),
             (space("a", 0, 0), None),
         ] {
-            assert_eq!(found.as_ref().map(|it| it.is_urgent), expected.map(|it| it.0), "{found:?}");
+            assert_eq!(
+                found.as_ref().map(|found| found.is_urgent),
+                expected.map(|(is_urgent, _)| is_urgent),
+                "{found:?}"
+            );
             assert!(
                 found.iter().zip(expected).all(|(found, (_, text))| found.text.contains(text)),
                 "{found:?}"

@@ -1,7 +1,7 @@
-//! The last minutes of this process, for the overview: its figures at regular steps, and what needs attention.
+//! The last minutes of this process, for the overview: its metrics at regular intervals, and its alerts.
 //!
-//! Each member records only itself, and only in memory. The member that is asked for the overview adds up the reports
-//! of all.
+//! Each member records only itself, and only in memory. The member that serves the overview adds up the reports of
+//! all members.
 
 mod alerts;
 mod sampler;
@@ -25,7 +25,7 @@ use crate::AdminContext;
 use crate::limits::{SAMPLE_INTERVAL, SAMPLES_MAX, SAMPLES_PER_ALERT_CHECK};
 use crate::operations::scripts::ScriptEntry;
 
-/// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
+/// The recent history of this process. Recording starts on first use, so a server without a console does no such work.
 pub struct HealthMonitor {
     started: Instant,
     jobs: stentor_jobs::JobContext,
@@ -39,16 +39,16 @@ struct MonitorState {
     /// The slots of each member at each step, by this member's routing table.
     slots: VecDeque<BTreeMap<String, u64>>,
     alerts: Vec<HealthAlert>,
-    /// Those of them that the counters show.
+    /// The alerts that are derived from the counters.
     load_alerts: Vec<HealthAlert>,
     /// The result of the last [`AdminContext::alerts`], with its time.
     cached_alerts: Option<(Instant, Vec<HealthAlert>)>,
     unreachable: Vec<UnreachableServer>,
-    /// The samples that each other member has reported last. So the past of the charts stays when a member dies.
+    /// The samples that each other member has reported last. So the charts keep their history when a member dies.
     remote_samples: BTreeMap<u64, (Instant, Vec<MetricsSample>)>,
 }
 
-/// What a member tells about itself. Members of different versions exchange it, so new fields need a default.
+/// A member's report about itself. Members of different versions exchange it, so new fields need a default.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MemberReport {
     pub version: String,
@@ -65,7 +65,7 @@ pub(crate) struct MemberReport {
 }
 
 impl HealthMonitor {
-    /// An empty record. [`Self::run`] fills it.
+    /// Creates a monitor with an empty history. [`Self::run`] fills it.
     pub fn new(jobs: stentor_jobs::JobContext) -> Arc<Self> {
         Arc::new(Self { started: Instant::now(), jobs, start_signal: Notify::new(), state: Mutex::default() })
     }
@@ -75,7 +75,7 @@ impl HealthMonitor {
         self.start_signal.notify_one();
     }
 
-    /// Answers a question of another member.
+    /// Handles a request of another member.
     pub async fn handle_member_request(self: Arc<Self>, request: Bytes) -> Bytes {
         self.jobs.handle_member_request(request, self.report(&self.jobs.administration)).await
     }
@@ -96,7 +96,7 @@ impl HealthMonitor {
         }
     }
 
-    /// Makes the next overview look again.
+    /// Makes the next overview compute the alerts again.
     pub(crate) fn invalidate_alerts(&self) {
         self.state.lock().cached_alerts = None;
     }
@@ -121,7 +121,7 @@ impl HealthMonitor {
 }
 
 impl AdminContext {
-    /// What needs attention now, at this process and in the store.
+    /// The current alerts, of this process and of the store.
     pub(crate) async fn alerts(&self) -> Vec<HealthAlert> {
         let (own, shared) = tokio::join!(alerts::find(self), store_alerts::find(self));
         let mut state = self.monitor.state.lock();
@@ -130,12 +130,12 @@ impl AdminContext {
         all
     }
 
-    /// The same, but it may be some seconds old. The console asks every second.
+    /// The alerts of this process and of the store, which may be some seconds old. The console polls every second.
     pub(crate) async fn cached_alerts(&self) -> Vec<HealthAlert> {
         let cached_alerts = self.monitor.state.lock().cached_alerts.clone();
         match cached_alerts.filter(|(at, _)| at.elapsed() < SAMPLE_INTERVAL * SAMPLES_PER_ALERT_CHECK as u32)
         {
-            Some((_, concerns)) => concerns,
+            Some((_, cached)) => cached,
             None => self.alerts().await,
         }
     }

@@ -1,4 +1,4 @@
-//! Takes the figures of this process at each step.
+//! Samples the metrics of this process at regular intervals.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -12,7 +12,7 @@ use super::{HealthMonitor, alerts};
 use crate::AdminContext;
 use crate::limits::{SAMPLE_INTERVAL, SAMPLES_MAX, SAMPLES_PER_ALERT_CHECK};
 
-/// The figures of one step.
+/// The metrics of one sampling interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct MetricsSample {
     pub sessions: u64,
@@ -108,12 +108,12 @@ pub(crate) fn slots_by_name(table: &RoutingTable) -> BTreeMap<String, u64> {
     slots
 }
 
-/// The number of durations in each bucket by itself.
+/// The number of durations in each bucket, not cumulative.
 fn counts(histogram: &Histogram) -> Vec<u64> {
     histogram.buckets().scan(0, |below, (_, count)| Some(count - std::mem::replace(below, count))).collect()
 }
 
-/// What has been added to each bucket.
+/// The increase of each bucket.
 pub(super) fn bucket_deltas(before: &[u64], after: &[u64]) -> Vec<u64> {
     let mut counts: Vec<_> =
         after.iter().zip(before).map(|(after, before)| after.saturating_sub(*before)).collect();
@@ -121,8 +121,8 @@ pub(super) fn bucket_deltas(before: &[u64], after: &[u64]) -> Vec<u64> {
     counts
 }
 
-/// The seconds that this part of the durations do not exceed, if they are spread evenly within each bucket. `None` if
-/// there are no durations.
+/// The duration in seconds that the fraction `part` of the durations do not exceed, if they are spread evenly within
+/// each bucket. `None` if there are no durations.
 pub(crate) fn percentile(counts: &[u64], part: f64) -> Option<f64> {
     let mut rank = part * counts.iter().sum::<u64>() as f64;
     let mut lower = 0.0;
@@ -131,7 +131,7 @@ pub(crate) fn percentile(counts: &[u64], part: f64) -> Option<f64> {
         if count > 0.0 && rank <= count {
             return Some(if upper.is_finite() { lower + (upper - lower) * rank / count } else { lower });
         }
-        rank = rank - count;
+        rank -= count;
         lower = upper;
     }
     None
@@ -149,8 +149,8 @@ mod tests {
             let histogram = Histogram::default();
             histogram.observe(Duration::from_secs(9));
             let before = counts(&histogram);
-            for it in milliseconds.iter() {
-                histogram.observe(Duration::from_millis(*it));
+            for duration in milliseconds {
+                histogram.observe(Duration::from_millis(*duration));
             }
             let found = percentile(&bucket_deltas(&before, &counts(&histogram)), part);
             assert_eq!(found.map(|seconds| (seconds * 1e3).round()), expected, "{milliseconds:?}");

@@ -1,4 +1,4 @@
-//! What needs attention in the store, which all members share. Only the member that is asked looks for it.
+//! Alerts about the data in the store, which all members share. Only the member that serves the request checks them.
 
 use tokio::time::timeout;
 
@@ -8,13 +8,16 @@ use crate::operations::{reports, webhooks};
 use crate::providers::ldap::LdapSyncReport;
 use crate::{AdminContext, Caller, Operation, OperationResult};
 
-/// A part that fails or is late is left out. The failure of the store is a concern of the process.
+/// Finds the alerts. A check that fails or times out is skipped. A failure of the store is an alert of the process.
 pub(super) async fn find(context: &AdminContext) -> Vec<HealthAlert> {
-    async fn soon(part: impl Future<Output = OperationResult<Vec<HealthAlert>>>) -> Vec<HealthAlert> {
+    async fn with_timeout(part: impl Future<Output = OperationResult<Vec<HealthAlert>>>) -> Vec<HealthAlert> {
         timeout(MEMBER_REPORT_TIMEOUT, part).await.ok().and_then(Result::ok).unwrap_or_default()
     }
-    let (domains, webhooks, reports) =
-        tokio::join!(soon(domains(context)), soon(webhooks(context)), soon(reports(context)));
+    let (domains, webhooks, reports) = tokio::join!(
+        with_timeout(domains(context)),
+        with_timeout(webhooks(context)),
+        with_timeout(reports(context))
+    );
     [domains, webhooks, reports].concat()
 }
 
@@ -24,19 +27,19 @@ async fn domains(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     entries.retain(|entry| {
         context.require_served(&entry.domain).and(context.require_open(&entry.domain)).is_ok()
     });
-    let mut bare = Vec::new();
+    let mut without_certificate = Vec::new();
     let mut failing = Vec::new();
-    let mut unfollowed = Vec::new();
+    let mut unsynced = Vec::new();
     for entry in entries {
         if context.providers.for_domain(&entry.domain).is_some_and(|gate| gate.ldap().is_some())
             && LdapSyncReport::load_last(context, &entry.domain)
                 .await?
                 .is_some_and(|report| report.error.is_some())
         {
-            unfollowed.push(entry.domain.clone());
+            unsynced.push(entry.domain.clone());
         }
         if entry.source == "none" {
-            bare.push(entry.domain);
+            without_certificate.push(entry.domain);
         } else if entry.error.is_some() {
             failing.push(entry.domain);
         }
@@ -46,10 +49,10 @@ async fn domains(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
             AlertSubject::Certificate,
             true,
             "There is no certificate, so clients do not trust the server",
-            bare,
+            without_certificate,
         ),
         (AlertSubject::Certificate, false, "The certificate cannot be renewed or read", failing),
-        (AlertSubject::Directory, false, "The last round with the LDAP directory has failed", unfollowed),
+        (AlertSubject::Directory, false, "The last round with the LDAP directory has failed", unsynced),
     ];
     let found = found.into_iter().filter(|(.., domains)| !domains.is_empty());
     Ok(found

@@ -57,7 +57,7 @@ pub(crate) struct SheetRow {
     pub(super) problem: Option<String>,
 }
 
-/// The header, and the places of its columns. The cost of a row does not depend on the header's width.
+/// The header, and the indexes of its columns. The cost of a row does not depend on the header's width.
 struct SheetHeader {
     cells: StringRecord,
     /// The cells, as [`normalize_name`] makes them.
@@ -72,7 +72,7 @@ struct SheetHeader {
 }
 
 fn normalize_name(cell: &str) -> String {
-    cell.chars().filter(|it| it.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+    cell.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 /// The records of a text, each with its own part of the text. A part above the limit of a row may be cut, and the last.
@@ -104,12 +104,15 @@ impl AccountSheet {
             .replace('\r', "\n");
         let headers = DELIMITERS.into_iter().flat_map(|delimiter| {
             let titles = records(&text, delimiter).take(TITLE_ROWS_MAX).enumerate();
-            titles.filter_map(move |(place, (cells, _))| Some((place, delimiter, SheetHeader::parse(cells)?)))
+            titles.filter_map(move |(row_index, (cells, _))| {
+                Some((row_index, delimiter, SheetHeader::parse(cells)?))
+            })
         });
         // A title such as "User" looks like a header without passwords.
-        let found =
-            headers.min_by_key(|(place, _, it)| (it.password.is_none(), *place, Reverse(it.cells.len())));
-        let (place, delimiter, header) = found.ok_or(NO_HEADER)?;
+        let found = headers.min_by_key(|(row_index, _, header)| {
+            (header.password.is_none(), *row_index, Reverse(header.cells.len()))
+        });
+        let (row_index, delimiter, header) = found.ok_or(NO_HEADER)?;
         let mut rows = Vec::new();
         let mut line = 1;
         for (number, (cells, raw)) in records(&text, delimiter).enumerate() {
@@ -121,7 +124,7 @@ impl AccountSheet {
                     "the row at line {first} has more than {TABLE_ROW_BYTES_MAX} bytes, or a quote that is not closed"
                 ));
             }
-            if number > place && !header.is_filler(&cells) {
+            if number > row_index && !header.is_filler(&cells) {
                 rows.push(header.parse_row(first, &cells, raw.trim_matches('\n')));
             }
             if rows.len() > TABLE_ROWS_MAX {
@@ -209,7 +212,7 @@ impl SheetHeader {
 fn detect_corruption(column: &str, cell: &str) -> Option<String> {
     // A formula can put a rounded number into an address.
     let is_rounded =
-        cell.split('@').next().and_then(|it| it.split_once("E+")).is_some_and(|(digits, power)| {
+        cell.split('@').next().and_then(|local| local.split_once("E+")).is_some_and(|(digits, power)| {
             digits.replace(',', ".").parse::<f64>().is_ok() && power.parse::<u16>().is_ok()
         });
     let is_formula = ["#NAME?", "#VALUE!", "#REF!", "#N/A", "#DIV/0!", "#NUM!", "#ERROR!"].contains(&cell)
@@ -232,7 +235,7 @@ mod tests {
         let found = AccountSheet::parse(text)
             .map_or_else(|why| vec![why], |sheet| sheet.rows.iter().map(row).collect());
         let is_met = |(found, expected): (&String, &&str)| {
-            found == expected || expected.strip_suffix('…').is_some_and(|it| found.starts_with(it))
+            found == expected || expected.strip_suffix('…').is_some_and(|prefix| found.starts_with(prefix))
         };
         assert!(
             found.len() == expected.len() && found.iter().zip(expected).all(is_met),
@@ -278,7 +281,7 @@ mod tests {
         }
         check("user\nann\nUser", &["2 ann ", "3 User ! the row may be the header…"]);
         check("jid,password,Password\na,one,two", &["the file has two columns password: remove one"]);
-        for text in ["", "a@x,one\n"].iter() {
+        for text in ["", "a@x,one\n"] {
             check(text, &["the file has no header…"]);
         }
     }

@@ -109,7 +109,7 @@ impl Operation for List {
                 });
             }
             let has_more = listed.len() == CONTROL_PAGE_ENTRIES_MAX;
-            // The next page begins after an entry, so a page of removed accounts cannot be the answer.
+            // The next page begins after an entry, so a page with only removed accounts cannot be returned.
             if !has_more || !entries.is_empty() {
                 return Ok(ResultPage::new(entries, has_more));
             }
@@ -118,8 +118,12 @@ impl Operation for List {
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let row = |it: &AdministratorEntry| {
-            vec![it.jid.clone(), it.role.describe_with_domain(it.domain.as_deref()), it.since.clone()]
+        let row = |entry: &AdministratorEntry| {
+            vec![
+                entry.jid.clone(),
+                entry.role.describe_with_domain(entry.domain.as_deref()),
+                entry.since.clone(),
+            ]
         };
         table(&["ACCOUNT", "ROLE", "SINCE"], &page.entries.iter().map(row).collect::<Vec<_>>())
     }

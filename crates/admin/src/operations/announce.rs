@@ -54,8 +54,10 @@ pub struct AnnouncementReport {
 /// The text of a message from the server, with plain ends of lines. `what` names it in the error.
 pub(super) fn validate_text(what: &str, text: &str) -> OperationResult<String> {
     let text = text.replace("\r\n", "\n");
-    let is_refused =
-        |it: char| (it.is_control() && !matches!(it, '\n' | '\t')) || matches!(it, '\u{fffe}' | '\u{ffff}');
+    let is_refused = |character: char| {
+        (character.is_control() && !matches!(character, '\n' | '\t'))
+            || matches!(character, '\u{fffe}' | '\u{ffff}')
+    };
     if text.trim().is_empty() || text.len() > ANNOUNCEMENT_BYTES_MAX || text.contains(is_refused) {
         let message = format!("{what} has 1 to {ANNOUNCEMENT_BYTES_MAX} bytes, and no control characters");
         return Err(ControlError::refused(message));
@@ -89,10 +91,10 @@ impl Operation for Announce {
         let mut report = AnnouncementReport::default();
         while let Some(accounts) = walk.next_page().await? {
             let earliest = Instant::now() + ANNOUNCEMENT_INTERVAL * accounts.len() as u32;
-            let answers =
+            let results =
                 join_all(accounts.iter().map(|account| context.run_task(account, admin_command.clone())))
                     .await;
-            for (account, result) in accounts.iter().zip(answers) {
+            for (account, result) in accounts.iter().zip(results) {
                 match result {
                     Ok(Some(AnnouncementOutcome::Sent)) => report.sent += 1,
                     Ok(Some(AnnouncementOutcome::Repeated)) => report.repeated += 1,

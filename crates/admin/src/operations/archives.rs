@@ -130,7 +130,7 @@ impl Operation for Delete {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DeletedMessageCount> {
-        let mut end = self.time().map_or(Ok(LogId::END), |time| {
+        let end = self.time().map_or(Ok(LogId::END), |time| {
             let message = format!("{time:?} is not a time; write it as in 2026-01-31T12:00:00Z");
             stentor_entities::first_log_id_at(&time).ok_or_else(|| ControlError::refused(message))
         })?;
@@ -139,25 +139,26 @@ impl Operation for Delete {
         // This stores which messages were delivered.
         context.send_command(&jid, EntityCommand::Flush).await?;
         let mut deleted = 0_u64;
-        for is_left in [false, true] {
-            let mut after = LogId(0);
-            let mut has_more = true;
-            while has_more {
-                let rows;
-                (rows, has_more) =
-                    read(&context.administration, EntityKey::User(jid.clone()), after, end).await?;
-                after = rows.last().map_or(after, |row| row.id);
-                let archived = rows.iter().filter(|row| ArchivedMessage::from_row(row).is_some());
-                let ids: Vec<LogId> = archived.map(|row| row.id).collect();
-                if is_left {
-                    deleted = deleted.saturating_sub(ids.len() as u64);
-                } else {
-                    deleted += ids.len() as u64;
-                    context.send_command(&jid, EntityCommand::RemoveArchived(ids)).await?;
-                }
+        let mut after = LogId(0);
+        loop {
+            let (ids, has_more) =
+                next_archived_ids(context, EntityKey::User(jid.clone()), &mut after, end).await?;
+            deleted += ids.len() as u64;
+            context.send_command(&jid, EntityCommand::RemoveArchived(ids)).await?;
+            if !has_more {
+                break;
             }
-            // Entries that are left are not delivered yet. Messages that have arrived since must not be deleted.
-            end = after.next();
+        }
+        // Entries that are left are not delivered yet, so they do not count. Nor do messages that have arrived since.
+        let end = after.next();
+        let mut after = LogId(0);
+        loop {
+            let (ids, has_more) =
+                next_archived_ids(context, EntityKey::User(jid.clone()), &mut after, end).await?;
+            deleted = deleted.saturating_sub(ids.len() as u64);
+            if !has_more {
+                break;
+            }
         }
         Ok(DeletedMessageCount { deleted })
     }
@@ -169,9 +170,25 @@ impl Operation for Delete {
     /// Its JSON is only the number.
     fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         self.before = self.time();
-        let answer = cli_session.call(&self)?;
-        cli_session.output.print(&answer.deleted, |_| self.format_output(&answer))
+        let count = cli_session.call(&self)?;
+        cli_session.output.print(&count.deleted, |_| self.format_output(&count))
     }
+}
+
+/// The ids of the archived messages in the next page of an account's log, and whether more may follow. Advances `after`
+/// to the end of that page.
+async fn next_archived_ids(
+    context: &AdminContext,
+    account: EntityKey,
+    after: &mut LogId,
+    before: LogId,
+) -> OperationResult<(Vec<LogId>, bool)> {
+    let (rows, has_more) = read(&context.administration, account, *after, before).await?;
+    if let Some(last) = rows.last() {
+        *after = last.id;
+    }
+    let archived = rows.iter().filter(|row| ArchivedMessage::from_row(row).is_some());
+    Ok((archived.map(|row| row.id).collect(), has_more))
 }
 
 /// A page of an account's log, and whether more may follow.
@@ -184,9 +201,9 @@ pub(crate) async fn read(
     let limit = CONTROL_PAGE_ENTRIES_MAX as u32;
     let query = StoreQuery::LogBetween { contact: None, after, before, is_backward: false, limit };
     match runtime_handle.read(account, vec![query]).await.into_iter().next() {
-        Some(QueryResult::Log(query_result)) => {
-            let has_more = query_result.len() == CONTROL_PAGE_ENTRIES_MAX;
-            Ok((query_result, has_more))
+        Some(QueryResult::Log(rows)) => {
+            let has_more = rows.len() == CONTROL_PAGE_ENTRIES_MAX;
+            Ok((rows, has_more))
         }
         _ => Err(ControlError::internal("the store could not be read; the log says why")),
     }
@@ -205,6 +222,8 @@ fn page(rows: &[LogRow], has_more: bool) -> ArchivePage {
         bytes += entry.stanza.len();
         page.entries.push(entry);
     }
-    page.next = page.next.filter(|_| has_more);
+    if !has_more {
+        page.next = None;
+    }
     page
 }

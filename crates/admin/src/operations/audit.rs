@@ -97,7 +97,9 @@ impl Operation for List {
         };
         let mut entries = Vec::new();
         let mut before = Some(self.after.map_or(LogId::END, LogId).min(LogId::END));
-        while let Some(end) = before.filter(|_| entries.len() <= limit) {
+        while let Some(end) = before
+            && entries.len() <= limit
+        {
             let query = StoreQuery::LogBetween {
                 contact: domain.map(|domain| index(domain).into()),
                 after: LogId(0),
@@ -105,14 +107,10 @@ impl Operation for List {
                 is_backward: true,
                 limit: batch as u32,
             };
-            let query_result = context.read(registry::key(), vec![query]).await?;
-            let query_result = if let [QueryResult::Log(query_result)] = &query_result[..] {
-                &query_result[..]
-            } else {
-                &[]
-            };
-            entries.extend(query_result.iter().filter_map(entry));
-            before = query_result.get(batch - 1).map(|last| last.id);
+            let results = context.read(registry::key(), vec![query]).await?;
+            let rows = if let [QueryResult::Log(rows)] = &results[..] { &rows[..] } else { &[] };
+            entries.extend(rows.iter().filter_map(entry));
+            before = rows.get(batch - 1).map(|last| last.id);
         }
         let has_more = entries.len() > limit;
         entries.truncate(limit);

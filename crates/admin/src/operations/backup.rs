@@ -130,7 +130,7 @@ fn export(
     Ok((summary.rows, file.metadata()?.len()))
 }
 
-/// A file that is synced in portions.
+/// A file that is synced in chunks.
 struct SyncingWriter<'a> {
     file: &'a mut File,
     unsynced: usize,
@@ -142,7 +142,9 @@ impl Write for SyncingWriter<'_> {
             self.file.sync_data()?;
             self.unsynced = 0;
         }
-        self.file.write(bytes).inspect(|written| self.unsynced += written)
+        let written = self.file.write(bytes)?;
+        self.unsynced += written;
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {

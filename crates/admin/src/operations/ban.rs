@@ -102,7 +102,8 @@ impl Operation for Ban {
         let since = self.since.map(|since| format!("since {since}"));
         let flags = [(self.dry_run, "dry run"), (self.destroy_rooms, "destroy rooms")];
         let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned());
-        let detail = Some(flags.chain(since).collect::<Vec<_>>().join(", ")).filter(|it| !it.is_empty());
+        let detail =
+            Some(flags.chain(since).collect::<Vec<_>>().join(", ")).filter(|detail| !detail.is_empty());
         OperationTarget::filtered(self.host.as_deref().map(String::as_str))
             .with_subject(&self.jid)
             .detail(detail)
@@ -112,14 +113,14 @@ impl Operation for Ban {
         let scope = context.scope(self.host.as_ref(), caller)?;
         let scope = scope.as_deref();
         let is_local = origin(context, caller, &self.jid)? == AccountOrigin::Local;
-        let mut ban_report = BanReport {
+        let mut report = BanReport {
             jid: self.jid.to_string(),
             is_dry_run: self.dry_run,
             is_local,
             ..BanReport::default()
         };
         if is_local {
-            self.disable_account(context, caller, &mut ban_report).await?;
+            self.disable_account(context, caller, &mut report).await?;
         } else if !self.dry_run {
             let ban = |rules: &mut stentor_entities::HostRules| {
                 rules.banned.insert(self.jid.to_string());
@@ -136,46 +137,46 @@ impl Operation for Ban {
                     join_all(page.iter().map(|owner| self.purge_entity(context, caller, owner))).await;
                 for (owner, result) in page.iter().zip(results) {
                     match result {
-                        Ok(purged) => ban_report.record_purge(owner, purged),
-                        Err(error) => record_failure(&mut ban_report.failed, owner, &error)?,
+                        Ok(purged) => report.record_purge(owner, purged),
+                        Err(error) => record_failure(&mut report.failed, owner, &error)?,
                     }
                 }
                 searched += page.len();
                 caller.report_progress(format!("searched {searched} {noun}"));
             }
         }
-        ban_report.reports = reports::dismiss_about(context, &self.jid, scope, self.dry_run).await?;
-        Ok(ban_report)
+        report.reports = reports::dismiss_about(context, &self.jid, scope, self.dry_run).await?;
+        Ok(report)
     }
 
-    fn format_output(&self, it: &BanReport) -> Vec<String> {
-        let mut lines = vec![match it.is_dry_run {
-            true => format!("dry run: a ban of {} would remove", it.jid),
-            false => format!("{} is banned; removed:", it.jid),
+    fn format_output(&self, report: &BanReport) -> Vec<String> {
+        let mut lines = vec![match report.is_dry_run {
+            true => format!("dry run: a ban of {} would remove", report.jid),
+            false => format!("{} is banned; removed:", report.jid),
         }];
         let mut add = |what: &str, count: String| lines.push(format!("  {what:31}{count}"));
-        add("messages that wait", it.waiting.to_string());
-        add("messages in archives", it.archived.to_string());
-        add("contact requests", it.requests.to_string());
-        add("  from accounts", it.accounts.to_string());
-        add("messages in rooms", it.room_messages.to_string());
-        add("  from rooms", it.rooms.to_string());
-        if it.is_local {
-            add("messages for other servers", it.unsent.to_string());
-            add("files", format!("{} ({})", it.files, size(it.file_bytes)));
-            add("invitations", it.invitations.to_string());
+        add("messages that wait", report.waiting.to_string());
+        add("messages in archives", report.archived.to_string());
+        add("contact requests", report.requests.to_string());
+        add("  from accounts", report.accounts.to_string());
+        add("messages in rooms", report.room_messages.to_string());
+        add("  from rooms", report.rooms.to_string());
+        if report.is_local {
+            add("messages for other servers", report.unsent.to_string());
+            add("files", format!("{} ({})", report.files, size(report.file_bytes)));
+            add("invitations", report.invitations.to_string());
         }
-        add("reports about it", it.reports.to_string());
-        if it.owned > 0 {
+        add("reports about it", report.reports.to_string());
+        if report.owned > 0 {
             let disposition =
                 if self.destroy_rooms { "to destroy" } else { "which stay without --destroy-rooms" };
             let disposition =
-                if self.destroy_rooms && !it.is_dry_run { "now destroyed" } else { disposition };
-            lines.push(format!("rooms that only this address owns, {disposition}: {}", it.owned));
-            lines.extend(it.own_rooms.iter().map(|room| format!("  {room}")));
+                if self.destroy_rooms && !report.is_dry_run { "now destroyed" } else { disposition };
+            lines.push(format!("rooms that only this address owns, {disposition}: {}", report.owned));
+            lines.extend(report.own_rooms.iter().map(|room| format!("  {room}")));
         }
         lines.extend(
-            (it.failed > 0).then(|| format!("accounts and rooms that did not answer: {}", it.failed)),
+            (report.failed > 0).then(|| format!("accounts and rooms that did not answer: {}", report.failed)),
         );
         lines
     }
@@ -198,12 +199,12 @@ impl Ban {
         &self,
         context: &AdminContext,
         caller: &Caller,
-        ban_report: &mut BanReport,
+        report: &mut BanReport,
     ) -> OperationResult<()> {
         let jid = &self.jid;
         let is_dry_run = self.dry_run;
         // Disabling removes them too, but does not count them.
-        ban_report.invitations = invitation_list::revoke_all(context, jid, is_dry_run).await?;
+        report.invitations = invitation_list::revoke_all(context, jid, is_dry_run).await?;
         match context.send_command(jid, EntityCommand::Describe).await {
             Ok(_) if is_dry_run => {}
             Ok(_) => drop(
@@ -218,42 +219,48 @@ impl Ban {
             let admin_command = AdminCommand::Withhold { since: self.since(), is_dry: is_dry_run };
             let result: WithholdResult =
                 context.run_task(&EntityKey::User(jid.0.clone()), admin_command).await?.unwrap_or_default();
-            ban_report.unsent += result.dropped;
-            for domain in
-                result.domains.iter().filter(|_| !is_dry_run).filter_map(|it| BareJid::parse(it).ok())
-            {
-                let admin_command = PurgeCommand {
-                    sender: jid.to_string(),
-                    since: self.since(),
-                    before: None,
-                    retractions: 0,
-                    is_dry: is_dry_run,
-                };
-                context
-                    .run_task::<PurgeResult>(&EntityKey::Domain(domain), AdminCommand::Purge(admin_command))
-                    .await?;
+            report.unsent += result.dropped;
+            if !is_dry_run {
+                for domain in result.domains.iter().filter_map(|domain| BareJid::parse(domain).ok()) {
+                    let purge_command = PurgeCommand {
+                        sender: jid.to_string(),
+                        since: self.since(),
+                        before: None,
+                        retractions: 0,
+                        is_dry: is_dry_run,
+                    };
+                    context
+                        .run_task::<PurgeResult>(
+                            &EntityKey::Domain(domain),
+                            AdminCommand::Purge(purge_command),
+                        )
+                        .await?;
+                }
             }
             if is_dry_run || result.in_flight == 0 {
                 break;
             }
             if attempt == WALK_ATTEMPTS_MAX {
                 let error = ControlError::internal("some of its messages have not arrived yet");
-                record_failure(&mut ban_report.failed, &EntityKey::User(jid.0.clone()), &error)?;
+                record_failure(&mut report.failed, &EntityKey::User(jid.0.clone()), &error)?;
             }
             sleep(WALK_RETRY_DELAY).await;
         }
         if !is_dry_run {
-            ban_report.invitations += invitation_list::revoke_all(context, jid, false).await?;
+            report.invitations += invitation_list::revoke_all(context, jid, false).await?;
         }
-        // An S3 server that is away must not keep its messages in place.
+        // An unavailable S3 server must not prevent the removal of its messages.
         match files::delete_since(context, jid, Duration::from_millis(self.since()), is_dry_run).await {
-            Ok(deleted) => (ban_report.files, ban_report.file_bytes) = deleted,
-            Err(error) => record_failure(&mut ban_report.failed, &EntityKey::User(jid.0.clone()), &error)?,
+            Ok((count, bytes)) => {
+                report.files = count;
+                report.file_bytes = bytes;
+            }
+            Err(error) => record_failure(&mut report.failed, &EntityKey::User(jid.0.clone()), &error)?,
         }
         Ok(())
     }
 
-    /// Removes its messages from an account or a room. Only those that know it are loaded.
+    /// Removes the spammer's messages from an account or a room. Only entities that know the sender are loaded.
     async fn purge_entity(
         &self,
         context: &AdminContext,
@@ -267,7 +274,7 @@ impl Ban {
         loop {
             let sender = self.jid.to_string();
             let retractions = RETRACTIONS_MAX.saturating_sub(all.archived);
-            let admin_command = PurgeCommand {
+            let purge_command = PurgeCommand {
                 sender,
                 since: self.since(),
                 before: all.next,
@@ -275,7 +282,7 @@ impl Ban {
                 is_dry: self.dry_run,
             };
             let Some(batch) =
-                context.run_task::<PurgeResult>(owner, AdminCommand::Purge(admin_command)).await?
+                context.run_task::<PurgeResult>(owner, AdminCommand::Purge(purge_command)).await?
             else {
                 return Ok(all);
             };
@@ -302,8 +309,8 @@ impl Ban {
 
 async fn may_have_spam(context: &AdminContext, owner: &EntityKey, sender: &BareJid) -> OperationResult<bool> {
     let hosts = context.hosts();
-    let answers = context.read_with_retry(owner, purge::probe_queries(owner, sender, &hosts)).await?;
-    Ok(purge::is_sender_known(owner, sender, &hosts, &answers)
+    let results = context.read_with_retry(owner, purge::probe_queries(owner, sender, &hosts)).await?;
+    Ok(purge::is_sender_known(owner, sender, &hosts, &results)
         && (matches!(owner, EntityKey::Room(_))
             || purge::has_rows(&context.read_with_retry(owner, purge::second_probe_queries(sender)).await?)))
 }
@@ -314,13 +321,13 @@ impl BanReport {
         let has_some = u64::from(waiting + archived + requests > 0);
         if matches!(owner, EntityKey::User(_)) {
             self.accounts += has_some;
-            self.waiting = self.waiting + waiting;
-            self.archived = self.archived + archived;
+            self.waiting += waiting;
+            self.archived += archived;
             self.requests += requests;
             return;
         }
-        self.rooms = self.rooms + has_some;
-        self.room_messages = self.room_messages + archived;
+        self.rooms += has_some;
+        self.room_messages += archived;
         self.owned += u64::from(is_sole_owner);
         if is_sole_owner && self.own_rooms.len() < CONTROL_PAGE_ENTRIES_MAX {
             self.own_rooms.push(owner.jid().to_string());

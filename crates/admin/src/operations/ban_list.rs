@@ -88,10 +88,10 @@ impl Operation for Unban {
         {
             return Done::OK;
         }
-        let place =
+        let extent =
             scope.map_or_else(|| "for the whole server".to_owned(), |host| format!("of its own at {host}"));
         Err(ControlError::not_found(format!(
-            "{jid} has no ban {place}; `stentor user banned` lists the bans"
+            "{jid} has no ban {extent}; `stentor user banned` lists the bans"
         )))
     }
 
@@ -134,8 +134,9 @@ impl Operation for Banned {
         let scope = context.scope(self.host.as_ref(), caller)?;
         let hosts = context.hosts();
         let after = self.after.as_deref().and_then(|after| after.split_once(' ')).unwrap_or_default();
-        let is_meant =
-            |rules: &&HostRules| *rules.host >= *after.0 && scope.as_ref().is_none_or(|it| *it == rules.host);
+        let is_meant = |rules: &&HostRules| {
+            *rules.host >= *after.0 && scope.as_ref().is_none_or(|host| *host == rules.host)
+        };
         let all = hosts.domains.all_rules().filter(is_meant);
         let all = all.flat_map(|rules| rules.banned.iter().map(|jid| (rules.host.as_str(), jid.as_str())));
         let page: Vec<_> = all.filter(|ban| *ban > after).take(CONTROL_PAGE_ENTRIES_MAX).collect();

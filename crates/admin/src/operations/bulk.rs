@@ -206,7 +206,7 @@ impl BulkReport {
         }
     }
 
-    /// Creates the accounts that do not exist. The others cost no hashing, so a repeat is quick.
+    /// Creates the accounts that do not exist. The others cost no hashing, so a retry is quick.
     async fn create(
         &mut self,
         context: &AdminContext,
@@ -219,24 +219,28 @@ impl BulkReport {
         self.existing += (rows.len() - new.len()) as u64;
         let reserved = try_join_all(new.iter().map(|(_, jid)| context.providers.is_reserved(jid))).await?;
         let mut free = Vec::new();
-        for (it @ (row, jid), is_reserved) in new.into_iter().zip(reserved) {
+        for (candidate @ (row, jid), is_reserved) in new.into_iter().zip(reserved) {
             if is_reserved {
                 let problem = "this account was removed; only `stentor user create` gives its name out again"
                     .to_owned();
                 self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem });
             } else {
-                free.push(it);
+                free.push(candidate);
             }
         }
         if self.is_dry_run {
             self.created += free.len() as u64;
             return Ok(());
         }
-        for some in free.chunks(CONCURRENT_CREATIONS_MAX) {
+        for batch in free.chunks(CONCURRENT_CREATIONS_MAX) {
             for is_created in
-                try_join_all(some.iter().map(|(row, jid)| add(context, caller, row, jid))).await?
+                try_join_all(batch.iter().map(|(row, jid)| add(context, caller, row, jid))).await?
             {
-                *if is_created { &mut self.created } else { &mut self.existing } += 1;
+                if is_created {
+                    self.created += 1;
+                } else {
+                    self.existing += 1;
+                }
             }
         }
         Ok(())

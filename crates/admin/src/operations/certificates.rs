@@ -1,5 +1,5 @@
 //! `stentor certificate`: the certificates in the store. Only a caller with rights for the whole server may change
-//! them, since all domains share the limits of the authority.
+//! them, since all domains share the limits of the CA.
 
 use clap::Args;
 use schemars::JsonSchema;

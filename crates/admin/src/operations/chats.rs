@@ -57,9 +57,9 @@ impl From<ChatSummary> for ChatEntry {
     fn from(ChatSummary { with, unread, read, folder, muted_until, id, time, stanza }: ChatSummary) -> Self {
         let message = Stanza::parse(&stanza).ok();
         let part = |part: fn(&Stanza) -> Option<String>| message.as_ref().and_then(part);
-        let from = part(|it| it.from().map(ToString::to_string));
-        let to = part(|it| it.to().map(ToString::to_string));
-        let last = ArchiveEntry { time, from, to, text: part(|it| it.child_text("body")), stanza };
+        let from = part(|message| message.from().map(ToString::to_string));
+        let to = part(|message| message.to().map(ToString::to_string));
+        let last = ArchiveEntry { time, from, to, text: part(|message| message.child_text("body")), stanza };
         Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
     }
 }

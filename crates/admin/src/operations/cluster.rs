@@ -169,7 +169,7 @@ impl Operation for Members {
         members_table(members, None)
     }
 
-    /// The status also says which member has answered.
+    /// Calls `Status` instead, which also says which member has responded.
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         let report = cli_session.call(&Status {})?;
         cli_session.output.print(&report.members, |members| members_table(members, report.member))

@@ -55,9 +55,9 @@ impl Operation for List {
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let row = |it: &ComponentEntry| {
-            let state = if it.is_connected { "connected" } else { "away" };
-            vec![it.domain.clone(), state.to_owned(), it.waiting.to_string()]
+        let row = |entry: &ComponentEntry| {
+            let state = if entry.is_connected { "connected" } else { "away" };
+            vec![entry.domain.clone(), state.to_owned(), entry.waiting.to_string()]
         };
         table(&["COMPONENT", "STATE", "WAITING"], &page.entries.iter().map(row).collect::<Vec<_>>())
     }

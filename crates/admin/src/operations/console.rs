@@ -67,7 +67,9 @@ impl Operation for Link {
         let site = site(context)?;
         let minutes = self.minutes.clamp(1, MINUTES_MAX);
         let domain = self.domain.map(|domain| domain.0);
-        domain.iter().try_for_each(|domain| context.require_served(domain))?;
+        if let Some(domain) = &domain {
+            context.require_served(domain)?;
+        }
         // Nobody learns the token's own secret, so the link is of no use for the API.
         let (mut token, _) = ApiToken::new("console".to_owned(), self.role, domain)?;
         let milliseconds = u64::from(minutes) * 60_000;

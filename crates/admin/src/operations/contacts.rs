@@ -65,17 +65,17 @@ impl Operation for List {
         Ok(CursorPage::paginate(
             roster.iter().flat_map(Element::children).filter_map(entry),
             self.after,
-            |it| &it.jid,
+            |contact| &contact.jid,
         ))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let row = |it: &ContactEntry| {
+        let row = |contact: &ContactEntry| {
             vec![
-                it.jid.clone(),
-                it.subscription.clone(),
-                it.name.clone().unwrap_or_default(),
-                it.groups.join(", "),
+                contact.jid.clone(),
+                contact.subscription.clone(),
+                contact.name.clone().unwrap_or_default(),
+                contact.groups.join(", "),
             ]
         };
         table(
@@ -118,9 +118,16 @@ impl Operation for Add {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        self.name.iter().chain(&self.groups).try_for_each(|text| validate_text(text))?;
-        let item = self.name.iter().fold(item(&self.contact), |item, name| item.attr("name", name));
-        let item = self.groups.iter().fold(item, |item, it| item.open("group", ns::ROSTER).text(it).close());
+        for text in self.name.iter().chain(&self.groups) {
+            validate_text(text)?;
+        }
+        let mut item = item(&self.contact);
+        if let Some(name) = &self.name {
+            item = item.attr("name", name);
+        }
+        for group in &self.groups {
+            item = item.open("group", ns::ROSTER).text(group).close();
+        }
         change(context, &self.jid, item).await
     }
 
@@ -178,7 +185,7 @@ pub struct AddressEntry {
 impl AddressEntry {
     /// The page of these addresses that follows `after`.
     pub(super) fn paginate(all: impl IntoIterator<Item = String>, after: Option<String>) -> CursorPage<Self> {
-        CursorPage::paginate(all.into_iter().map(|jid| Self { jid }), after, |it| &it.jid)
+        CursorPage::paginate(all.into_iter().map(|jid| Self { jid }), after, |entry| &entry.jid)
     }
 
     pub(super) fn format_page(page: &CursorPage<Self>) -> Vec<String> {
@@ -274,8 +281,8 @@ fn item(contact: &AccountOrDomainJid) -> ElementBuilder {
     ElementBuilder::new("query", ns::ROSTER).open("item", ns::ROSTER).attr("jid", contact.as_str())
 }
 
-fn blocking(verb: &str, any_jid: &AnyJid) -> ElementBuilder {
-    ElementBuilder::new(verb, ns::BLOCKING).open("item", ns::BLOCKING).attr("jid", any_jid.as_str())
+fn blocking(verb: &str, address: &AnyJid) -> ElementBuilder {
+    ElementBuilder::new(verb, ns::BLOCKING).open("item", ns::BLOCKING).attr("jid", address.as_str())
 }
 
 async fn change(context: &AdminContext, account: &BareJid, payload: ElementBuilder) -> OperationResult {

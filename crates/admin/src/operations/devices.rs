@@ -147,9 +147,9 @@ fn unidentified_device(resource: String, age_seconds: u64) -> DeviceEntry {
 /// The names of a device's resources.
 #[derive(Default)]
 struct DeviceResources {
-    /// The end of those that the server gives.
+    /// The suffix of the resources that the server assigns.
     suffix: String,
-    /// Those that the device has chosen.
+    /// The resources that the device has chosen.
     chosen: Vec<String>,
 }
 
@@ -177,7 +177,10 @@ async fn known(
         };
         (
             device,
-            DeviceResources { suffix: resource, chosen: chosen.into_iter().map(|it| it.resource).collect() },
+            DeviceResources {
+                suffix: resource,
+                chosen: chosen.into_iter().map(|choice| choice.resource).collect(),
+            },
         )
     };
     Ok(context.send_request(jid, ListDevices {}).await?.all.into_iter().map(read).collect())

@@ -90,7 +90,8 @@ fn names(hosts: &Hosts, domain: &str) -> Result<Vec<(String, bool)>, ControlErro
             format!("{domain} is not served here; `stentor s2s check` tries to reach other domains");
         return Err(ControlError::new(ControlErrorKind::NotFound, message));
     }
-    let is_federated = |name: &&str| hosts.components.get(name).is_some_and(|it| it.is_federated);
+    let is_federated =
+        |name: &&str| hosts.components.get(name).is_some_and(|component| component.is_federated);
     let components =
         hosts.components.for_host(domain).filter(is_federated).map(|name| (name.to_owned(), false));
     let services = hosts.muc_domain(domain).into_iter().chain(hosts.pubsub_domain(domain));

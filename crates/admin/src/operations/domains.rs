@@ -104,22 +104,22 @@ impl Operation for Add {
         report.warnings.iter().cloned().chain([text]).collect()
     }
 
-    /// Any number of domains are sent in portions.
+    /// Sends any number of domains, in batches.
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         for (number, batch) in self.domains.chunks(DOMAINS_PER_CHANGE_MAX).enumerate() {
             let batch =
                 Self { domains: batch.to_vec(), profile: self.profile.clone(), tenant: self.tenant.clone() };
             match cli_session.call(&batch) {
                 Ok(report) => {
-                    for text in report.warnings.iter() {
+                    for text in &report.warnings {
                         cli_session.output.print_warning(text, None);
                     }
                 }
-                Err(cli_error) if number == 0 => return Err(cli_error),
-                Err(cli_error) => {
+                Err(error) if number == 0 => return Err(error),
+                Err(error) => {
                     let count = number * DOMAINS_PER_CHANGE_MAX;
-                    let message = format!("{}\nthe first {count} domains were added", cli_error.message);
-                    return Err(CliError { message, ..cli_error });
+                    let message = format!("{}\nthe first {count} domains were added", error.message);
+                    return Err(CliError { message, ..error });
                 }
             }
         }
@@ -166,14 +166,16 @@ impl Operation for List {
         let hosts = context.hosts();
         let after = self.after.as_deref();
         if let Some(own) = &caller.domain {
-            let entries =
-                hosts.domains.host(own).filter(|_| after.is_none()).map(|served| entry(served.host));
+            let served = if after.is_none() { hosts.domains.host(own) } else { None };
+            let entries = served.map(|served| entry(served.host));
             return Ok(ResultPage::new(entries.into_iter().collect(), false));
         }
-        let listed = hosts.domains.configured().filter(|_| after.is_none()).map(|served| entry(served.host));
+        let mut entries = Vec::new();
+        if after.is_none() {
+            entries.extend(hosts.domains.configured().map(|served| entry(served.host)));
+        }
         let mut stored = hosts.domains.stored_after(after.unwrap_or_default());
-        let entries =
-            listed.chain(stored.by_ref().take(CONTROL_PAGE_ENTRIES_MAX).map(|host| entry(host))).collect();
+        entries.extend(stored.by_ref().take(CONTROL_PAGE_ENTRIES_MAX).map(|host| entry(host)));
         Ok(ResultPage::new(entries, stored.next().is_some()))
     }
 

@@ -29,7 +29,7 @@ impl FromStr for UploadName {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_name = |name: &&str| {
-            name.len() == 32 && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it))
+            name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
         };
         let mut names = text.trim().rsplit("/upload/").filter_map(|rest| rest.split('/').next());
         names
@@ -124,8 +124,11 @@ impl Operation for List {
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let mut rows: Vec<_> =
-            page.entries.iter().map(|it| vec![it.time.clone(), it.name.clone(), size(it.bytes)]).collect();
+        let mut rows: Vec<_> = page
+            .entries
+            .iter()
+            .map(|file| vec![file.time.clone(), file.name.clone(), size(file.bytes)])
+            .collect();
         rows.sort();
         table(&["UPLOADED", "NAME", "SIZE"], &rows)
     }
@@ -193,6 +196,8 @@ mod tests {
         check("NAME", true);
         check("https://example.org:5443/upload/NAME/cat.jpg", true);
         check("aesgcm://example.org/chat/upload/NAME/upload/a.jpg#0123", true);
-        ["", "NAMEx", "../NAME", "https://example.org/NAME/a.jpg"].iter().for_each(|text| check(text, false));
+        for text in ["", "NAMEx", "../NAME", "https://example.org/NAME/a.jpg"] {
+            check(text, false);
+        }
     }
 }

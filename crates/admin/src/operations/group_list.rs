@@ -49,7 +49,8 @@ impl FromArgMatches for List {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        Self::from_arg_matches(matches).map(|list| *self = list)
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
     }
 }
 
@@ -87,7 +88,11 @@ impl GroupEntry {
             name: group_record.name.clone(),
             size: group_record.size,
             has_contacts: group_record.has_contacts(),
-            room: context.room_of_group(group).filter(|_| group_record.has_room).map(|room| room.to_string()),
+            room: if group_record.has_room {
+                context.room_of_group(group).map(|room| room.to_string())
+            } else {
+                None
+            },
             is_directory: group_record.is_directory,
         }
     }
@@ -123,9 +128,11 @@ impl Operation for List {
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let row = |it: &GroupEntry| {
-            let room = it.room.as_deref().unwrap_or("-");
-            [&it.group, &it.name, &it.size.to_string(), room, it.source()].map(str::to_owned).to_vec()
+        let row = |entry: &GroupEntry| {
+            let room = entry.room.as_deref().unwrap_or("-");
+            [&entry.group, &entry.name, &entry.size.to_string(), room, entry.source()]
+                .map(str::to_owned)
+                .to_vec()
         };
         table(
             &["GROUP", "NAME", "MEMBERS", "ROOM", "KEPT BY"],

@@ -1,4 +1,4 @@
-//! `stentor group`: the commands that change groups. The accounts and the room follow a moment after the answer.
+//! `stentor group`: the commands that change groups. The accounts and the room follow a moment after the response.
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -136,9 +136,11 @@ impl Operation for Add {
         if self.name.is_some() && self.members.len() != 1 {
             return Err(ControlError::bad_request("a name can only be given for one account"));
         }
-        self.name.iter().try_for_each(|name| check_name(name))?;
+        if let Some(name) = &self.name {
+            check_name(name)?;
+        }
         let mut people = people(context, &self.group, &self.members).await?;
-        for person in people.iter_mut() {
+        for person in &mut people {
             person.name.clone_from(&self.name);
         }
         GroupSize::apply_edit(context, &self.group, GroupEdit::Add(people)).await
@@ -176,7 +178,7 @@ impl Operation for Remove {
         let local = |account: &AccountJid| {
             let local = account
                 .local()
-                .filter(|it| account.domain() == group.domain() && stored.member(it).is_some());
+                .filter(|local| account.domain() == group.domain() && stored.member(local).is_some());
             let missing =
                 || ControlError::not_found(format!("{account} is not in {group}; nothing was changed"));
             local.map(str::to_owned).ok_or_else(missing)
@@ -228,7 +230,9 @@ impl Operation for Change {
             }
             (room, no_room) => (room || no_room).then_some(room),
         };
-        self.name.iter().try_for_each(|name| check_name(name))?;
+        if let Some(name) = &self.name {
+            check_name(name)?;
+        }
         if self.room {
             context.require_served(self.group.domain())?;
             context.check_room_available(&self.group).await?;

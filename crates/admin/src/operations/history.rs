@@ -141,10 +141,15 @@ impl Operation for Retract {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         require_room_service(context, &self.room)?;
-        self.reason.iter().chain([&self.id]).try_for_each(|text| validate_text(text))?;
+        if let Some(reason) = &self.reason {
+            validate_text(reason)?;
+        }
+        validate_text(&self.id)?;
         let moderate = ElementBuilder::new("moderate", ns::MODERATE).attr("id", &self.id);
-        let moderate = moderate.open("retract", ns::RETRACT).close();
-        let moderate = self.reason.iter().fold(moderate, |it, why| it.open("reason", ns::MODERATE).text(why));
+        let mut moderate = moderate.open("retract", ns::RETRACT).close();
+        if let Some(reason) = &self.reason {
+            moderate = moderate.open("reason", ns::MODERATE).text(reason);
+        }
         match context.send_iq(EntityKey::Room(self.room.0.clone()), IqType::Set, &moderate.build()).await {
             Err(error) if error.kind == ControlErrorKind::NotFound => {
                 Err(ControlError::not_found(format!("there is no message {:.64} in {}", self.id, self.room)))
@@ -181,13 +186,13 @@ async fn find(
             is_backward: true,
             limit: BATCH_SIZE,
         };
-        let answers =
+        let results =
             context.read(owner.clone(), vec![ArchiveIds::query(&owner), filter.throttle(log)]).await?;
-        let [QueryResult::Record(key), QueryResult::Log(query_result)] = &answers[..] else {
+        let [QueryResult::Record(key), QueryResult::Log(rows)] = &results[..] else {
             return Err(ControlError::failed());
         };
         let ids = ArchiveIds::from_record(key.as_ref());
-        for row in query_result {
+        for row in rows {
             if entries.len() >= limit || bytes > ARCHIVE_PAGE_BYTES {
                 return Ok(CursorPage::from_entries(entries, Some(before.0.to_string())));
             }
@@ -199,8 +204,8 @@ async fn find(
                 bytes += row.value.len();
             }
         }
-        let is_end = query_result.len() < BATCH_SIZE as usize;
-        if is_end || !filter.consume_budget(query_result) {
+        let is_end = rows.len() < BATCH_SIZE as usize;
+        if is_end || !filter.consume_budget(rows) {
             return Ok(CursorPage::from_entries(entries, (!is_end).then(|| before.0.to_string())));
         }
     }

@@ -1,7 +1,7 @@
 //! `stentor invitation`: lists and revokes invitations.
 //!
-//! A host has the invitations that create an account. An account has the tokens that make somebody its contact. An
-//! invitation with a contact is in both places.
+//! A host stores the invitations that create an account. An account stores the tokens that make somebody its contact.
+//! An invitation with a contact is stored in both places.
 
 use std::fmt;
 use std::str::FromStr;
@@ -48,7 +48,8 @@ impl InvitationId {
         }
         let (id, issuer) = text.split_once([':', '@'])?;
         let is_id = id.len() == invitation_id("").len() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-        Some(Self { id: id.to_ascii_lowercase(), issuer: BareJid::parse(issuer).ok().filter(|_| is_id)? })
+        let issuer = BareJid::parse(issuer).ok()?;
+        is_id.then(|| Self { id: id.to_ascii_lowercase(), issuer })
     }
 }
 
@@ -162,7 +163,9 @@ impl Operation for List {
         let scope = context.scope(self.host.as_ref().or(of_contact.as_ref()), caller)?;
         let mut cursor_page =
             CursorPage::read(context, &self, scope.as_deref(), self.after.as_deref(), self.limit).await?;
-        if let Some(contact) = self.contact.filter(|_| !cursor_page.has_more) {
+        if !cursor_page.has_more
+            && let Some(contact) = self.contact
+        {
             let (_, only_contact) = issued_by(context, &contact).await?;
             let account = EntityKey::User(contact.0);
             cursor_page.entries.extend(only_contact.into_iter().map(|invited| entry(&account, invited)));
@@ -172,8 +175,13 @@ impl Operation for List {
 
     fn format_output(&self, listing: &Self::Output) -> Vec<String> {
         let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-        let row = |it: &InvitationEntry| {
-            vec![it.id.clone(), or_dash(&it.name), or_dash(&it.contact), it.ends.clone()]
+        let row = |invitation: &InvitationEntry| {
+            vec![
+                invitation.id.clone(),
+                or_dash(&invitation.name),
+                or_dash(&invitation.contact),
+                invitation.ends.clone(),
+            ]
         };
         table(&["ID", "NAME", "CONTACT", "ENDS"], &listing.entries.iter().map(row).collect::<Vec<_>>())
     }
@@ -183,7 +191,7 @@ impl Operation for List {
     }
 }
 
-/// The invitations in an account's name: those that its host has, and the others.
+/// Returns the invitations issued in an account's name: first those that its host stores, then the others.
 async fn issued_by(
     context: &AdminContext,
     account: &BareJid,
@@ -214,10 +222,12 @@ pub(super) async fn revoke_all(
 ) -> OperationResult<u64> {
     let (of_host, own) = issued_by(context, account).await?;
     let ids: Vec<String> = of_host.into_iter().chain(own).map(|invited| invited.id).collect();
-    for batch in ids.chunks(CONTROL_PAGE_ENTRIES_MAX).filter(|_| !is_dry_run) {
-        for issuer in [account.clone(), account.to_domain()] {
-            query_invitations(context, &EntityKey::User(issuer), AdminCommand::Revoke(batch.to_vec()))
-                .await?;
+    if !is_dry_run {
+        for batch in ids.chunks(CONTROL_PAGE_ENTRIES_MAX) {
+            for issuer in [account.clone(), account.to_domain()] {
+                query_invitations(context, &EntityKey::User(issuer), AdminCommand::Revoke(batch.to_vec()))
+                    .await?;
+            }
         }
     }
     Ok(ids.len() as u64)

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::RegistrationPolicy;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
-use stentor_entities::invitation_uri as uri;
+use stentor_entities::invitation_uri;
 use stentor_entities::protocol::invitations::CreateInvitation;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
@@ -113,8 +113,8 @@ impl Operation for Invite {
             context.send_iq(EntityKey::User(contact.0.clone()), IqType::Set, &expect).await?;
         }
         Ok(InvitationDetails {
-            uri: uri(host.as_str(), &token, name.as_deref(), contact, is_open),
-            url: url.filter(|_| is_open).map(|url| format!("{url}/invite/{host}/{token}")),
+            uri: invitation_uri(host.as_str(), &token, name.as_deref(), contact, is_open),
+            url: if is_open { url.map(|url| format!("{url}/invite/{host}/{token}")) } else { None },
             days: self.days,
         })
     }
@@ -137,12 +137,12 @@ struct InvitationHost {
     host: BareJid,
     /// True if guests can create accounts there.
     is_open: bool,
-    /// The beginning of the address of its page. `None` if there are no pages.
+    /// The base URL of the invitation page. `None` if the server has no web pages.
     url: Option<String>,
 }
 
 impl Invite {
-    /// The groups as an invitation names them, with a space between them. `None` without a group.
+    /// Returns the group ids as an invitation stores them, separated by spaces. `None` if there are no groups.
     async fn group_ids(
         &self,
         context: &AdminContext,
@@ -181,7 +181,7 @@ impl Invite {
         Ok(Some(named.join(" ")))
     }
 
-    /// The host that is named, that of the contact or the group, that of the caller, or the first.
+    /// Selects the host. In order of preference: the given one, the contact's, the group's, the caller's, the first.
     fn invitation_host(&self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationHost> {
         let config = context.config();
         let hosts = context.hosts();
@@ -215,7 +215,7 @@ impl Invite {
     }
 }
 
-/// The prepared localpart that is reserved for a guest. Refused if an account has it.
+/// Returns the prepared localpart to reserve for a guest. Fails if an account already has that name.
 async fn check_name_available(
     context: &AdminContext,
     caller: &Caller,

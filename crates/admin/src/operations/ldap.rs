@@ -1,4 +1,4 @@
-//! `stentor ldap`: follows a domain's directory now, and shows the last round.
+//! `stentor ldap`: synchronises a domain with its directory now, and shows the result of the last round.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::{
     OperationResult, OperationTarget,
 };
 
-/// The names of each kind that a command prints. `--json` has more.
+/// The maximum number of names that a command prints per category. `--json` has more.
 const DISPLAYED_MAX: usize = 20;
 
 /// Make the accounts and groups of a domain follow its directory now
@@ -152,7 +152,7 @@ impl Operation for Relink {
     }
 }
 
-/// A limited caller does not see the operator's servers.
+/// Hides the operator's servers from a caller that is limited to one domain.
 fn redact_report(mut report: LdapSyncReport, caller: &Caller) -> LdapSyncReport {
     match &mut report.server {
         Some(server) if caller.domain.is_some() => "the directory".clone_into(server),

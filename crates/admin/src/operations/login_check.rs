@@ -46,7 +46,7 @@ pub struct LoginReport {
 }
 
 impl Operation for Check {
-    // It tells whether a password is right, so the audit log has it. A provider may take two minutes.
+    // The result reveals whether a password is correct, so the call is audited. A provider may take two minutes.
     const METADATA: OperationMetadata =
         OperationMetadata::new("check.login", AdminRole::Administer, OperationEffect::Discloses)
             .level(1)
@@ -83,7 +83,7 @@ impl Operation for Check {
         let is_outage = matches!(result, Err(ProviderLoginError::ProviderUnavailableError(_)));
         Ok(LoginReport {
             steps: login_trace.take(),
-            failure: result.err().map(|it| it.to_string()),
+            failure: result.err().map(|error| error.to_string()),
             is_outage,
         })
     }
@@ -145,12 +145,12 @@ async fn verify_with_provider(
     };
     let facts = [("name", &identity.name), ("id", &identity.id)];
     let facts: String =
-        facts.iter().filter_map(|(what, it)| Some(format!(", {what} {:?}", it.as_ref()?))).collect();
+        facts.iter().filter_map(|(what, value)| Some(format!(", {what} {:?}", value.as_ref()?))).collect();
     login_trace.record(format_args!("the provider admits {jid}{facts}"));
     Ok(identity)
 }
 
-/// Says what a login would do with the account.
+/// Reports what a login would do with the account.
 async fn check_account(
     context: &AdminContext,
     jid: &BareJid,
@@ -177,7 +177,7 @@ async fn check_account(
     Ok(Ok(()))
 }
 
-/// The steps in a domain without a provider.
+/// Runs the login steps for a domain without a provider.
 async fn check_local_credentials(
     context: &AdminContext,
     jid: &BareJid,

@@ -40,12 +40,14 @@ impl Operation for Create {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        self.options.iter().try_for_each(|option| validate_text(&option.to_string()))?;
+        for option in &self.options {
+            validate_text(&option.to_string())?;
+        }
         let default = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open("default", ns::PUBSUB_OWNER);
         let default = send_request(context, &self.jid, IqType::Get, default).await?;
         let known: Vec<_> = response_items(&default)
             .flat_map(ElementRef::children)
-            .filter_map(|it| it.attribute("var"))
+            .filter_map(|field| field.attribute("var"))
             .collect();
         let field = |option: &'_ SettingAssignment| {
             let name = known.iter().find(|known| known.strip_prefix("pubsub#") == Some(&option.name));
@@ -54,8 +56,11 @@ impl Operation for Create {
         };
         let names = self.options.iter().map(field).collect::<OperationResult<Vec<_>>>()?;
         let fields = names.into_iter().zip(&self.options);
-        let fields =
-            fields.map(|(name, it)| FormField { name, values: vec![&it.value], ..FormField::default() });
+        let fields = fields.map(|(name, option)| FormField {
+            name,
+            values: vec![&option.value],
+            ..FormField::default()
+        });
         let form = forms::write("submit", &format!("{}#node_config", ns::PUBSUB), fields);
         let create = verb(ns::PUBSUB, "create", &self.node)?.close().open("configure", ns::PUBSUB);
         send_request(context, &self.jid, IqType::Set, create.child(form.root())).await.and(Done::OK)
@@ -131,22 +136,22 @@ impl Operation for List {
         let mut nodes = std::collections::BTreeMap::<String, NodeEntry>::new();
         for kind in ["affiliations", "subscriptions"] {
             let request = ElementBuilder::new("pubsub", ns::PUBSUB).open(kind, ns::PUBSUB);
-            for it in response_items(&send_request(context, &self.jid, IqType::Get, request).await?) {
-                let node = it.attribute("node").unwrap_or_default().to_owned();
+            for item in response_items(&send_request(context, &self.jid, IqType::Get, request).await?) {
+                let node = item.attribute("node").unwrap_or_default().to_owned();
                 let entry = nodes.entry(node.clone()).or_insert(NodeEntry { node, ..NodeEntry::default() });
                 let field =
                     if kind == "affiliations" { &mut entry.affiliation } else { &mut entry.subscription };
-                *field = it.attribute(it.name()).map(str::to_owned);
+                *field = item.attribute(item.name()).map(str::to_owned);
             }
         }
-        Ok(CursorPage::paginate(nodes.into_values(), self.after, |it| &it.node))
+        Ok(CursorPage::paginate(nodes.into_values(), self.after, |entry| &entry.node))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let row = |it: &NodeEntry| {
-            let shown =
-                [&it.affiliation, &it.subscription].map(|text| text.as_deref().unwrap_or("-").to_owned());
-            [it.node.clone()].into_iter().chain(shown).collect()
+        let row = |entry: &NodeEntry| {
+            let shown = [&entry.affiliation, &entry.subscription]
+                .map(|text| text.as_deref().unwrap_or("-").to_owned());
+            [entry.node.clone()].into_iter().chain(shown).collect()
         };
         table(&["NODE", "AFFILIATION", "SUBSCRIPTION"], &page.entries.iter().map(row).collect::<Vec<_>>())
     }
@@ -186,12 +191,13 @@ impl Operation for Subscribe {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SubscriptionResult> {
         let subscribe = verb(ns::PUBSUB, "subscribe", &self.node)?.attr("jid", self.jid.as_str());
         let response = send_request(context, &self.jid, IqType::Set, subscribe).await?;
-        let mut states = response.iter().flat_map(Element::children).map(|it| it.attribute("subscription"));
+        let mut states =
+            response.iter().flat_map(Element::children).map(|child| child.attribute("subscription"));
         Ok(SubscriptionResult { is_pending: states.any(|state| state == Some("pending")) })
     }
 
-    fn format_output(&self, it: &SubscriptionResult) -> Vec<String> {
-        vec![if it.is_pending { "an owner has to agree" } else { "the account is subscribed" }.to_owned()]
+    fn format_output(&self, result: &SubscriptionResult) -> Vec<String> {
+        vec![if result.is_pending { "an owner has to agree" } else { "the account is subscribed" }.to_owned()]
     }
 }
 
@@ -244,7 +250,7 @@ async fn send_request(
     context.request_as((account, Some(&service(context, account.domain())?)), kind, &payload.build()).await
 }
 
-/// The elements inside the verb of an answer.
+/// Returns the children of the action element of a PubSub response.
 fn response_items(response: &Option<Element>) -> impl Iterator<Item = ElementRef<'_>> {
     response.iter().flat_map(Element::children).take(1).flat_map(ElementRef::children)
 }

@@ -1,4 +1,4 @@
-//! `stentor overview`: the members, their last minutes, and what needs attention. The console's first page shows it.
+//! `stentor overview`: the members, their recent metrics, and health alerts. The console's first page shows it.
 
 use super::scripts::ScriptEntry;
 use std::collections::BTreeMap;
@@ -86,7 +86,7 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// Its word.
+    /// The name of the state, as it is displayed.
     pub fn name(self) -> &'static str {
         match self {
             Self::Joining => "joining",
@@ -149,21 +149,23 @@ impl Operation for Show {
             Some(cluster) => {
                 let left = || ControlError::unavailable("this server is no longer a member of the cluster");
                 let status = cluster.status().await.ok_or_else(left)?;
-                // A takeover shows at once, and not a step later.
+                // Show a takeover immediately, instead of one sample interval later.
                 if let Some(last) = slots.last_mut() {
                     *last = slots_by_name(&cluster.table());
                 }
                 let others: Vec<_> =
-                    status.members.iter().filter(|it| Some(it.member) != status.member).collect();
-                let answers = fetch_member_reports(context, &others).await;
+                    status.members.iter().filter(|member| Some(member.member) != status.member).collect();
+                let member_reports = fetch_member_reports(context, &others).await;
                 series.extend(
-                    context.monitor.merge_samples(answers.iter().map(|(id, it)| (*id, it.samples.clone()))),
+                    context.monitor.merge_samples(
+                        member_reports.iter().map(|(id, report)| (*id, report.samples.clone())),
+                    ),
                 );
                 let with_report = |member: &MemberStatus| {
                     let report = if Some(member.member) == status.member {
                         Some(&own)
                     } else {
-                        answers.get(&member.member)
+                        member_reports.get(&member.member)
                     };
                     let name = member.name.to_string();
                     let slots = member.slots as u64;
@@ -174,7 +176,8 @@ impl Operation for Show {
         };
         let unreachable =
             reports.iter().flat_map(|(_, report)| report).flat_map(|report| &report.unreachable);
-        let unreachable: BTreeMap<_, _> = unreachable.map(|it| (it.domain.clone(), it.clone())).collect();
+        let unreachable: BTreeMap<_, _> =
+            unreachable.map(|server| (server.domain.clone(), server.clone())).collect();
         let mut members: Vec<_> =
             reports.into_iter().map(|(member, report)| member.with_report(report)).collect();
         members.extend(removed_members(&members, &slots));
@@ -242,7 +245,7 @@ impl MemberOverview {
     }
 }
 
-/// The reports of these members. Each is asked by itself, so that a dead one costs only its own answer.
+/// Fetches the reports of these members. Each gets its own request, so that a dead member does not hold up the others.
 async fn fetch_member_reports(
     context: &AdminContext,
     others: &[&MemberStatus],
@@ -253,8 +256,8 @@ async fn fetch_member_reports(
         tokio::spawn(async move {
             let requests = administration
                 .request_each(vec![(MemberId(id), members::MemberAdminRequest::Report.encode())]);
-            let answer = timeout(MEMBER_REPORT_TIMEOUT, requests).await.ok()?.pop()??;
-            Some((id, serde_json::from_slice(&answer).ok()?))
+            let response = timeout(MEMBER_REPORT_TIMEOUT, requests).await.ok()?.pop()??;
+            Some((id, serde_json::from_slice(&response).ok()?))
         })
     };
     let requests: Vec<_> = others.iter().filter(|member| member.is_linked).map(start).collect();
@@ -265,7 +268,7 @@ async fn fetch_member_reports(
     reports
 }
 
-/// The members that the history of slots has, but the cluster does not have any more.
+/// Returns the members that appear in the slot history but are no longer in the cluster.
 fn removed_members(members: &[MemberOverview], slots: &[BTreeMap<String, u64>]) -> Vec<MemberOverview> {
     let mut steps_ago = BTreeMap::new();
     for (ago, step) in (0..slots.len() as u64).rev().zip(slots) {
@@ -279,7 +282,7 @@ fn removed_members(members: &[MemberOverview], slots: &[BTreeMap<String, u64>]) 
     steps_ago.into_iter().map(member).collect()
 }
 
-/// Adds up the samples of all members. Each series ends so many steps before now.
+/// Adds up the samples of all members. Each series is paired with the number of steps since its last sample.
 fn history(slots: Vec<BTreeMap<String, u64>>, series: &[(usize, Vec<MetricsSample>)]) -> Vec<HistoryPoint> {
     let history_point = |(ago, slots): (usize, _)| {
         let samples =
@@ -312,14 +315,17 @@ mod tests {
     #[test]
     fn dead_member_stays_in_the_past() {
         let samples = |sessions: &[u64]| {
-            sessions.iter().map(|it| MetricsSample { sessions: *it, ..MetricsSample::default() }).collect()
+            sessions
+                .iter()
+                .map(|count| MetricsSample { sessions: *count, ..MetricsSample::default() })
+                .collect()
         };
         let step = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), 1)).collect();
         let slots = vec![step(&["a", "b"]), step(&["a", "b"]), step(&["a"]), step(&["a"])];
         let found = removed_members(&[MemberOverview::new("a".to_owned(), MemberState::Serving, 1)], &slots);
         let found: Vec<_> = found.iter().map(|member| (&*member.name, member.gone_seconds)).collect();
         assert_eq!(found, [("b", Some(2 * SAMPLE_INTERVAL.as_secs()))]);
-        let moments = history(slots, &[(0, samples(&[1, 2, 3, 4])), (2, samples(&[900, 10, 20]))]);
-        assert_eq!(moments.iter().map(|moment| moment.sessions).collect::<Vec<_>>(), [11, 22, 3, 4]);
+        let points = history(slots, &[(0, samples(&[1, 2, 3, 4])), (2, samples(&[900, 10, 20]))]);
+        assert_eq!(points.iter().map(|point| point.sessions).collect::<Vec<_>>(), [11, 22, 3, 4]);
     }
 }

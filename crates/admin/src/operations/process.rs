@@ -1,4 +1,4 @@
-//! `stentor settings` and `warnings`: what this process runs with, and what it has logged lately.
+//! `stentor settings` and `warnings`: the effective settings of this process, and its recent log warnings.
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -41,11 +41,11 @@ impl Operation for Settings {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         let waiting = context.process.settings_needing_restart();
-        let entries = context.config().values().into_iter().filter_map(|it| {
-            let is_waiting = waiting.contains(&it.name);
-            (self.all || is_waiting || !it.is_default).then_some(SettingEntry {
-                name: it.name,
-                value: it.value,
+        let entries = context.config().values().into_iter().filter_map(|setting| {
+            let is_waiting = waiting.contains(&setting.name);
+            (self.all || is_waiting || !setting.is_default).then_some(SettingEntry {
+                name: setting.name,
+                value: setting.value,
                 is_waiting,
             })
         });

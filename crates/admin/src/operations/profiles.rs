@@ -17,7 +17,7 @@ use crate::{
 
 /// The node of XEP-0172, in which newer clients look for the name.
 const NICK: &str = "http://jabber.org/protocol/nick";
-/// The kinds of picture, by their first bytes.
+/// The magic bytes of the supported image formats, with their media types.
 const IMAGE_SIGNATURES: [(&[u8], &str); 4] = [
     (b"\x89PNG", "image/png"),
     (b"\xff\xd8\xff", "image/jpeg"),
@@ -59,8 +59,9 @@ impl Operation for Show {
         let items = nick("items").attr("max_items", "1").build();
         let nickname = match context.request_as((&self.jid, None), IqType::Get, &items).await {
             Err(error) if error.kind == crate::ControlErrorKind::NotFound => None,
-            items => items?
-                .and_then(|it| Some(it.children().next()?.children().next()?.child("nick", NICK)?.text())),
+            items => items?.and_then(|pubsub| {
+                Some(pubsub.children().next()?.children().next()?.child("nick", NICK)?.text())
+            }),
         };
         let named = ["NICKNAME", "FN"].into_iter().filter_map(|field| Some(card.child(field, VCARD)?.text()));
         let photo = |part| Some(card.child("PHOTO", VCARD)?.child(part, VCARD)?.text());

@@ -1,4 +1,4 @@
-//! `stentor check push`: why no notifications reach the devices of an account.
+//! `stentor check push`: diagnoses why no push notifications reach the devices of an account.
 
 use clap::Args;
 use schemars::JsonSchema;

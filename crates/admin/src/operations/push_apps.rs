@@ -1,4 +1,4 @@
-//! `stentor push`: the apps of the settings, and a trial with an account's devices.
+//! `stentor push`: lists the configured apps, and sends a test notification to an account's devices.
 
 use clap::Args;
 use futures_util::future::join_all;
@@ -61,10 +61,10 @@ impl Operation for List {
         if list.entries.is_empty() {
             return vec!["the configuration has no [[push_app]]".to_owned()];
         }
-        let row = |it: &PushAppEntry| {
-            let [state, key] =
-                [(&it.failure, "ok"), (&it.public_key, "-")].map(|(it, none)| it.as_deref().unwrap_or(none));
-            [&it.name, &it.service, state, key].map(str::to_owned).to_vec()
+        let row = |app: &PushAppEntry| {
+            let state = app.failure.as_deref().unwrap_or("ok");
+            let key = app.public_key.as_deref().unwrap_or("-");
+            [&app.name, &app.service, state, key].map(str::to_owned).to_vec()
         };
         table(&["NAME", "SERVICE", "STATE", "PUBLIC KEY"], &list.entries.iter().map(row).collect::<Vec<_>>())
     }
@@ -145,8 +145,8 @@ impl Operation for Test {
     }
 
     fn format_output(&self, tested: &PushTestReport) -> Vec<String> {
-        let row = |it: &PushTestResult| {
-            [&it.resource, &it.app, &it.verdict, &it.answer].map(String::clone).to_vec()
+        let row = |result: &PushTestResult| {
+            [&result.resource, &result.app, &result.verdict, &result.answer].map(String::clone).to_vec()
         };
         table(&["CLIENT", "APP", "VERDICT", "ANSWER"], &tested.entries.iter().map(row).collect::<Vec<_>>())
     }
@@ -155,9 +155,9 @@ impl Operation for Test {
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         let tested = cli_session.call(&self)?;
         cli_session.output.print(&tested, |tested| self.format_output(tested))?;
-        let refused = tested.entries.iter().find(|it| it.verdict != "accepted");
-        refused.map_or(Ok(()), |it| {
-            Err(CliError::new(ControlErrorKind::Refused, format!("{}: {}", it.resource, it.answer)))
+        let refused = tested.entries.iter().find(|result| result.verdict != "accepted");
+        refused.map_or(Ok(()), |result| {
+            Err(CliError::new(ControlErrorKind::Refused, format!("{}: {}", result.resource, result.answer)))
         })
     }
 }

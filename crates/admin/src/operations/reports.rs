@@ -31,7 +31,7 @@ impl FromStr for ReportId {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parts = text
             .split_once('@')
-            .filter(|(id, _)| id.len() == 20 && id.bytes().all(|it| it.is_ascii_hexdigit()));
+            .filter(|(id, _)| id.len() == 20 && id.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let id =
             parts.and_then(|(id, host)| Some(Self(id.to_ascii_lowercase(), BareJid::new(None, host).ok()?)));
         id.ok_or("write an id as `stentor report list` shows it")
@@ -110,7 +110,7 @@ fn entry(host: &EntityKey, report: UserReport) -> ReportEntry {
     }
 }
 
-/// A host's reports behind an id, and the id of the last one if more may follow.
+/// Returns a host's reports after the id `after`, and the id of the last one if more may follow.
 async fn page(
     context: &AdminContext,
     host: &EntityKey,
@@ -124,7 +124,7 @@ async fn page(
     let is_full =
         matches!(&query_result[..], [QueryResult::Records(records)] if records.len() >= limit as usize);
     let (found, last) = reports::parse_reports(&query_result);
-    Ok((found, last.filter(|_| is_full)))
+    Ok((found, if is_full { last } else { None }))
 }
 
 impl PerHostList for List {
@@ -223,9 +223,9 @@ pub(super) async fn dismiss_about(
         {
             let mut after = Some(String::new());
             while let Some(position) = after {
-                let found;
-                (found, after) =
+                let (found, next) =
                     page(context, &host, about, Some(&position), REPORTS_PAGE_SIZE.into()).await?;
+                after = next;
                 count += found.len() as u64;
                 if !is_dry_run {
                     context

@@ -1,4 +1,4 @@
-//! `stentor room defaults` and `set-defaults`: the settings with which the new rooms of a domain begin.
+//! `stentor room defaults` and `set-defaults`: the initial settings of a domain's new rooms.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ pub struct RoomDefaults {
     pub changed: Vec<String>,
 }
 
-/// The host that an operation means. The domain of its rooms names it too.
+/// Resolves the host that an operation applies to. The domain of its room service is accepted too.
 fn host(context: &AdminContext, caller: &Caller, named: Option<&DomainInput>) -> OperationResult<String> {
     let named = named.map(|named| DomainInput(context.host_of(named).unwrap_or_else(|| named.0.clone())));
     Ok(context.scope(named.as_ref(), caller)?.unwrap_or_else(|| context.first_host()))

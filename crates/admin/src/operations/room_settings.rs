@@ -1,4 +1,4 @@
-//! The settings of a room by their short names, as `stentor room show` and `config` have them.
+//! The settings of a room by their short names, as `stentor room show` and `config` use them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -41,7 +41,7 @@ impl fmt::Display for SettingAssignment {
 
 text_input!(SettingAssignment, "Change", "setting", "membersonly=1");
 
-/// The changes of an input, in both of its forms.
+/// Merges the typed values and the `NAME=VALUE` assignments of an input. An assignment overrides a typed value.
 pub(super) fn changes<const IS_DEFAULT: bool>(
     texts: &[SettingAssignment],
     values: &RoomValues<IS_DEFAULT>,
@@ -89,7 +89,7 @@ fn multi_valued_fields(query: &Element) -> Vec<String> {
     several.filter_map(|field| field.attribute("var").map(ToOwned::to_owned)).collect()
 }
 
-/// The form with only these settings.
+/// Builds a room configuration form that submits only these settings.
 pub(super) async fn configuration(
     context: &AdminContext,
     room: &BareJid,

@@ -96,12 +96,12 @@ impl Operation for List {
         table(&["ROOM", "NAME"], &rows)
     }
 
-    /// Without a domain, it asks for the rooms of each.
+    /// If no domain is given, requests the rooms of every domain.
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         let hosts = match (&self.host, cli_session.call(&server::Status {})?) {
             (Some(host), _) => vec![host.to_string()],
             (None, status) if status.stored_domains == 0 => status.hosts,
-            (None, _) => domains::all(cli_session)?.into_iter().map(|it| it.domain).collect(),
+            (None, _) => domains::all(cli_session)?.into_iter().map(|entry| entry.domain).collect(),
         };
         let mut all = ResultPage::new(Vec::new(), false);
         for host in hosts {

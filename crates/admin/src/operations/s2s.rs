@@ -63,7 +63,7 @@ impl Operation for List {
 }
 
 fn list_connections(federation: &FederationManager) -> Vec<PeerEntry> {
-    // As many as fit into a reply.
+    // Take only as many as fit into a reply.
     let connections = federation.connections().into_iter().take(CONTROL_PAGE_ENTRIES_MAX);
     let entry = |connection: S2sConnectionInfo| PeerEntry {
         domains: connection.domains.into_iter().map(Into::into).collect(),
@@ -157,7 +157,7 @@ impl Operation for Check {
     }
 }
 
-/// The result of an attempt, for the operator.
+/// Converts the result of a connection probe into a report for the operator.
 pub(super) fn reachability_report(result: S2sProbeResult) -> ReachabilityReport {
     let tried = result.tried.into_iter().map(|tried| ConnectAttemptEntry {
         host: tried.target.host.into(),
@@ -180,10 +180,10 @@ fn tried(server: &ConnectAttemptEntry) -> String {
     format!("{host}:{port}, {tls}: {}", failure.as_deref().unwrap_or("reached"))
 }
 
-fn require_reachable(domain: &str, cli_error: Option<String>) -> Result<(), CliError> {
+fn require_reachable(domain: &str, failure: Option<String>) -> Result<(), CliError> {
     let refused =
         |why| CliError::new(ControlErrorKind::Refused, format!("{domain} cannot be reached: {why}"));
-    cli_error.map(refused).map_or(Ok(()), Err)
+    failure.map(refused).map_or(Ok(()), Err)
 }
 
 /// Show what waits for another domain, and why
@@ -310,7 +310,7 @@ pub struct PeerLinkEntry {
 
 impl PeerDetails {
     fn format_output(&self, domain: &str) -> Vec<String> {
-        let mut lines: Vec<_> = self.links.iter().map(|it| link_line(it, domain)).collect();
+        let mut lines: Vec<_> = self.links.iter().map(|link| link_line(link, domain)).collect();
         if lines.is_empty() {
             lines.push(format!("nothing waits for {domain}"));
         }
@@ -335,7 +335,8 @@ fn link_line(link: &PeerLinkEntry, domain: &str) -> String {
     format!("{from} to {domain}: {state}, {waiting} waiting{why}{retry}")
 }
 
-/// Refuses a domain that this server itself serves. Components have connections.
+/// Returns the federation manager. Fails for a domain that this server itself serves, but accepts components,
+/// because they have connections.
 pub(super) fn federation_for<'a>(
     context: &'a AdminContext,
     domain: &str,
@@ -361,7 +362,7 @@ async fn request_peer_details(
     Ok(PeerDetails { links: list, connections })
 }
 
-/// Asks the entity of another server or of a component.
+/// Sends a request to the entity of a remote server or a component, and returns its links.
 pub(super) async fn links(
     context: &AdminContext,
     domain: &str,

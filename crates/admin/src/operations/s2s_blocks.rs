@@ -137,35 +137,44 @@ impl Operation for Blocked {
         let hosts = context.hosts();
         let config = context.config();
         let list = |BlockListConfig { name, service, node, .. }| {
-            let entries =
-                hosts.block_lists().and_then(|rules| rules.lists.get(&name)).map(|it| it.len() as u64);
+            let entries = hosts
+                .block_lists()
+                .and_then(|rules| rules.lists.get(&name))
+                .map(|hashes| hashes.len() as u64);
             BlockListEntry { name, service, node, entries }
         };
         Ok(FederationBlocks {
-            servers: hosts.domains.rules(HostRules::ALL).iter().flat_map(|it| &it.blocked).cloned().collect(),
+            servers: hosts
+                .domains
+                .rules(HostRules::ALL)
+                .iter()
+                .flat_map(|rules| &rules.blocked)
+                .cloned()
+                .collect(),
             servers_in_settings: config.federation.blocked.clone(),
             lists: config.block_lists.iter().cloned().map(list).collect(),
             changed: hosts.block_lists().map(|rules| stentor_jobs::JobContext::timestamp(rules.revision)),
             listed_in: self
                 .address
                 .as_deref()
-                .and_then(|it: &Jid| hosts.find_block_list(it))
+                .and_then(|address: &Jid| hosts.find_block_list(address))
                 .map(str::to_owned),
         })
     }
 
     fn format_output(&self, blocks: &FederationBlocks) -> Vec<String> {
         let servers = |all: &[String], by: &str| {
-            all.iter().map(|it| vec![it.clone(), by.to_owned()]).collect::<Vec<_>>()
+            all.iter().map(|domain| vec![domain.clone(), by.to_owned()]).collect::<Vec<_>>()
         };
         let mut rows = [
             servers(&blocks.servers, "stentor s2s block"),
             servers(&blocks.servers_in_settings, "federation.blocked"),
         ]
         .concat();
-        rows.extend(blocks.lists.iter().map(|it| {
-            let entries = it.entries.map_or("not fetched yet".to_owned(), |count| format!("{count} entries"));
-            vec![entries, format!("the list {}: {} at {}", it.name, it.node, it.service)]
+        rows.extend(blocks.lists.iter().map(|list| {
+            let entries =
+                list.entries.map_or("not fetched yet".to_owned(), |count| format!("{count} entries"));
+            vec![entries, format!("the list {}: {} at {}", list.name, list.node, list.service)]
         }));
         let mut lines = if rows.is_empty() {
             vec!["nothing is blocked".to_owned()]

@@ -1,4 +1,4 @@
-//! `stentor script list`: what the scripts have done.
+//! `stentor script list`: the scripts and their statistics.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -67,7 +67,7 @@ impl ScriptEntry {
             refusals: read(&stats.rejections),
             failures: read(&stats.failures),
             failure,
-            counters: counters,
+            counters,
         }
     }
 
@@ -93,10 +93,17 @@ impl Operation for List {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<ScriptList> {
         let mut scripts: Vec<ScriptEntry> = Vec::new();
-        for entry in
-            (overview::Show {}).run(context, caller).await?.members.into_iter().flat_map(|it| it.scripts)
+        for entry in (overview::Show {})
+            .run(context, caller)
+            .await?
+            .members
+            .into_iter()
+            .flat_map(|member| member.scripts)
         {
-            match scripts.iter_mut().find(|it| (&it.name, &it.digest) == (&entry.name, &entry.digest)) {
+            match scripts
+                .iter_mut()
+                .find(|known| (&known.name, &known.digest) == (&entry.name, &entry.digest))
+            {
                 Some(known) => known.merge(entry),
                 None => scripts.push(entry),
             }
@@ -108,17 +115,18 @@ impl Operation for List {
         if list.scripts.is_empty() {
             return vec!["the configuration has no [[script]]".to_owned()];
         }
-        let row = |it: &ScriptEntry| {
-            let counts = [it.calls, it.refusals, it.failures].map(|count| count.to_string());
-            [it.name.clone(), it.digest.clone(), it.hooks.join(", ")].into_iter().chain(counts).collect()
+        let row = |script: &ScriptEntry| {
+            let counts = [script.calls, script.refusals, script.failures].map(|count| count.to_string());
+            [script.name.clone(), script.digest.clone(), script.hooks.join(", ")]
+                .into_iter()
+                .chain(counts)
+                .collect()
         };
         let rows: Vec<_> = list.scripts.iter().map(row).collect();
         let mut lines = table(&["NAME", "DIGEST", "HOOKS", "CALLS", "REFUSALS", "FAILURES"], &rows);
-        lines.extend(
-            list.scripts
-                .iter()
-                .filter_map(|it| Some(format!("last failure of {}: {}", it.name, it.failure.as_ref()?))),
-        );
+        lines.extend(list.scripts.iter().filter_map(|script| {
+            Some(format!("last failure of {}: {}", script.name, script.failure.as_ref()?))
+        }));
         lines
     }
 }

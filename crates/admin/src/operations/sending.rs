@@ -1,6 +1,6 @@
-//! `stentor message send`, `room post`, `node publish` and `stanza send`: a backend sends without a connection of its own.
+//! `stentor message send`, `room post`, `node publish` and `stanza send`: a backend sends without its own connection.
 //!
-//! The stanza takes the way of a client's. The answer comes when it is on disk.
+//! The stanza takes the same path as one from a client. The operation returns once the stanza is on disk.
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -163,7 +163,10 @@ impl Operation for Publish {
         let domain = self.from.domain();
         let service = super::nodes::service(context, domain)?;
         context.require_open(domain)?;
-        self.id.iter().chain([&self.node]).try_for_each(|text| validate_text(text))?;
+        if let Some(id) = &self.id {
+            validate_text(id)?;
+        }
+        validate_text(&self.node)?;
         let publish =
             ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB).attr("node", &self.node);
         let item = self.id.iter().fold(publish.open("item", ns::PUBSUB), |item, id| item.attr("id", id));
@@ -281,14 +284,15 @@ fn message(kind: MessageType, text: &str, xml: Option<&str>) -> OperationResult<
     Ok(message)
 }
 
-/// Refuses a text that would not arrive as it is.
+/// Rejects a text that is empty or has characters that XML does not allow.
 pub(super) fn validate_text(text: &str) -> OperationResult<()> {
-    let is_allowed = |it: char| matches!(it, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
+    let is_allowed =
+        |character: char| matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     match text.chars().find(|character| !is_allowed(*character)) {
         _ if text.is_empty() => Err(ControlError::bad_request("a text or a name is empty")),
-        Some(it) => Err(ControlError::bad_request(format!(
+        Some(character) => Err(ControlError::bad_request(format!(
             "XML does not allow the character U+{:04X}",
-            u32::from(it)
+            u32::from(character)
         ))),
         None => Ok(()),
     }

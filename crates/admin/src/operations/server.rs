@@ -65,8 +65,11 @@ impl UploadStatus {
     pub fn collect(runtime_handle: &RuntimeHandle) -> Option<Self> {
         let hosts = runtime_handle.hosts();
         let has_uploads =
-            hosts.web.is_some() && hosts.domains.has_profile(|it| it.uploads.file_bytes_max > 0);
-        let space = Some(&hosts.upload_space).filter(|_| has_uploads)?;
+            hosts.web.is_some() && hosts.domains.has_profile(|profile| profile.uploads.file_bytes_max > 0);
+        if !has_uploads {
+            return None;
+        }
+        let space = &hosts.upload_space;
         Some(Self { used_bytes: space.used(), free_bytes: space.free() })
     }
 }
@@ -101,7 +104,7 @@ impl Operation for Status {
 
     fn format_output(&self, status: &ServerStatus) -> Vec<String> {
         let state = if status.is_draining { "stopping" } else { "running" };
-        // Scripts read these labels, so they stay.
+        // Scripts parse these labels, so they must not change.
         let mut lines = vec![
             format!("stentor {} is {state}, process {}", status.version, status.process),
             format!("since:     {}", duration(status.uptime_seconds)),
@@ -126,7 +129,7 @@ fn format_alert(health_alert: &HealthAlert) -> String {
     format!("attention: {}", health_alert.text)
 }
 
-/// The domains of this server that are no hosts.
+/// The domains of this server that are not hosts: room services, PubSub services and components.
 fn services(config: &Config) -> Vec<String> {
     let of_hosts = config
         .hosts
@@ -192,7 +195,7 @@ impl Operation for Reload {
             lines.extend(waiting.iter().map(line));
         }
         lines.extend(
-            report.concerns.iter().filter(|it| it.subject != AlertSubject::Settings).map(format_alert),
+            report.concerns.iter().filter(|alert| alert.subject != AlertSubject::Settings).map(format_alert),
         );
         lines
     }
@@ -240,7 +243,7 @@ pub(super) fn stop_and_wait(
     cli_session: &mut CliSession,
     operation: &impl Operation,
 ) -> Result<(), CliError> {
-    // This comes first, since another process may get the same number later.
+    // Get the process handle first, because its PID may be reused after it has ended.
     let process = cli_session.server_process()?;
     cli_session.call(operation)?;
     let has_ended = process.is_some_and(|process| process.wait(SHUTDOWN_TIMEOUT));

@@ -59,15 +59,15 @@ impl Operation for List {
         OperationTarget::filtered(self.user.as_ref().map(|user| user.domain()))
     }
 
-    /// Lists those of one user, or of all that some member has loaded.
+    /// Lists the sessions of one user, or of all users that are loaded on any cluster member.
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let mut entries = Vec::new();
         let is_named = self.user.is_some();
         let mut is_last = is_named;
         let after = self.after.as_ref().and_then(|after| after.to_full());
         // The previous page may have ended in the middle of a user's sessions.
-        let mut behind = self.user.map(|user| user.0).or_else(|| self.after.map(|after| after.to_bare()));
-        let mut users: Vec<_> = behind.iter().cloned().collect();
+        let mut last_user = self.user.map(|user| user.0).or_else(|| self.after.map(|after| after.to_bare()));
+        let mut users: Vec<_> = last_user.iter().cloned().collect();
         loop {
             users.retain(|user| is_named || caller.domain.as_ref().is_none_or(|own| own == user.domain()));
             for user in &users {
@@ -89,9 +89,9 @@ impl Operation for List {
             if is_last {
                 return Ok(ResultPage::new(entries, false));
             }
-            users = members::loaded(&context.administration, behind, LOADED_USERS_PAGE_SIZE).await?;
+            users = members::loaded(&context.administration, last_user, LOADED_USERS_PAGE_SIZE).await?;
             is_last = users.len() < LOADED_USERS_PAGE_SIZE;
-            behind = users.last().cloned();
+            last_user = users.last().cloned();
         }
     }
 

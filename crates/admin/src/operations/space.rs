@@ -21,7 +21,7 @@ use crate::{
 /// The default length of a ranking.
 pub const DEFAULT_LIMIT: u16 = 20;
 
-/// Counts read all the data, so those of one process take turns.
+/// A count reads all the data, so a process runs only one at a time.
 static COUNT_LOCK: Semaphore = Semaphore::const_new(1);
 
 fn largest() -> u16 {
@@ -62,7 +62,7 @@ macro_rules! ranking {
                 let scope = context.scope(self.host.as_ref(), caller)?;
                 tokio::select! {
                     space = async {
-                        let _turn = COUNT_LOCK.acquire().await;
+                        let _permit = COUNT_LOCK.acquire().await;
                         $count(context, caller, scope, limit).await
                     } => space,
                     () = wait_for_disconnect(caller) => Err(ControlError::unavailable("nobody waits for the count any more")),
@@ -118,13 +118,16 @@ pub struct SpaceEntry {
 
 impl SpaceReport {
     fn format_output(&self, header: [&str; 3]) -> Vec<String> {
-        let rows = self.entries.iter().map(|it| vec![it.jid.clone(), it.count.to_string(), size(it.bytes)]);
+        let rows = self
+            .entries
+            .iter()
+            .map(|entry| vec![entry.jid.clone(), entry.count.to_string(), size(entry.bytes)]);
         let sum = vec![format!("all {}", self.owners), self.count.to_string(), size(self.bytes)];
         table(&header, &rows.chain([sum]).collect::<Vec<_>>())
     }
 }
 
-/// Bytes as people read them: `512 B`, `1.5 MiB`.
+/// Formats a number of bytes for people: `512 B`, `1.5 MiB`.
 pub(super) fn size(bytes: u64) -> String {
     let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
     match units.iter().find(|(_, bits)| bytes >> bits > 0) {
@@ -133,7 +136,7 @@ pub(super) fn size(bytes: u64) -> String {
     }
 }
 
-/// Resolves when a caller that wanted to see the progress has left.
+/// Resolves when a caller that subscribed to progress reports has disconnected.
 async fn wait_for_disconnect(caller: &Caller) {
     match &caller.progress {
         Some(progress) => progress.closed().await,
@@ -166,10 +169,10 @@ async fn rank_files(
     limit: usize,
 ) -> OperationResult<SpaceReport> {
     let ranking = files::uploaded_files(context)?.ranking(scope, limit).await?;
-    let entries = ranking.largest.into_iter().map(|it| SpaceEntry {
-        jid: it.account,
-        count: it.files,
-        bytes: it.bytes,
+    let entries = ranking.largest.into_iter().map(|usage| SpaceEntry {
+        jid: usage.account,
+        count: usage.files,
+        bytes: usage.bytes,
     });
     Ok(SpaceReport {
         entries: entries.collect(),
@@ -189,8 +192,8 @@ async fn rank(
     while let Some(page) = walk.next_page().await? {
         for owners in page.chunks(CONCURRENT_MEASUREMENTS_MAX) {
             for entry in try_join_all(owners.iter().map(|owner| measure(context, owner))).await? {
-                space.owners = space.owners + 1;
-                space.count = space.count + entry.count;
+                space.owners += 1;
+                space.count += entry.count;
                 space.bytes += entry.bytes;
                 space.entries.push(entry);
             }

@@ -1,4 +1,4 @@
-//! The check of the store for damage.
+//! Checks the store for damage.
 
 use clap::Args;
 use schemars::JsonSchema;

@@ -85,20 +85,22 @@ impl Operation for Create {
         Some(created.id.clone())
     }
 
-    /// Only the token, so that a script can take it.
+    /// Prints only the token, so that a script can capture it.
     fn format_output(&self, created: &CreatedToken) -> Vec<String> {
         vec![created.token.clone()]
     }
 }
 
-/// The domain to which new rights are limited. Nobody gives more rights than their own.
+/// Returns the domain to which new rights are limited. A caller cannot grant more rights than it has.
 pub(super) fn limit(
     context: &AdminContext,
     caller: &Caller,
     named: Option<DomainInput>,
 ) -> OperationResult<Option<String>> {
     let domain = named.map(|domain| domain.0).or_else(|| caller.domain.clone());
-    domain.iter().try_for_each(|domain| context.require_served(domain))?;
+    if let Some(domain) = &domain {
+        context.require_served(domain)?;
+    }
     Ok(domain)
 }
 
@@ -145,7 +147,7 @@ impl Operation for List {
         }
         let mut tokens = Vec::new();
         let mut has_more = true;
-        // The next page begins after an entry, so a page of tokens of removed domains cannot be the answer.
+        // The next page starts after the last entry returned, so skip pages that only have tokens of removed domains.
         while has_more && tokens.is_empty() {
             let page = context.list_tokens(domain, &after, CONTROL_PAGE_ENTRIES_MAX).await?;
             has_more = page.len() == CONTROL_PAGE_ENTRIES_MAX;
@@ -193,9 +195,15 @@ pub struct Revoke {
 }
 
 impl Revoke {
-    /// Somebody may give the whole token. Its secret part must reach neither the audit log nor an error.
+    /// Returns the token's id. The input may be the whole token, whose secret part must reach neither the audit log
+    /// nor an error.
     fn id(&self) -> String {
-        self.id.trim_start_matches(ApiToken::PREFIX).chars().take_while(|it| *it != '_').take(16).collect()
+        self.id
+            .trim_start_matches(ApiToken::PREFIX)
+            .chars()
+            .take_while(|character| *character != '_')
+            .take(16)
+            .collect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! `stentor trace`: what became of the messages between two addresses. It never shows their text.
+//! `stentor trace`: the delivery state of the messages between two addresses. It never shows their text.
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -157,7 +157,8 @@ fn name(stage: DeliveryStage) -> &'static str {
     }
 }
 
-/// What one side knows. `None` if it is no account or room of this server, or of the caller's domain.
+/// Returns the trace as `own` sees it. `None` if `own` is not an account or room of this server, or is outside the
+/// caller's domain.
 async fn view(
     context: &AdminContext,
     caller: &Caller,
@@ -166,7 +167,10 @@ async fn view(
     limit: u32,
 ) -> OperationResult<Option<TraceView>> {
     let is_allowed = caller.domain.is_none() || caller.domain == context.host_of(own.domain());
-    let (owner, noun) = match context.hosts().entity_of(&own.to_jid()).filter(|_| is_allowed) {
+    if !is_allowed {
+        return Ok(None);
+    }
+    let (owner, noun) = match context.hosts().entity_of(&own.to_jid()) {
         Some(owner @ EntityKey::User(_)) => (owner, "account"),
         Some(owner @ EntityKey::Room(_)) => (owner, "room"),
         _ => return Ok(None),

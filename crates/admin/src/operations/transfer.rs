@@ -13,7 +13,7 @@ use stentor_entities::groups::GroupImport;
 use stentor_entities::transfer::{
     export_page, export_queries, owner_key, parse_credentials, parse_progress, request,
 };
-use stentor_entities::{ArchiveRetention, DomainRole as Served, erasure, transfer as stored};
+use stentor_entities::{ArchiveRetention, DomainRole, erasure, transfer as stored};
 use stentor_transfer::{
     ExportCursor, ExportPage, ImportBatch, ImportQuery, ImportedOwner, TransferOwner, TransferRecord,
     TransferRecordKind,
@@ -32,13 +32,13 @@ fn read<T: DeserializeOwned>(json: &str) -> OperationResult<T> {
     serde_json::from_str(json).map_err(|_| ControlError::bad_request("the JSON has another form"))
 }
 
-/// The entity of an owner at a domain that is served, and has that role.
+/// Returns the entity key of an owner. Fails unless its domain is served in the matching role (accounts, rooms, nodes).
 fn entity(context: &AdminContext, owner: &TransferOwner) -> OperationResult<EntityKey> {
     let key = owner_key(owner).ok_or_else(|| ControlError::bad_request("the address is invalid"))?;
     let role = match key {
-        EntityKey::Room(_) => Served::Rooms,
-        EntityKey::Node(_) => Served::Nodes,
-        _ => Served::Accounts,
+        EntityKey::Room(_) => DomainRole::Rooms,
+        EntityKey::Node(_) => DomainRole::Nodes,
+        _ => DomainRole::Accounts,
     };
     match context.hosts().domains.with_role(key.jid().domain(), role) {
         Some(_) => Ok(key),
@@ -97,7 +97,8 @@ impl Operation for Describe {
         let hosts = context.hosts();
         let config = context.config();
         let domain_role = hosts.domains.find(&self.domain);
-        let settings = domain_role.as_ref().and_then(|it| config.host_config(it.host)).unwrap_or_default();
+        let settings =
+            domain_role.as_ref().and_then(|served| config.host_config(served.host)).unwrap_or_default();
         let hash = |mechanism: &MechanismSetting| match mechanism {
             MechanismSetting::ScramSha512 => Some("SHA-512".to_owned()),
             MechanismSetting::ScramSha256 => Some("SHA-256".to_owned()),
@@ -105,9 +106,9 @@ impl Operation for Describe {
             _ => None,
         };
         let role = domain_role.as_ref().map(|domain_role| match domain_role.role {
-            Served::Accounts => "accounts",
-            Served::Rooms => "rooms",
-            Served::Nodes => "nodes",
+            DomainRole::Accounts => "accounts",
+            DomainRole::Rooms => "rooms",
+            DomainRole::Nodes => "nodes",
         });
         let archive_days =
             match domain_role.map(|domain_role| (domain_role.profile.keep, domain_role.profile.archive)) {
@@ -127,8 +128,8 @@ impl Operation for Describe {
         })
     }
 
-    fn format_output(&self, facts: &DomainImportSettings) -> Vec<String> {
-        vec![json!(facts).to_string()]
+    fn format_output(&self, settings: &DomainImportSettings) -> Vec<String> {
+        vec![json!(settings).to_string()]
     }
 }
 
@@ -236,12 +237,12 @@ impl Operation for QueryPrevious {
         entries.map(|entries| json!(entries)).ok_or_else(ControlError::failed)
     }
 
-    fn format_output(&self, answer: &Value) -> Vec<String> {
-        vec![answer.to_string()]
+    fn format_output(&self, output: &Value) -> Vec<String> {
+        vec![output.to_string()]
     }
 }
 
-/// A page of the imported owners of a host, and the cursor of the next. The stages are accounts, rooms, nodes and groups.
+/// A page of the imported owners of a host, and the next cursor. The stages are accounts, rooms, nodes and groups.
 async fn imported_owners(
     context: &AdminContext,
     domain: &str,
@@ -249,7 +250,7 @@ async fn imported_owners(
 ) -> OperationResult<(Vec<ImportedOwner>, Option<ExportCursor>)> {
     let hosts = context.hosts();
     let ExportCursor { stage, after } = cursor;
-    let served = BareJid::parse(domain).ok().and_then(|it| hosts.domains.find(it.domain()));
+    let served = BareJid::parse(domain).ok().and_then(|jid| hosts.domains.find(jid.domain()));
     let Some(host) = served.map(|served| served.host) else { return Ok((Vec::new(), None)) };
     let (names, keys): (Vec<String>, Vec<Option<EntityKey>>) = match stage {
         0 => {
@@ -258,7 +259,7 @@ async fn imported_owners(
                 context.administration.accounts(Some(&host.domain), after, CONTROL_PAGE_ENTRIES_MAX).await;
             let page = page.map_err(ControlError::internal)?;
             page.iter()
-                .map(|it| (it.address.to_string(), EntityKey::from_parts(it.kind, &it.address)))
+                .map(|owner| (owner.address.to_string(), EntityKey::from_parts(owner.kind, &owner.address)))
                 .unzip()
         }
         1 | 2 => match BareJid::parse(if stage == 1 { &host.rooms } else { &host.nodes }) {
@@ -273,19 +274,19 @@ async fn imported_owners(
         _ => {
             let page = context.groups(&host.domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX).await?;
             let next = page.last().map(|(id, _)| ExportCursor { stage, after: Some(id.clone()) });
-            let imported_owner = page.into_iter().filter_map(|(_, head)| match head.imported? {
+            let imported = page.into_iter().filter_map(|(_, head)| match head.imported? {
                 GroupImport::Renewable(imported_owner) => Some(*imported_owner),
                 GroupImport::Hash(_) => None,
             });
-            return Ok((imported_owner.collect(), next));
+            return Ok((imported.collect(), next));
         }
     };
     let rows =
         keys.iter().flatten().map(|key| context.read_with_retry(key, vec![stored::import_state_query(key)]));
-    let imported_owner =
+    let imported =
         try_join_all(rows).await?.iter().filter_map(|rows| stored::parse_import_state(rows)).collect();
     let after = names.into_iter().nth(CONTROL_PAGE_ENTRIES_MAX - 1);
-    Ok((imported_owner, Some(ExportCursor { stage: stage + usize::from(after.is_none()), after })))
+    Ok((imported, Some(ExportCursor { stage: stage + usize::from(after.is_none()), after })))
 }
 
 /// A page of the addresses of rooms, or the names of nodes, in the directory of a service.
@@ -343,8 +344,8 @@ impl Operation for File {
             .map_err(|why| ControlError::refused(format!("an uploaded file: {why}")))
     }
 
-    fn format_output(&self, answer: &Value) -> Vec<String> {
-        vec![answer.to_string()]
+    fn format_output(&self, output: &Value) -> Vec<String> {
+        vec![output.to_string()]
     }
 }
 
@@ -378,8 +379,9 @@ impl Operation for ListOwners {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
         let hosts = context.hosts();
-        let role = if self.is_nodes { Served::Nodes } else { Served::Rooms };
-        let Some(service) = hosts.domains.service(&self.domain, role).and_then(|it| BareJid::parse(it).ok())
+        let role = if self.is_nodes { DomainRole::Nodes } else { DomainRole::Rooms };
+        let Some(service) =
+            hosts.domains.service(&self.domain, role).and_then(|service| BareJid::parse(service).ok())
         else {
             return Ok(json!([]));
         };
@@ -431,8 +433,9 @@ impl Operation for Export {
             context.send_command(key.jid(), EntityCommand::Flush).await?;
         }
         let mut page = ExportPage { next: Some(cursor), ..ExportPage::default() };
-        while let Some(cursor) =
-            page.next.as_ref().filter(|_| page.pieces.is_empty() && page.unreadable.is_empty())
+        while page.pieces.is_empty()
+            && page.unreadable.is_empty()
+            && let Some(cursor) = &page.next
         {
             let rows = context.administration.read(key.clone(), export_queries(&key, cursor)).await;
             page = export_page(&key, cursor, &rows).ok_or_else(ControlError::failed)?;

@@ -56,13 +56,13 @@ impl UpgradeReport {
         Self { level, newest_level, is_finished: level == newest_level, members }
     }
 
-    /// The level, and what to do next.
+    /// Returns a line with the format level and the operator's next step.
     fn advice(&self) -> String {
         let Self { level, newest_level, members, .. } = self;
         let below = |level: u16| {
             let members = members.iter().filter(|member| member.highest_level < level);
             Some(members.map(|member| &*member.name).collect::<Vec<_>>().join(", "))
-                .filter(|it| !it.is_empty())
+                .filter(|names| !names.is_empty())
         };
         let goal = members.iter().map(|member| member.highest_level).fold(*newest_level, u16::max);
         match below(goal) {

@@ -75,7 +75,8 @@ impl Operation for Count {
                     account_counts.disabled_accounts.push(user.jid.clone());
                 }
             }
-            after = page.entries.last().filter(|_| page.has_more).and_then(|last| last.jid.parse().ok());
+            after =
+                if page.has_more { page.entries.last().and_then(|last| last.jid.parse().ok()) } else { None };
             if after.is_none() {
                 return Ok(account_counts);
             }

@@ -51,7 +51,7 @@ impl Operation for Export {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountExport> {
         let busy = |_| ControlError::too_many_requests("too many exports are under way; try again");
-        let _place = EXPORT_PERMITS.try_acquire().map_err(busy)?;
+        let _permit = EXPORT_PERMITS.try_acquire().map_err(busy)?;
         let owner = TransferOwner::Account(self.jid.to_string());
         let domain = self.jid.domain().to_owned();
         let mut spool = run_blocking(ImportSpool::new).await?;
@@ -70,11 +70,13 @@ impl Operation for Export {
             }
             let page: ExportPage = serde_json::from_value(page).map_err(ControlError::internal)?;
             next = page.next;
-            unreadable = unreadable + page.unreadable.len();
+            unreadable += page.unreadable.len();
             let owner = owner.clone();
             spool = run_blocking(move || {
-                let mut pieces = page.pieces.into_iter().filter(|(_, piece)| !is_secret(piece));
-                pieces.try_for_each(|(position, piece)| spool.add(&owner, position, piece)).map(|()| spool)
+                for (position, piece) in page.pieces.into_iter().filter(|(_, piece)| !is_secret(piece)) {
+                    spool.add(&owner, position, piece)?;
+                }
+                Ok(spool)
             })
             .await?;
         }
@@ -90,12 +92,13 @@ impl Operation for Export {
     }
 }
 
-/// The keys would let the reader guess the password, and a registration would let it wake the phone.
+/// True for records that an export omits. Credentials would let the reader guess the password, and a push
+/// registration would let the reader wake the phone.
 fn is_secret(record: &TransferRecord) -> bool {
     matches!(record, TransferRecord::Credentials(_) | TransferRecord::Push { .. })
 }
 
-/// The spool is a file.
+/// Runs `work` on a blocking thread, because the spool is a file.
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, stentor_import::MigrationError> + Send + 'static,
 ) -> OperationResult<T> {

@@ -87,15 +87,18 @@ impl Operation for List {
             .map(|address| list.position(RowOwner { kind: b'u', address: address.into() }));
         let store = administration.store().clone();
         let limit = range.limit;
-        let marks =
+        let index_entries =
             tokio::task::spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit + 1)).await;
-        let marks = marks.map_err(ControlError::internal)?.map_err(ControlError::internal)?;
-        let owners = marks.iter().map(|mark| &mark.owner).filter(|owner| range.contains(&owner.address));
+        let index_entries = index_entries.map_err(ControlError::internal)?.map_err(ControlError::internal)?;
+        let owners = index_entries
+            .iter()
+            .map(|index_entry| &index_entry.owner)
+            .filter(|owner| range.contains(&owner.address));
         let has_more = owners.clone().count() > limit;
         let owners = owners.take(limit);
         let accounts: Vec<_> = owners.filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
         let sessions = members::count_sessions(administration, &accounts).await;
-        // All questions wait at the same time, so that the store answers many in one statement.
+        // Run all queries concurrently, so that the store can serve many of them with one statement.
         let read = |(jid, sessions)| {
             let administration = administration.clone();
             tokio::spawn(async move { entry(&administration, jid, sessions).await })
@@ -119,8 +122,8 @@ impl Operation for List {
     }
 }
 
-/// The entry of an account that has so many sessions, if that is known. It is read from the store, so that a list
-/// loads no account.
+/// Builds the list entry of an account. `sessions` is its session count, if known. The rest is read from the store,
+/// so that listing does not load any account.
 async fn entry(
     runtime_handle: &RuntimeHandle,
     jid: BareJid,

@@ -67,7 +67,7 @@ impl Operation for Add {
     }
 
     fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        // The operator may still want such a name.
+        // Only warn, because the operator may still want such a name.
         if let Some(other) = self.jid.local().and_then(stentor_xmpp::legacy_localpart) {
             let jid = &self.jid;
             let text =
@@ -212,19 +212,19 @@ impl Operation for Remove {
         OperationTarget::account(&self.jid)
     }
 
-    /// With a long archive, this can take longer than a question may wait for its answer. In that case, asks for the
-    /// state of the account, which it answers after the removal. Does not send the removal again, because another
-    /// person may have taken the name.
+    /// With a long archive, the removal can outlast the request timeout. In that case, this requests the state of the
+    /// account, which responds after the removal. It does not retry the removal, because another person may have
+    /// taken the name.
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let jid = &self.jid;
         let key = EntityKey::User(self.jid.0.clone());
         let mut command = EntityCommand::RemoveAccount;
-        let mut is_under_way = false;
+        let mut is_in_flight = false;
         loop {
             let begun = Instant::now();
             match context.administration.request(key.clone(), command).await {
-                None if begun.elapsed() >= COMMAND_TIMEOUT => is_under_way = true,
-                Some(CommandReply::NotFound) if is_under_way => return Done::OK,
+                None if begun.elapsed() >= COMMAND_TIMEOUT => is_in_flight = true,
+                Some(CommandReply::NotFound) if is_in_flight => return Done::OK,
                 Some(CommandReply::Account { .. }) => {
                     return Err(ControlError::conflict(format!(
                         "there is an account {jid}: it was not removed, or somebody has made it anew"
@@ -263,7 +263,7 @@ impl Operation for Befriend {
             .detail(self.contact.to_string())
     }
 
-    /// Both must exist before either roster is changed.
+    /// Checks that both accounts exist before it changes either roster.
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let jid = self.jid.0;
         let contact = self.contact.0;

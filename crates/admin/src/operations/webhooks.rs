@@ -1,4 +1,4 @@
-//! `stentor webhook`: the state of the webhooks, and a trial of one.
+//! `stentor webhook`: shows the state of the webhooks, and sends a test event to one.
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -95,20 +95,20 @@ impl Operation for List {
         if list.webhooks.is_empty() {
             return vec!["the configuration has no [[webhook]]".to_owned()];
         }
-        let row = |it: &WebhookEntry| {
+        let row = |webhook: &WebhookEntry| {
             let time = |time: &Option<String>| time.clone().unwrap_or_else(|| "-".to_owned());
-            let state = match (&it.failing_since, &it.failure) {
+            let state = match (&webhook.failing_since, &webhook.failure) {
                 (Some(since), Some(reason)) => format!("failing since {since}: {reason}"),
                 _ => "ok".to_owned(),
             };
-            let [waiting, dropped] = [it.backlog_events, it.dropped].map(|count| count.to_string());
+            let [waiting, dropped] = [webhook.backlog_events, webhook.dropped].map(|count| count.to_string());
             vec![
-                it.name.clone(),
-                it.receiver.clone(),
+                webhook.name.clone(),
+                webhook.receiver.clone(),
                 waiting,
-                time(&it.oldest),
+                time(&webhook.oldest),
                 dropped,
-                time(&it.delivered),
+                time(&webhook.delivered),
                 state,
             ]
         };
@@ -136,7 +136,7 @@ pub struct WebhookTestResult {
 }
 
 impl Test {
-    /// The name, as far as a webhook can have it.
+    /// The name, truncated to the maximum length of a webhook's name.
     fn name(&self) -> String {
         self.name.chars().take(64).collect()
     }

@@ -41,7 +41,7 @@ impl Operation for Show {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<WelcomeMessage> {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         Ok(WelcomeMessage {
-            text: context.hosts().domains.rules(&host).map(|it| it.welcome.clone()).unwrap_or_default(),
+            text: context.hosts().domains.rules(&host).map(|rules| rules.welcome.clone()).unwrap_or_default(),
         })
     }
 

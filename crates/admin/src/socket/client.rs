@@ -31,7 +31,7 @@ pub enum ControlClientError {
         /// The socket.
         path: PathBuf,
     },
-    /// The server accepts requests, but does not answer.
+    /// The server accepts requests, but does not respond.
     #[error(
         "the server has not answered for {0} seconds: it hangs, or is paused. See its log. If somebody has \
          paused it, `kill -CONT` lets it continue"
@@ -55,7 +55,7 @@ impl ControlClient {
     /// Connects to the server that listens on `path`.
     ///
     /// # Errors
-    /// `NotRunning` and `Forbidden`, with what to do; `Broken` for anything else.
+    /// `NotRunning` and `Forbidden`, whose messages say what to do; `ConnectionLost` for anything else.
     pub fn connect(path: &Path) -> Result<Self, ControlClientError> {
         let stream = UnixStream::connect(path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
@@ -73,10 +73,10 @@ impl ControlClient {
         ServerProcess::from_peer(self.stream.into_inner())
     }
 
-    /// Sends a request, and waits for the answer as long as the server may take.
+    /// Sends a request, and waits for the response for as long as the operation's timeout allows.
     ///
     /// # Errors
-    /// `Refused` if the server answered with an error, otherwise `Broken`.
+    /// `Rejected` if the server responded with an error, otherwise `TimedOut` or `ConnectionLost`.
     pub fn call(
         &mut self,
         metadata: &OperationMetadata,
@@ -116,7 +116,7 @@ impl ControlClient {
         Ok(line)
     }
 
-    /// The bytes that follow a reply, up to the end of the connection.
+    /// Returns a reader for the bytes that follow a reply, up to the end of the connection.
     ///
     /// # Errors
     /// The connection is broken.

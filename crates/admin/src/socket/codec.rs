@@ -3,11 +3,11 @@
 //! Each is one line of JSON. A request looks like
 //! `{"version":1,"request":{"call":{"operation":"domain.close","input":{"domain":"example.org"}}}}`. The reply is
 //! `{"version":1,"response":...}` or `{"version":1,"error":{"kind":"not-found","message":"..."}}`. Lines with
-//! `"progress"` may come before it. The operations of `released.rs` have other requests and responses, and no progress.
+//! `"progress"` may precede it. The operations in `legacy.rs` have other requests and responses, and no progress.
 //! The version is that of this format. An unknown one is an error with a clear message.
 //!
-//! The field `written` of an input is the bulk of an import, and JSON itself. To need no escapes, it can follow the
-//! request on the same line, behind the byte 0x1e.
+//! The input field `written` holds the bulk of an import, and is JSON itself. To avoid escaping, it can follow the
+//! request on the same line, after the byte 0x1e.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -16,24 +16,24 @@ use super::legacy::LegacyFormat;
 use crate::limits::{CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
 use crate::{ControlError, OperationResult};
 
-/// The version of the form of requests and replies.
+/// The version of the format of requests and replies.
 pub const PROTOCOL_VERSION: u16 = 1;
 
 /// The field that follows its request, and the byte before it. JSON never has that byte.
 const BULK_FIELD: &str = "written";
 const SEPARATOR: u8 = 0x1e;
 
-/// A request that was read.
+/// A decoded request.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct ControlRequest {
     pub(super) operation: String,
     pub(super) input: Value,
-    /// The released form in which it came.
+    /// The legacy format in which the request was received, if any.
     #[serde(skip)]
     pub(super) form: Option<&'static LegacyFormat>,
 }
 
-/// A line from the server that is no error.
+/// A line from the server other than an error.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ControlReply {
     Progress(String),
@@ -90,8 +90,8 @@ pub(super) fn encode_progress(text: &str) -> Vec<u8> {
     line("progress", &text.into())
 }
 
-/// A reply as a line. If it is too large, its list of mistakes is left out. If that is not enough, it becomes a
-/// `Fault`.
+/// Encodes a reply as a line. If it is too large, its diagnostics are left out. If that is not enough, it is replaced
+/// by an internal error.
 pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: OperationResult<Value>) -> Vec<u8> {
     let (encoded, error) = match (result, legacy_format) {
         (Ok(output), Some(legacy_format)) => (line("response", &legacy_format.response(output)), None),
@@ -108,10 +108,10 @@ pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: Operati
     encode_reply(legacy_format, Err(error))
 }
 
-/// The reply to this operation in a line. The error is the server's, or `BadRequest` if the line is no reply.
-pub(super) fn decode_reply(operation: &str, envelope: &[u8]) -> OperationResult<ControlReply> {
-    check_length(envelope, CONTROL_REPLY_BYTES_MAX)?;
-    let ControlEnvelope { response, progress, error, .. } = decode(envelope)?;
+/// Decodes a line as the reply to this operation. The error is the server's, or `BadRequest` if the line is invalid.
+pub(super) fn decode_reply(operation: &str, line: &[u8]) -> OperationResult<ControlReply> {
+    check_length(line, CONTROL_REPLY_BYTES_MAX)?;
+    let ControlEnvelope { response, progress, error, .. } = decode(line)?;
     if let Some(error) = error {
         let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
         // This is how a released server refuses an operation that it does not have.
@@ -144,8 +144,8 @@ fn check_length(line: &[u8], bytes_max: usize) -> OperationResult<()> {
     Ok(())
 }
 
-fn decode(envelope: &[u8]) -> OperationResult<ControlEnvelope> {
-    let envelope: ControlEnvelope = serde_json::from_slice(envelope).map_err(ControlError::bad_request)?;
+fn decode(line: &[u8]) -> OperationResult<ControlEnvelope> {
+    let envelope: ControlEnvelope = serde_json::from_slice(line).map_err(ControlError::bad_request)?;
     match envelope.version {
         PROTOCOL_VERSION => Ok(envelope),
         version => Err(ControlError::bad_request(format!(
@@ -154,14 +154,17 @@ fn decode(envelope: &[u8]) -> OperationResult<ControlEnvelope> {
     }
 }
 
-/// The fuzz body: every line gets an answer. A request names the same operation after it was encoded and decoded again.
+/// The fuzz target: every line gets a response, and a request names the same operation after a round trip.
 pub fn fuzz(line: &[u8]) {
     if let Ok(ControlRequest { operation, input, .. }) = decode_request(line)
         && let Ok(entry) = crate::OperationEntry::find(&operation)
         && let Ok(call) = (entry.parse)(input.clone())
     {
         call.erased_target();
-        assert_eq!(decode_request(&encode_request(&operation, input)).map(|it| it.operation), Ok(operation));
+        assert_eq!(
+            decode_request(&encode_request(&operation, input)).map(|request| request.operation),
+            Ok(operation)
+        );
     }
     // A reply is either read or an error. In both cases it is not trusted.
     let _ = decode_reply("status", line);

@@ -1,11 +1,11 @@
-//! The requests that released programs send and understand. They had a form of their own for each operation.
+//! The requests that released versions send and understand. They had a separate format for each operation.
 //!
 //! A package is upgraded while its server runs, so command and server can be of different versions. Both therefore use
-//! these forms for these operations. A new operation needs no line here.
+//! these formats for these operations. A new operation needs no entry here.
 
 use serde_json::{Map, Value, json};
 
-/// The form of an operation.
+/// The legacy request and response format of one operation.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct LegacyFormat {
     pub(super) operation: &'static str,
@@ -20,9 +20,9 @@ pub(super) struct LegacyFormat {
 enum LegacyResponseShape {
     /// The response is `"done"`.
     Done,
-    /// It is under this key.
+    /// The output is under this key.
     Under(&'static str),
-    /// Its only field, the second name, is under the first.
+    /// The output has one field (the second name), whose value is under a key (the first name).
     Field(&'static str, &'static str),
 }
 
@@ -86,7 +86,7 @@ const LEGACY_FORMATS: &[LegacyFormat] = &[
 
 type JsonObject = Map<String, Value>;
 
-/// A name with its fields, as serde writes a variant. One without fields is only its name.
+/// Encodes a name and its fields as serde encodes an enum variant. Without fields, that is only the name.
 fn tagged(name: &str, mut json_object: JsonObject) -> Value {
     if json_object.is_empty() {
         return name.into();
@@ -119,7 +119,7 @@ impl LegacyFormat {
         match self.operation {
             "stop" => negate(&mut json_object, "now", "drain"),
             "room.config" => {
-                change_settings(&mut json_object, |it| Some(json!(it.as_str()?.split_once('=')?)))
+                change_settings(&mut json_object, |setting| Some(json!(setting.as_str()?.split_once('=')?)))
             }
             _ => {}
         }
@@ -128,13 +128,15 @@ impl LegacyFormat {
         json!({ self.request: { outer: subject, "action": tagged(action, json_object) } })
     }
 
-    /// The form of a request, and its input.
+    /// Decodes a legacy request into its format and its input.
     pub(super) fn decode_request(request: Value) -> Option<(&'static Self, Value)> {
         let (name, mut fields) = untagged(request)?;
         let (action, inner) = fields.remove("action").and_then(untagged).unzip();
         fields.extend(inner.into_iter().flatten());
-        let is_it = |form: &&Self| form.request == name && form.action.map(|(_, it)| it) == action.as_deref();
-        let form = LEGACY_FORMATS.iter().find(is_it)?;
+        let is_match = |form: &&Self| {
+            form.request == name && form.action.map(|(_, action_name)| action_name) == action.as_deref()
+        };
+        let form = LEGACY_FORMATS.iter().find(is_match)?;
         match form.operation {
             "stop" => negate(&mut fields, "drain", "now"),
             "room.config" => change_settings(&mut fields, |pair| {
@@ -154,7 +156,7 @@ impl LegacyFormat {
         }
     }
 
-    /// The output in a response.
+    /// Extracts the output from a response.
     pub(super) fn decode_response(&self, mut response: Value) -> Option<Value> {
         match self.response {
             Done => (response == "done").then(|| json!({ "done": true })),

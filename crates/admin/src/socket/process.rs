@@ -1,10 +1,10 @@
-//! The process at the other end of the control socket. The system names it, since the server itself cannot answer while
-//! it waits for its store.
+//! The process at the other end of the control socket. The operating system identifies it, because the server itself
+//! cannot respond while it waits for its store.
 
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-/// A server's process. Linux has a handle for it, which no later process can get.
+/// A server's process, as a Linux pidfd, which cannot refer to a later process.
 #[cfg(target_os = "linux")]
 #[derive(Debug)]
 pub(crate) struct ServerProcess(std::os::fd::OwnedFd);
@@ -25,7 +25,7 @@ impl ServerProcess {
     }
 }
 
-/// A server's process, by its number.
+/// A server's process, identified by its PID.
 #[cfg(not(target_os = "linux"))]
 #[derive(Debug)]
 pub(crate) struct ServerProcess(rustix::process::Pid);
@@ -33,7 +33,7 @@ pub(crate) struct ServerProcess(rustix::process::Pid);
 #[cfg(not(target_os = "linux"))]
 impl ServerProcess {
     pub(super) fn from_peer(stream: UnixStream) -> Option<Self> {
-        // tokio knows the call of each system.
+        // tokio knows the system call for each platform.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().ok()?;
         let _entered = runtime.enter();
         stream.set_nonblocking(true).ok()?;

@@ -27,12 +27,12 @@ use crate::limits::{
 use crate::operations::backup::Stream;
 use crate::{Caller, ControlError, ControlErrorKind, Operation, OperationResult};
 
-/// The answer to a request, as a future.
+/// The future result of a control request.
 pub type ControlFuture<'a> = Pin<Box<dyn Future<Output = OperationResult<Value>> + Send + 'a>>;
 
-/// Carries out requests.
+/// Executes control requests.
 pub trait ControlHandler: Send + Sync + 'static {
-    /// Carries out one request.
+    /// Executes one request.
     fn handle<'a>(&'a self, caller: &'a Caller, operation: &'a str, input: Value) -> ControlFuture<'a>;
 
     /// The store to send, after [`Stream`] was granted.
@@ -41,7 +41,7 @@ pub trait ControlHandler: Send + Sync + 'static {
     }
 }
 
-/// Why there is no control socket.
+/// An error from binding the control socket.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlBindError {
     /// A running server uses it already.
@@ -55,12 +55,12 @@ pub enum ControlBindError {
     Io {
         /// The socket.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// A control socket that listens. Its file is removed with it.
+/// A listening control socket. Dropping it removes its file.
 #[derive(Debug)]
 pub struct ControlServer {
     listener: UnixListener,
@@ -81,7 +81,7 @@ impl ControlServer {
         Ok(Self { listener, path: path.to_owned() })
     }
 
-    /// Answers requests until `stop` is ready. Then open requests get [`CONTROL_LINGER_TIMEOUT`] to finish.
+    /// Serves requests until `stop` is ready. Requests in flight then get [`CONTROL_LINGER_TIMEOUT`] to finish.
     pub async fn run(self, handler: Arc<impl ControlHandler>, stop: impl Future<Output = ()>) {
         let mut connections = JoinSet::new();
         let mut failed = LogThrottle::default();
@@ -119,7 +119,7 @@ impl Drop for ControlServer {
     }
 }
 
-/// The socket gets its name after its mode is set, so nobody else can ever connect.
+/// Binds under a temporary name, sets the mode, and then renames the socket, so that nobody else can ever connect.
 fn listen(path: &Path) -> io::Result<UnixListener> {
     let mut new = path.as_os_str().to_owned();
     new.push(SOCKET_TEMP_SUFFIX);
@@ -156,9 +156,9 @@ async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>)
         };
         let form = request.form;
         let is_backup = request.operation == Stream::METADATA.name;
-        let answer = execute(request, &*handler, &mut stream).await;
-        let store = handler.store().filter(|_| is_backup && answer.is_ok());
-        if !send(&mut stream, &encode_reply(form, answer)).await {
+        let result = execute(request, &*handler, &mut stream).await;
+        let store = if is_backup && result.is_ok() { handler.store() } else { None };
+        if !send(&mut stream, &encode_reply(form, result)).await {
             return;
         }
         if let Some(store) = store {
@@ -177,7 +177,7 @@ async fn send_backup(store: Store, stream: UnixStream) -> io::Result<()> {
     tokio::task::spawn_blocking(move || store.export(&mut stream).map(drop).map_err(io::Error::other)).await?
 }
 
-/// The socket's mode already keeps others out, but some file systems ignore modes.
+/// Checks the peer's user id. The socket's mode already keeps others out, but some file systems ignore modes.
 fn check_peer(stream: &UnixStream) -> Result<(), ControlError> {
     let peer = stream.peer_cred().map(|peer| peer.uid());
     let own = rustix::process::geteuid().as_raw();
@@ -201,7 +201,7 @@ async fn read_request(stream: &mut BufReader<UnixStream>) -> Option<OperationRes
     }
 }
 
-/// Carries out a request, and sends its progress meanwhile.
+/// Executes a request, and sends progress reports while it runs.
 async fn execute(
     request: ControlRequest,
     handler: &impl ControlHandler,

@@ -1,5 +1,5 @@
-//! Answers requests on the control socket, from the start of the process to its end. While the server starts, the
-//! answer is what it waits for. After that, the running server answers.
+//! Handles requests on the control socket for the whole life of the process. While the server starts, the response
+//! says what it is waiting for. After that, requests go to the running server.
 
 use std::sync::OnceLock;
 
@@ -12,7 +12,7 @@ use super::{ControlFuture, ControlHandler};
 use crate::operations::server::Stop;
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult, ServerPhase};
 
-/// See the module.
+/// The handler of the control socket, both during startup and once the server is running.
 pub struct ControlService {
     startup_task: &'static str,
     phase: watch::Sender<ServerPhase>,
@@ -20,7 +20,7 @@ pub struct ControlService {
 }
 
 impl ControlService {
-    /// For a server that starts. A request to stop it changes `phase`.
+    /// Creates the service for a server that is starting. A stop request changes `phase`.
     pub fn new(config: &Config, phase: watch::Sender<ServerPhase>) -> Self {
         let startup_task = match (config.store.embedded(), &config.cluster) {
             (Some(_), _) => "the server is starting: it opens its store",
@@ -37,7 +37,7 @@ impl ControlService {
         self.startup_task
     }
 
-    /// From here on, the running server answers.
+    /// Dispatches all further requests to the running server.
     pub fn set_running(&self, context: AdminContext) {
         // This is called once.
         let _ = self.context.set(context);

@@ -12,7 +12,7 @@ use super::*;
 use crate::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
 use crate::{Caller, ControlError, ControlErrorKind, OperationEntry};
 
-/// Remembers its requests. It never answers a request to remove a domain.
+/// Records its requests. It never responds to a request to remove a domain.
 #[derive(Default)]
 struct FakeControlHandler {
     requests: Mutex<Vec<(String, Value)>>,
@@ -59,14 +59,13 @@ impl TestControlServer {
         self.folder.path().join("s")
     }
 
-    /// Sends `bytes` on a connection of its own. Reads until the server closes the connection, or answers with a
-    /// line.
+    /// Sends `bytes` on a new connection. Reads until the server closes the connection or responds with a line.
     async fn send_raw(&self, bytes: &[u8]) -> String {
         let mut stream = UnixStream::connect(self.path()).await.expect("connected");
         stream.write_all(bytes).await.expect("written");
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"\n") && stream.read_buf(&mut answer).await.expect("read") > 0 {}
-        String::from_utf8(answer).expect("UTF-8")
+        let mut response = Vec::new();
+        while !response.ends_with(b"\n") && stream.read_buf(&mut response).await.expect("read") > 0 {}
+        String::from_utf8(response).expect("UTF-8")
     }
 }
 
@@ -85,8 +84,8 @@ async fn requests_are_carried_out_and_answered() {
         ("transfer.import", json!({ "json": "1", "written": "{\"a\":\"\\n\u{1e}я\"} " })),
         ("transfer.import", json!({ "json": "1", "written": "[\n]" })),
     ];
-    let asked = requests.clone().map(|(name, input)| (name.to_owned(), input));
-    let answers = tokio::task::spawn_blocking(move || {
+    let expected_requests = requests.clone().map(|(name, input)| (name.to_owned(), input));
+    let responses = tokio::task::spawn_blocking(move || {
         let mut client = ControlClient::connect(&path).expect("connected");
         requests.map(|(name, input)| {
             let metadata = &OperationEntry::find(name).expect("it is in the table").metadata;
@@ -96,8 +95,8 @@ async fn requests_are_carried_out_and_answered() {
     let done = Ok(json!({ "done": true }));
     let missing = || Err("no such account".to_owned());
     let expected = [done.clone(), Ok(json!({ "ended": 2 })), done, missing(), missing(), missing()];
-    assert_eq!(answers.await.expect("no panic"), expected);
-    assert_eq!(*server.handler.requests.lock().expect("no panic"), asked);
+    assert_eq!(responses.await.expect("no panic"), expected);
+    assert_eq!(*server.handler.requests.lock().expect("no panic"), expected_requests);
 
     let path = server.path();
     server.stop.send(()).expect("it runs");
@@ -120,9 +119,9 @@ async fn invalid_request_is_refused() {
         (long.as_bytes(), "longer than "),
     ];
     for (line, expected) in cases {
-        let answer = server.send_raw(line).await;
-        assert!(answer.starts_with("{\"version\":1,\"error\":{\"kind\":\"bad-request\""), "{answer}");
-        assert!(answer.contains(expected), "{answer} has no {expected}");
+        let response = server.send_raw(line).await;
+        assert!(response.starts_with("{\"version\":1,\"error\":{\"kind\":\"bad-request\""), "{response}");
+        assert!(response.contains(expected), "{response} has no {expected}");
     }
     assert_eq!(*server.handler.requests.lock().expect("no panic"), []);
 }
@@ -133,8 +132,8 @@ async fn silent_peer_is_left_and_progress_is_sent() {
     assert_eq!(server.send_raw(b"{\"version\":1,").await, "", "a silent peer is left");
     let request =
         json!({ "version": 1, "request": { "call": { "operation": "domain.remove", "input": {} } } });
-    let answer = server.send_raw(format!("{request}\n").as_bytes()).await;
-    assert_eq!(answer, "{\"version\":1,\"progress\":\"half done\"}\n");
+    let response = server.send_raw(format!("{request}\n").as_bytes()).await;
+    assert_eq!(response, "{\"version\":1,\"progress\":\"half done\"}\n");
 }
 
 #[tokio::test]
@@ -143,7 +142,7 @@ async fn connections_beyond_the_limit_wait() {
     let mut held = Vec::new();
     for _ in 0..CONTROL_CONNECTIONS_MAX {
         let mut stream = UnixStream::connect(server.path()).await.expect("connected");
-        // An answer shows that this connection is served, and does not only wait in the backlog.
+        // A response shows that this connection is being served, and is not just waiting in the backlog.
         stream.write_all(b"{\"version\":1,\"request\":\"reload\"}\n").await.expect("written");
         assert!(stream.read_u8().await.is_ok());
         held.push(stream);
@@ -179,8 +178,8 @@ fn too_large_answer_becomes_an_error() {
     let line = encode_reply(None, Ok("x".repeat(CONTROL_REPLY_BYTES_MAX).into()));
     let error = decode_reply("status", &line).expect_err("too large");
     assert_eq!((error.kind, error.message.as_str()), (ControlErrorKind::Fault, "the answer is too large"));
-    let told = ControlError::refused("mistakes");
+    let refusal = ControlError::refused("mistakes");
     let diagnostics = vec!["x".repeat(CONTROL_REPLY_BYTES_MAX).into()];
-    let line = encode_reply(None, Err(ControlError { diagnostics, ..told.clone() }));
-    assert_eq!(decode_reply("status", &line), Err(told), "the text of it is worth more");
+    let line = encode_reply(None, Err(ControlError { diagnostics, ..refusal.clone() }));
+    assert_eq!(decode_reply("status", &line), Err(refusal), "the text of it is worth more");
 }
