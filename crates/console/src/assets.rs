@@ -12,7 +12,7 @@ const LOGO: &str = include_str!("assets/logo.svg");
 static STYLE: LazyLock<String> =
     LazyLock::new(|| [stentor_http::browser::STYLE, include_str!("assets/console.css")].concat());
 
-/// Pages add this to the addresses of the files. It changes with them, so browsers may keep the files.
+/// A digest of the assets, which pages add to their URLs. It changes with the files, so browsers may cache them.
 pub(crate) fn version() -> &'static str {
     static VERSION: LazyLock<String> = LazyLock::new(|| {
         let hash = Sha256::new().chain_update(&*STYLE).chain_update(SCRIPT).finalize();

@@ -1,4 +1,4 @@
-//! Charts as paths of SVG. Their pictures are stretched to any size, so all labels are in the page's text.
+//! Charts as SVG paths. The images are stretched to any size, so all labels are in the page's text.
 
 use std::fmt::Write as _;
 
@@ -47,8 +47,8 @@ pub(crate) fn curve(values: &[Option<f64>], steps: usize) -> ChartCurve {
     ChartCurve { top, line, area }
 }
 
-/// The areas of series that lie on each other, the first at the top. All series are equally long. Their values are
-/// parts of 1.
+/// Returns the paths of a stacked area chart, the first series at the top. All series have the same length, and their
+/// values are fractions of 1.
 pub(crate) fn bands(series: &[Vec<f64>], steps: usize) -> Vec<String> {
     let count = series.first().map_or(0, Vec::len);
     let mut edge: Vec<_> = (0..count).map(|index| (x(index, count, steps), 0.0)).collect();

@@ -1,4 +1,4 @@
-//! The answers that are shown in a way of their own: as sentences, as a timeline, or as a table with buttons.
+//! Operation outputs that have a custom rendering: as sentences, as a timeline, or as a table with buttons.
 
 use askama::Template;
 use serde::de::DeserializeOwned;
@@ -20,7 +20,7 @@ use crate::pages::{accounts, rooms};
 use crate::request::ConsoleRequest;
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCard, TableCell, TextCard};
 
-/// Adds the answer to a page.
+/// Adds an operation's output to a page.
 pub(crate) fn add(
     page: &mut ConsolePage,
     request: &ConsoleRequest,
@@ -47,7 +47,7 @@ fn read<T: DeserializeOwned>(value: &Value) -> Option<T> {
     T::deserialize(value).ok()
 }
 
-/// `None` if the operation has no way of its own.
+/// Adds the custom rendering of an output. `None` if the operation has none.
 fn add_custom(
     page: &mut ConsolePage,
     request: &ConsoleRequest,
@@ -110,15 +110,17 @@ fn add_custom(
             let mut table =
                 TableCard::new("", &["Node", "Affiliation", "Subscription"], "The account has no nodes.");
             for NodeEntry { node, affiliation, subscription } in read::<Vec<_>>(entries)? {
-                let action = |label, about, is: bool| action(label, about, &[("node", &node)]).filter(|_| is);
+                let action = |label, metadata, is_offered: bool| {
+                    if is_offered { action(label, metadata, &[("node", &node)]) } else { None }
+                };
                 let is_owner = affiliation.as_deref() == Some("owner");
                 let actions = [
                     action("Publish", &sending::Publish::METADATA, is_owner),
                     action("Unsubscribe", &nodes::Unsubscribe::METADATA, subscription.is_some()),
                     action("Delete", &nodes::Delete::METADATA, is_owner),
                 ];
-                let states =
-                    [affiliation, subscription].map(|it| TableCell::text(capital(&it.unwrap_or_default())));
+                let states = [affiliation, subscription]
+                    .map(|state| TableCell::text(capital(&state.unwrap_or_default())));
                 table.add([TableCell::text(&node)].into_iter().chain(states).collect(), actions);
             }
             page.add(table);
@@ -128,29 +130,29 @@ fn add_custom(
     Some(())
 }
 
-fn ban(it: &BanReport) -> Vec<String> {
+fn ban(report: &BanReport) -> Vec<String> {
     let parts = [
-        (it.waiting + it.unsent, "waiting message"),
-        (it.archived, "archived message"),
-        (it.room_messages, "room message"),
-        (it.requests, "contact request"),
-        (it.files, "file"),
-        (it.invitations, "invitation"),
-        (it.reports, "report"),
+        (report.waiting + report.unsent, "waiting message"),
+        (report.archived, "archived message"),
+        (report.room_messages, "room message"),
+        (report.requests, "contact request"),
+        (report.files, "file"),
+        (report.invitations, "invitation"),
+        (report.reports, "report"),
     ];
     let parts: Vec<_> =
         parts.into_iter().filter(|(found, _)| *found > 0).map(|(found, thing)| count(found, thing)).collect();
     let removed = if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") };
-    let mut lines = vec![match it.is_dry_run {
-        true => format!("A ban of {} would remove {removed}.", it.jid),
-        false => format!("{} is banned. That has removed {removed}.", it.jid),
+    let mut lines = vec![match report.is_dry_run {
+        true => format!("A ban of {} would remove {removed}.", report.jid),
+        false => format!("{} is banned. That has removed {removed}.", report.jid),
     }];
-    lines.extend((it.owned > 0).then(|| {
-        format!("It was the only owner of {}: {}.", count(it.owned, "room"), it.own_rooms.join(", "))
+    lines.extend((report.owned > 0).then(|| {
+        format!("It was the only owner of {}: {}.", count(report.owned, "room"), report.own_rooms.join(", "))
     }));
     lines.extend(
-        (it.failed > 0)
-            .then(|| format!("Accounts and rooms that did not answer: {}. Repeat the ban.", it.failed)),
+        (report.failed > 0)
+            .then(|| format!("Accounts and rooms that did not answer: {}. Repeat the ban.", report.failed)),
     );
     lines
 }
@@ -192,9 +194,11 @@ pub(crate) fn space(request: &ConsoleRequest, name: &str, space: &SpaceReport) -
         TableCard::new(&title, &[owner, "Size", &capital(&format!("{thing}s"))], "Nothing takes space.");
     for entry in &space.entries {
         let link = if owner == "Room" { rooms::link(&entry.jid) } else { accounts::link(&entry.jid) };
-        let files = request
-            .action("Files", &files::List::METADATA, &[("jid", &entry.jid)])
-            .filter(|_| thing == "file");
+        let files = if thing == "file" {
+            request.action("Files", &files::List::METADATA, &[("jid", &entry.jid)])
+        } else {
+            None
+        };
         table.add(
             vec![link, TableCell::text(bytes(entry.bytes)), TableCell::text(number(entry.count))],
             [files],
@@ -203,7 +207,7 @@ pub(crate) fn space(request: &ConsoleRequest, name: &str, space: &SpaceReport) -
     table
 }
 
-/// The server does not keep the names of files, so a link saves its file without one.
+/// Builds the table of uploaded files. The server does not store file names, so the download links have none.
 fn files(request: &ConsoleRequest, files: &[FileEntry]) -> TableCard {
     let title = format!(
         "{} in {}",
@@ -225,7 +229,10 @@ fn messages(request: &ConsoleRequest, room: Option<&str>, entries: Vec<MessageEn
     let mut table = TableCard::new("", &["Message", "From", "When"], "There are no such messages.");
     for MessageEntry { id, author, message } in entries {
         let from = message.from.unwrap_or_default();
-        let from = from.split_once('/').filter(|_| room.is_some()).map_or(&*from, |(_, nickname)| nickname);
+        let from = match from.split_once('/') {
+            Some((_, nickname)) if room.is_some() => nickname,
+            _ => from.as_str(),
+        };
         let cells = vec![
             message
                 .text

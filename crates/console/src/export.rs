@@ -18,15 +18,15 @@ use crate::view::address;
 /// Without it, Excel does not read the file as UTF-8.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// The head of a file that the browser saves.
+/// Starts a response that the browser saves as a file.
 pub(crate) fn download(name: &str, media_type: &str) -> HttpResponseBuilder {
-    let mut answer = HttpResponse::Ok();
-    answer
+    let mut response = HttpResponse::Ok();
+    response
         .insert_header((CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")))
         .insert_header((CACHE_CONTROL, "no-store"))
         .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"))
         .content_type(media_type);
-    answer
+    response
 }
 
 /// The URL that downloads the result of an operation with these values.
@@ -42,8 +42,8 @@ pub(crate) async fn account(request: &ConsoleRequest, jid: &str) -> OperationRes
     Ok(download("account.xml", "application/xml").body(xml))
 }
 
-/// The entries of an operation that lists something. The page's address has its input. If a later page fails, the
-/// connection breaks, so the browser does not take the file for complete.
+/// Streams the entries of a list operation as CSV. The query string holds its input. If a later page fails, the
+/// connection is aborted, so that the browser does not treat the file as complete.
 pub(crate) async fn csv(
     request: &ConsoleRequest,
     entry: &'static OperationEntry,
@@ -75,7 +75,7 @@ struct CsvExport {
 }
 
 impl CsvExport {
-    /// The lines of a page, and the start of the next one.
+    /// Returns the CSV lines of one page, and the cursor of the next.
     async fn page(&self, after: Option<String>) -> OperationResult<(Vec<u8>, Option<String>)> {
         let mut form = self.visit.query.0.clone();
         form.extend(after.map(|after| ("after".to_owned(), after)));
@@ -87,10 +87,12 @@ impl CsvExport {
     }
 }
 
-/// Each cell is in quotes, so that no spreadsheet splits it at a semicolon.
+/// Writes rows as CSV. Each cell is quoted, so that no spreadsheet splits it at a semicolon.
 fn lines(rows: impl IntoIterator<Item = Vec<String>>) -> OperationResult<Vec<u8>> {
     let mut writer = csv::WriterBuilder::new().quote_style(csv::QuoteStyle::Always).from_writer(Vec::new());
-    rows.into_iter().try_for_each(|row| writer.write_record(row)).map_err(ControlError::internal)?;
+    for row in rows {
+        writer.write_record(row).map_err(ControlError::internal)?;
+    }
     writer.into_inner().map_err(ControlError::internal)
 }
 

@@ -1,8 +1,8 @@
-//! The form of an operation, made from its fields, and what follows it.
+//! Generates the form of an operation from its input fields, and handles its submission.
 //!
-//! Names that begin with `_` are the console's own: `_proof` of the login, `_sure` for an operation that destroys,
-//! `_back` for the page from which the person has come, `_next` for the page afterwards, `_run` for an operation
-//! that only reads, and `_domain` for the names that are typed without one.
+//! Field names that begin with `_` belong to the console: `_proof` is the CSRF token, `_sure` confirms a destructive
+//! operation, `_back` is the previous page, `_next` is the page to show afterwards, `_run` starts a read-only
+//! operation, and `_domain` is the domain for names that are typed without one.
 
 use actix_web::http::StatusCode;
 use askama::Template;
@@ -19,7 +19,7 @@ use crate::request::{ConsoleRequest, FormValues, too_large};
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone};
 use crate::{custom_output, generic_output, titles};
 
-/// What the browser gets next.
+/// The response to showing or submitting a form.
 pub(crate) enum FormOutcome {
     Page(StatusCode, Box<ConsolePage>),
     /// The operation was carried out. The page at `next` says so.
@@ -87,16 +87,15 @@ impl OperationForm {
         }
     }
 
-    /// Only a button, which sends these values again, and goes on at `after`.
+    /// Reduces the form to a button that sends these values again and continues at `after`.
     fn next_page(self, values: &FormValues, after: String) -> Self {
         let mut hidden: Vec<_> = values.0.iter().filter(|(name, _)| name != "after").cloned().collect();
         hidden.push(("after".to_owned(), after));
-        let (inputs, domains, accounts) = Default::default();
         Self {
             hidden,
-            inputs,
-            domains,
-            accounts,
+            inputs: Vec::new(),
+            domains: Vec::new(),
+            accounts: Vec::new(),
             button: "Next page".to_owned(),
             confirmation: None,
             has_dry_run: false,
@@ -105,7 +104,7 @@ impl OperationForm {
     }
 }
 
-/// True if the form's values are in the page's address. A password never is.
+/// True if the operation only reads and takes no password, so that its form's values can be in the URL.
 fn is_reading(entry: &OperationEntry) -> bool {
     matches!(entry.metadata.effect, OperationEffect::Reads | OperationEffect::Discloses)
         && entry.fields().iter().all(|field| field.kind != FieldKind::Secret)
@@ -123,7 +122,7 @@ fn confirmation(entry: &OperationEntry) -> Option<&'static str> {
     }
 }
 
-/// The address, if it is a page of the console. So no link can make a form lead to another site.
+/// Returns `address` if it is a console page, otherwise a default. So no link can make a form lead to another site.
 fn safe_return_path(address: &str) -> &str {
     let is_own = address.starts_with("/console/") && address.bytes().all(|byte| byte.is_ascii_graphic());
     if is_own { address } else { OPERATIONS_PATH }
@@ -144,7 +143,7 @@ fn page(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -
     }
 }
 
-/// Refuses an operation that the person's role does not allow. Dispatch decides again, and also about the domain.
+/// Refuses an operation that the caller's role does not allow. Dispatch checks the role again, and also the domain.
 pub(crate) fn require_allowed(
     request: &ConsoleRequest,
     entry: &'static OperationEntry,
@@ -159,8 +158,8 @@ pub(crate) fn require_allowed(
     }
 }
 
-/// The form, with the values of the page's address. An operation that only reads is also run, if it may be and has
-/// all that it needs.
+/// Shows the form, filled in from the query string. A read-only operation is also run, if `may_run` is set and all
+/// required fields have a value.
 pub(crate) async fn show(
     request: &ConsoleRequest,
     entry: &'static OperationEntry,
@@ -174,8 +173,8 @@ pub(crate) async fn show(
     let waits = required.is_empty()
         && (entry.metadata.timeout > CONTROL_SHORT_TIMEOUT
             || entry.metadata.effect != OperationEffect::Reads);
-    let is_asked = !values.get("_run").is_empty() || is_complete && !waits;
-    if is_reading(entry) && may_run && is_asked {
+    let is_requested = !values.get("_run").is_empty() || is_complete && !waits;
+    if is_reading(entry) && may_run && is_requested {
         return Ok(submit(request, entry, values.clone()).await);
     }
     let mut page = page(request, entry, values);
@@ -242,7 +241,7 @@ pub(crate) async fn submit(
     FormOutcome::Page(StatusCode::OK, Box::new(page))
 }
 
-/// Returns the input and the answer.
+/// Calls the operation, and returns its input and its output.
 async fn call(
     request: &ConsoleRequest,
     entry: &OperationEntry,
@@ -256,7 +255,9 @@ async fn call(
     let fields = entry.fields();
     let passwords =
         fields.iter().filter(|field| is_new_password(entry, field)).map(|field| values.get(&field.name));
-    passwords.filter(|text| !text.is_empty()).try_for_each(|text| request.check_password_length(text))?;
+    for password in passwords.filter(|text| !text.is_empty()) {
+        request.check_password_length(password)?;
+    }
     let mut input = entry.parse_form(&form_context.qualify_names(request, &fields, values))?;
     // Only the changed settings are sent, so that the audit log names just these.
     if let (Some(input), Some(current)) = (input.as_object_mut(), &form_context.current) {

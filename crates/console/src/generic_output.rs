@@ -1,4 +1,4 @@
-//! Shows the answer of any operation, by its JSON and its schema.
+//! Renders the output of any operation from its JSON and its schema.
 
 use serde_json::Value;
 use stentor_admin::{OperationEntry, next_cursor, qr};
@@ -6,7 +6,7 @@ use stentor_admin::{OperationEntry, next_cursor, qr};
 use crate::humanize::{self, label};
 use crate::view::{ConsolePage, NoticeBox, PropertyCard, SecretCard, StatusTone, TableCard, TableCell};
 
-/// Keys that only serve to ask for more.
+/// Keys that only serve paging and status, and are not displayed.
 const PAGING_KEYS: [&str; 4] = ["done", "has_more", "is_dry_run", "next"];
 
 /// The keys of an object in the order of its struct. Those that may be missing come last.
@@ -24,29 +24,33 @@ pub(crate) fn at<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
     path.iter().try_fold(value, |value, key| value.get(key)).unwrap_or(&Value::Null)
 }
 
-/// The value for `after` with which the operation goes on. `None` if it is complete.
+/// The value of `after` with which the operation continues. `None` if it is complete.
 pub(crate) fn resume_cursor(entry: &OperationEntry, output: &Value) -> Option<String> {
-    next_cursor(output).filter(|_| entry.fields().iter().any(|field| field.name == "after")).map(plain)
+    let cursor = next_cursor(output)?;
+    let takes_cursor = entry.fields().iter().any(|field| field.name == "after");
+    takes_cursor.then(|| plain(cursor))
 }
 
-/// A link or a token in the answer, with its key. It is shown only once.
+/// A link or a token in the output, with its key. It is shown only once.
 pub(crate) fn secret(output: &Value) -> Option<(&'static str, &str)> {
     ["url", "uri", "token", "secret"].into_iter().find_map(|key| Some((key, output.get(key)?.as_str()?)))
 }
 
-/// Adds the answer to a page.
+/// Adds an operation's output to a page.
 pub(crate) fn add(page: &mut ConsolePage, entry: &OperationEntry, output: &Value) {
     let Some((key, secret)) = secret(output) else {
-        return add_value(page, "", output, &entry.output_schema());
+        add_value(page, "", output, &entry.output_schema());
+        return;
     };
     let is_link = key.starts_with("ur");
     let time = |(key, unit)| {
         Some(format!(" It works once, within {}.", humanize::count(output.get(key)?.as_u64()?, unit)))
     };
     let time = [("days", "day"), ("hours", "hour"), ("minutes", "minute")].into_iter().find_map(time);
+    let validity = if is_link { time.unwrap_or_default() } else { String::new() };
     page.add(SecretCard {
         title: if is_link { "Send this link" } else { "Copy this token" },
-        hint: format!("It is shown only now.{}", time.filter(|_| is_link).unwrap_or_default()),
+        hint: format!("It is shown only now.{validity}"),
         secret: secret.to_owned(),
         code: if is_link { qr::svg(secret) } else { String::new() },
     });
@@ -54,10 +58,12 @@ pub(crate) fn add(page: &mut ConsolePage, entry: &OperationEntry, output: &Value
 
 fn add_value(page: &mut ConsolePage, title: &str, value: &Value, schema: &Value) {
     if let Some(rows) = value.as_array() {
-        return page.add(table(title, rows, at(schema, &["items"])));
+        page.add(table(title, rows, at(schema, &["items"])));
+        return;
     }
     let Some(object) = value.as_object() else {
-        return page.add(NoticeBox::new(StatusTone::Plain, plain(value)));
+        page.add(NoticeBox::new(StatusTone::Plain, plain(value)));
+        return;
     };
     let mut keys = keys(schema);
     if keys.is_empty() {
@@ -67,17 +73,20 @@ fn add_value(page: &mut ConsolePage, title: &str, value: &Value, schema: &Value)
     let parts = parts.filter_map(|key| Some((key, object.get(key).filter(|value| !value.is_null())?)));
     let (nested, simple): (Vec<_>, Vec<_>) =
         parts.partition(|(key, value)| *key == "entries" || is_nested(value));
-    let fact = |(key, value)| {
+    let property = |(key, value)| {
         let help = at(schema, &["properties", key, "description"]).as_str().unwrap_or_default();
-        let help = help
-            .split_inclusive(". ")
-            .find(|_| !help.starts_with("True if"))
-            .unwrap_or_default()
-            .replace('`', "");
+        let help = if help.starts_with("True if") {
+            String::new()
+        } else {
+            help.split_inclusive(". ").next().unwrap_or_default().replace('`', "")
+        };
         (label(key), cell(key, value).with_note(help))
     };
     if !simple.is_empty() {
-        page.add(PropertyCard { title: title.to_owned(), facts: simple.iter().copied().map(fact).collect() });
+        page.add(PropertyCard {
+            title: title.to_owned(),
+            facts: simple.iter().copied().map(property).collect(),
+        });
     }
     for (key, value) in nested {
         let title = if key == "entries" { String::new() } else { label(key) };
@@ -85,7 +94,7 @@ fn add_value(page: &mut ConsolePage, title: &str, value: &Value, schema: &Value)
     }
 }
 
-/// True if the value needs a card of its own. A list of short words fits among the facts.
+/// True if the value needs a card of its own. A list of single words fits into the property card.
 fn is_nested(value: &Value) -> bool {
     let is_long = |value: &Value| value.is_object() || value.as_str().is_some_and(|text| text.contains(' '));
     value.is_object() || value.as_array().is_some_and(|values| values.iter().any(is_long))

@@ -1,4 +1,4 @@
-//! The one way to all pages. Only the login and the assets can be reached without it.
+//! The single entry point of all pages, which checks the login. Only the login page and the assets bypass it.
 
 use actix_web::http::header::{ALLOW, COOKIE, HeaderValue, SET_COOKIE};
 use actix_web::http::{Method, StatusCode};
@@ -43,7 +43,7 @@ async fn handle_authenticated(
         Ok(None) => return redirect("/console/login"),
         Err(error) => return login::login_error_page(&error, ""),
     };
-    let visit = context.admit(login.caller.clone()).and_then(|caller| {
+    let console_request = context.admit(login.caller.clone()).and_then(|caller| {
         ConsoleRequest::new(
             AdminContext::clone(&context),
             caller,
@@ -52,88 +52,106 @@ async fn handle_authenticated(
             request.query_string(),
         )
     });
-    let visit = match visit {
-        Ok(visit) => visit,
+    let console_request = match console_request {
+        Ok(console_request) => console_request,
         Err(error) => return login::login_error_page(&error, ""),
     };
-    let is_enrolment = visit.path == second_factor::PATH;
+    let is_enrolment = console_request.path == second_factor::PATH;
     match second_factor::is_enrolment_required(&context, &login).await {
-        Ok(true) if !is_enrolment && visit.path != "/console/logout" => return redirect(second_factor::PATH),
+        Ok(true) if !is_enrolment && console_request.path != "/console/logout" => {
+            return redirect(second_factor::PATH);
+        }
         Ok(_) => {}
         Err(error) => return login::login_error_page(&error, ""),
     }
-    let answer = match *request.method() {
+    let response = match *request.method() {
         Method::GET | Method::POST if is_enrolment => {
             let body = (request.method() == Method::POST).then_some(body);
-            second_factor::handle_request(&visit, &context, &login, &request, body).await
+            second_factor::handle_request(&console_request, &context, &login, &request, body).await
         }
-        Method::GET | Method::HEAD => show(&visit, &request).await,
-        Method::POST => submit(&visit, &context, login, &request, body).await,
+        Method::GET | Method::HEAD => show(&console_request, &request).await,
+        Method::POST => submit(&console_request, &context, login, &request, body).await,
         _ => return HttpResponse::MethodNotAllowed().insert_header((ALLOW, "GET, HEAD, POST")).finish(),
     };
-    answer.unwrap_or_else(|error| {
-        render_in_layout(&visit, error_status(&error), &error_page(pages::section_of(&visit.path), &error))
+    response.unwrap_or_else(|error| {
+        render_in_layout(
+            &console_request,
+            error_status(&error),
+            &error_page(pages::section_of(&console_request.path), &error),
+        )
     })
 }
 
-async fn show(visit: &ConsoleRequest, request: &HttpRequest) -> OperationResult<HttpResponse> {
+async fn show(console_request: &ConsoleRequest, request: &HttpRequest) -> OperationResult<HttpResponse> {
     // Some operations that only read call other servers, or take long. So a link on another site does not start one.
     let is_own = !is_cross_site(request);
-    if let Some(name) = visit.path.strip_prefix("/console/do/") {
-        return Ok(answer(visit, request, forms::show(visit, OperationEntry::find(name)?, is_own).await?));
+    if let Some(name) = console_request.path.strip_prefix("/console/do/") {
+        return Ok(outcome_response(
+            console_request,
+            request,
+            forms::show(console_request, OperationEntry::find(name)?, is_own).await?,
+        ));
     }
-    if let Some(name) = visit.path.strip_prefix("/console/export/") {
+    if let Some(name) = console_request.path.strip_prefix("/console/export/") {
         return match name {
             _ if !is_own => Err(cross_site_error()),
             _ if name == user_export::Export::METADATA.name => {
-                export::account(visit, visit.parameter("jid")).await
+                export::account(console_request, console_request.parameter("jid")).await
             }
-            _ => export::csv(visit, OperationEntry::find(name)?).await,
+            _ => export::csv(console_request, OperationEntry::find(name)?).await,
         };
     }
-    Ok(with_flash(visit, request, StatusCode::OK, pages::page(visit).await?))
+    Ok(with_flash(console_request, request, StatusCode::OK, pages::page(console_request).await?))
 }
 
-/// The page, with the result of the form that has led to it.
+/// Renders the page, with the flash message of the form that led to it.
 fn with_flash(
-    visit: &ConsoleRequest,
+    console_request: &ConsoleRequest,
     request: &HttpRequest,
     status: StatusCode,
     mut page: ConsolePage,
 ) -> HttpResponse {
     let flash = cookie(request, FLASH_COOKIE).and_then(|flash| BASE64URL_NOPAD.decode(flash.as_bytes()).ok());
-    let Some(flash) = flash else { return render_in_layout(visit, status, &page) };
+    let Some(flash) = flash else { return render_in_layout(console_request, status, &page) };
     page.add(NoticeBox::new(StatusTone::Good, String::from_utf8_lossy(&flash)));
     page.blocks.rotate_right(1);
-    with_cookie(render_in_layout(visit, status, &page), request, FLASH_COOKIE, "", 0)
+    with_cookie(render_in_layout(console_request, status, &page), request, FLASH_COOKIE, "", 0)
 }
 
 async fn submit(
-    visit: &ConsoleRequest,
+    console_request: &ConsoleRequest,
     context: &AdminContext,
     login: ConsoleLogin,
     request: &HttpRequest,
     body: web::Payload,
 ) -> OperationResult<HttpResponse> {
-    let entry = match visit.path.strip_prefix("/console/do/") {
-        Some(name) => Some(forms::require_allowed(visit, OperationEntry::find(name)?)?),
-        None if visit.path == "/console/logout" => None,
+    let entry = match console_request.path.strip_prefix("/console/do/") {
+        Some(name) => Some(forms::require_allowed(console_request, OperationEntry::find(name)?)?),
+        None if console_request.path == "/console/logout" => None,
         None => return Err(ControlError::not_found("there is no such form")),
     };
     let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| entry.metadata.input_bytes_max);
-    let values = read_form(request, body, bytes_max, Some(&visit.caller)).await?;
+    let values = read_form(request, body, bytes_max, Some(&console_request.caller)).await?;
     if !login.is_valid_csrf_token(values.get("_proof")) {
         return Err(cross_site_error());
     }
     match entry {
-        Some(entry) => Ok(answer(visit, request, forms::submit(visit, entry, values).await)),
+        Some(entry) => Ok(outcome_response(
+            console_request,
+            request,
+            forms::submit(console_request, entry, values).await,
+        )),
         None => login.log_out(context, request).await,
     }
 }
 
-fn answer(visit: &ConsoleRequest, request: &HttpRequest, outcome: FormOutcome) -> HttpResponse {
+fn outcome_response(
+    console_request: &ConsoleRequest,
+    request: &HttpRequest,
+    outcome: FormOutcome,
+) -> HttpResponse {
     match outcome {
-        FormOutcome::Page(status, page) => with_flash(visit, request, status, *page),
+        FormOutcome::Page(status, page) => with_flash(console_request, request, status, *page),
         FormOutcome::Done { next, flash } => {
             with_cookie(redirect(&next), request, FLASH_COOKIE, &BASE64URL_NOPAD.encode(flash.as_bytes()), 60)
         }
@@ -146,7 +164,7 @@ pub(crate) fn cross_site_error() -> ControlError {
     )
 }
 
-/// The values of a form, unless the browser says that another site has sent it.
+/// Reads the values of a form. Fails if the browser says that another site sent it.
 pub(crate) async fn read_form(
     request: &HttpRequest,
     body: web::Payload,
@@ -156,7 +174,7 @@ pub(crate) async fn read_form(
     if is_cross_site(request) {
         return Err(cross_site_error());
     }
-    // A form has three bytes for each that is not a letter.
+    // Percent-encoding takes up to three bytes for each byte.
     let bytes = timeout(FORM_TIMEOUT, read_body(body, 3 * bytes_max, caller)).await;
     let bytes = bytes.map_err(|_| ControlError::bad_request("the form did not arrive in time"))??;
     FormValues::parse(&bytes.ok_or_else(|| too_large(bytes_max))?, bytes_max)
@@ -174,7 +192,7 @@ pub(crate) fn cookie<'a>(request: &'a HttpRequest, name: &str) -> Option<&'a str
 
 /// Sets a cookie that scripts cannot read, and that forms of other sites do not send. With 0 seconds, removes it.
 pub(crate) fn with_cookie(
-    mut answer: HttpResponse,
+    mut response: HttpResponse,
     request: &HttpRequest,
     name: &str,
     value: &str,
@@ -188,7 +206,7 @@ pub(crate) fn with_cookie(
         if is_behind_tls || request.app_data() == Some(&TransportSecurity::Tls) { "; Secure" } else { "" };
     let cookie = format!("{name}={value}; Path=/console; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
-        answer.headers_mut().append(SET_COOKIE, cookie);
+        response.headers_mut().append(SET_COOKIE, cookie);
     }
-    answer
+    response
 }

@@ -30,12 +30,12 @@ pub(crate) fn ago(seconds: u64) -> String {
     if seconds < 5 { "just now".to_owned() } else { format!("{} ago", duration(seconds)) }
 }
 
-/// A time of RFC 3339 in UTC, to the minute.
+/// Formats an RFC 3339 time in UTC, to the minute.
 pub(crate) fn time(text: &str) -> String {
     text.get(..16).map_or(text.to_owned(), |minute| minute.replace('T', " ") + " UTC")
 }
 
-/// The same to the second.
+/// Formats an RFC 3339 time in UTC, to the second.
 pub(crate) fn second(text: &str) -> String {
     text.get(..19).map_or(text.to_owned(), |second| second.replace('T', " ") + " UTC")
 }

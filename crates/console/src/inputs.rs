@@ -12,15 +12,15 @@ use crate::request::{ConsoleRequest, FormValues, parse_optional};
 /// Fields that nobody fills in. Buttons set them, or the owner of an account does.
 const HIDDEN_FIELDS: [&str; 3] = ["after", "dry_run", "picture"];
 
-/// The operations whose form begins with the values in force: each with the one that shows them, and their place in its
-/// answer.
+/// The operations whose form starts with the current values. Each is listed with the operation that shows those values,
+/// and their path in its output.
 const CURRENT_VALUE_SOURCES: [(&str, &str, &[&str]); 3] = [
     ("room.config", "room.show", &["values"]),
     ("room.set-defaults", "room.defaults", &["values"]),
     ("welcome.change", "welcome.show", &[]),
 ];
 
-/// What a form knows about the server.
+/// The server state that a form needs.
 pub(crate) struct FormContext {
     /// The domains to choose from.
     pub domains: Vec<String>,
@@ -30,7 +30,7 @@ pub(crate) struct FormContext {
     pub is_named: bool,
     /// The first accounts of that domain, if a field takes one.
     pub accounts: Vec<String>,
-    /// The values in force, if the form changes settings.
+    /// The current values, if the form changes settings.
     pub current: Option<Value>,
 }
 
@@ -38,8 +38,10 @@ impl FormContext {
     pub(crate) async fn load(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> Self {
         let fields = entry.fields();
         let domains = request.domains().await;
-        let chosen =
-            ["_domain", "host"].map(|name| values.get(name).to_owned()).into_iter().find(|it| !it.is_empty());
+        let chosen = ["_domain", "host"]
+            .map(|name| values.get(name).to_owned())
+            .into_iter()
+            .find(|value| !value.is_empty());
         let named =
             chosen.or_else(|| fields.iter().find_map(|field| request.host_of(values.get(&field.name))));
         let domain = named.clone().or(domains.first().cloned()).unwrap_or_default();
@@ -47,26 +49,28 @@ impl FormContext {
             Self { domains, domain, is_named: named.is_some(), accounts: Vec::new(), current: None };
         let is_new = matches!(entry.metadata.name, "user.add" | "group.remove");
         if !is_new
-            && fields.iter().any(|it| takes_account(it) && (it.is_list || values.get(&it.name).is_empty()))
+            && fields
+                .iter()
+                .any(|field| takes_account(field) && (field.is_list || values.get(&field.name).is_empty()))
         {
             known.accounts =
                 first_accounts(request, named.as_deref().unwrap_or_default()).await.unwrap_or_default();
         }
-        if let Some((_, show, place)) =
+        if let Some((_, show, path)) =
             CURRENT_VALUE_SOURCES.into_iter().find(|(name, ..)| *name == entry.metadata.name)
         {
             let input = OperationEntry::find(show)
                 .and_then(|show| show.parse_form(&known.qualify_names(request, &fields, values)));
             if let Ok(input) = input {
                 known.current =
-                    request.dispatch(show, input).await.ok().map(|shown| at(&shown, place).clone());
+                    request.dispatch(show, input).await.ok().map(|shown| at(&shown, path).clone());
             }
         }
         known
     }
 
-    /// The values of a form, with a domain behind each name that lacks one. A word with a dot is a domain where a field
-    /// takes those too.
+    /// Returns the values of a form, with the domain appended to each name that lacks one. In a field that also takes
+    /// domains, a word with a dot counts as a domain.
     pub(crate) fn qualify_names(
         &self,
         request: &ConsoleRequest,
@@ -76,7 +80,8 @@ impl FormContext {
         let complete = |(name, text): &(String, String)| {
             // Browsers send each end of a line as CR LF.
             let text = text.replace("\r\n", "\n");
-            let Some(field) = fields.iter().find(|it| it.name == *name && it.kind == FieldKind::Address)
+            let Some(field) =
+                fields.iter().find(|field| field.name == *name && field.kind == FieldKind::Address)
             else {
                 return (name.clone(), text);
             };
@@ -99,7 +104,7 @@ impl FormContext {
     /// The fields to show, with these values.
     pub(crate) fn inputs(&self, fields: Vec<InputField>, values: &FormValues) -> Vec<FormInput> {
         let is_shown = |field: &InputField| match field.name.as_str() {
-            // Without the values in force, a box that is not ticked would turn its setting off.
+            // Without the current values, a box that is not ticked would turn its setting off.
             _ if field.is_setting => self.current.is_some(),
             "settings" => self.current.is_none(),
             "host" => self.domains.len() != 1,
@@ -108,17 +113,19 @@ impl FormContext {
         fields.into_iter().filter(is_shown).map(|field| self.input(field, values)).collect()
     }
 
-    /// A password is never sent back.
+    /// Builds the input for one field. A password is never sent back to the browser.
     fn input(&self, mut field: InputField, values: &FormValues) -> FormInput {
         let current = self.current.as_ref().and_then(|current| current.get(&field.name));
-        let value = match current.filter(|_| values.0.iter().all(|(name, _)| *name != field.name)) {
+        let is_given = values.0.iter().any(|(name, _)| *name == field.name);
+        let current = if is_given { None } else { current };
+        let value = match current {
             _ if field.kind == FieldKind::Secret => String::new(),
             Some(Value::Bool(is)) => is.to_string(),
             Some(Value::Array(words)) => words.iter().map(plain).collect::<Vec<_>>().join("\n"),
             Some(value) => plain(value),
             None if field.is_list => values.all(&field.name),
             None => Some(values.get(&field.name))
-                .filter(|it| !it.is_empty())
+                .filter(|text| !text.is_empty())
                 .or(field.default.as_deref())
                 .unwrap_or_default()
                 .to_owned(),

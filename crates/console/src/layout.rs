@@ -1,4 +1,4 @@
-//! The frame around each page: its menu, and its headers.
+//! The layout around each page: its menu and its headers.
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
@@ -30,7 +30,7 @@ struct PageLayout<'a> {
     csrf_token: &'a str,
 }
 
-/// The answer with a page in its frame.
+/// Builds the response for a page inside the layout.
 pub(crate) fn render_in_layout(
     request: &ConsoleRequest,
     status: StatusCode,
@@ -50,7 +50,7 @@ pub(crate) fn render_in_layout(
     )
 }
 
-/// The answer with a whole document.
+/// Builds the response for a whole HTML document.
 pub(crate) fn render_document(status: StatusCode, document: &impl Template) -> HttpResponse {
     match document.render() {
         Ok(text) => html(status, CONTENT_SECURITY_POLICY).body(text),
@@ -73,7 +73,7 @@ pub(crate) fn error_status(error: &ControlError) -> StatusCode {
     StatusCode::from_u16(error.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-/// The page instead of one that cannot be shown.
+/// The error page that replaces a page that cannot be shown.
 pub(crate) fn error_page(section: &'static str, error: &ControlError) -> ConsolePage {
     let title = match error.http_status() {
         403 => "Not allowed",

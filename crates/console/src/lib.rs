@@ -1,8 +1,8 @@
 //! The console: web pages for administrators, below `/console/`. The module `account` has the page for users.
 //!
-//! Pages learn and change everything by the operations of `stentor-admin`, so its rights and its audit log hold here
-//! too. Each operation has a form, which is made from its fields. The pages are rendered here, and work without their
-//! script. One function, in `guard.rs`, stands before all of them.
+//! Pages read and change everything through the operations of `stentor-admin`, so its rights and its audit log apply
+//! here too. Each operation has a form, which is generated from its fields. The pages are rendered on the server, and
+//! work without their script. One function, in `guard.rs`, guards all of them.
 
 mod account;
 mod assets;

@@ -11,16 +11,16 @@ pub(crate) const SUGGESTED_ACCOUNTS_MAX: usize = 200;
 /// Accounts up to which a page counts the active ones at once. With more, it has a button.
 pub(crate) const INLINE_COUNT_ACCOUNTS_MAX: usize = 500;
 
-/// Lines of a command's answer that a page shows as sentences.
+/// Lines of a command's output that a page shows as sentences.
 pub(crate) const SENTENCES_MAX: usize = 20;
 
-/// Warnings of the log on the page that also has other things.
+/// Log warnings that the dashboard shows.
 pub(crate) const WARNINGS_DISPLAYED_MAX: usize = 10;
 
 /// Unreachable servers that the first page names. The page of other servers has all.
 pub(crate) const UNREACHABLE_NAMED_MAX: usize = 3;
 
-/// Bytes of a form that is no operation's: the longest address and password.
+/// Bytes of a form that belongs to no operation. It fits the longest address and password.
 pub(crate) const LOGIN_BYTES_MAX: usize = 16 * 1024;
 
 /// Fields of a form, and parameters of a page. The largest form has a box for each account to pick.
@@ -32,7 +32,7 @@ pub(crate) const FORM_TIMEOUT: Duration = Duration::from_secs(60);
 /// Bytes of a message that a cookie carries to the next page. Browsers keep 4 KiB. A longer one gets its own page.
 pub(crate) const FLASH_BYTES_MAX: usize = 512;
 
-/// How long the store may take to say who is logged in. After that, the page says that the database does not answer.
+/// The timeout for looking up a login in the store. After it, the page reports that the database does not respond.
 pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Bytes of a button's text. A longer one does not fit a phone.
@@ -41,8 +41,8 @@ pub(crate) const BUTTON_BYTES_MAX: usize = 28;
 /// Bytes of a form on the page of an account. Its script makes a picture of about 15,000.
 pub(crate) const ACCOUNT_FORM_BYTES_MAX: usize = 100_000;
 
-/// Characters of the name that a user gives there.
+/// Characters of the name that a user enters on the account page.
 pub(crate) const NAME_CHARS_MAX: usize = 100;
 
-/// Open invitations up to which a user can make another one there.
+/// The number of open invitations at which a user can create no more on the account page.
 pub(crate) const OWN_INVITATIONS_MAX: usize = 20;

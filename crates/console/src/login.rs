@@ -40,7 +40,7 @@ impl ConsoleLogin {
         Ok(caller.map(|caller| Self { caller, secret: secret.to_owned() }))
     }
 
-    /// The value that each form of this login has. Another site can neither read nor compute it.
+    /// The CSRF token that each form of this login carries. Another site can neither read nor compute it.
     pub(crate) fn csrf_token(&self) -> String {
         HEXLOWER.encode(&Sha256::new().chain_update("proof ").chain_update(&self.secret).finalize())
     }
@@ -95,9 +95,9 @@ async fn submit(request: HttpRequest, body: web::Payload, context: web::Data<Adm
     }
 }
 
-/// Gives the browser this login.
-pub(crate) fn with_login(answer: HttpResponse, request: &HttpRequest, secret: &str) -> HttpResponse {
-    with_cookie(answer, request, COOKIE, secret, LOGIN_TTL.as_secs())
+/// Sets the login cookie on a response.
+pub(crate) fn with_login(response: HttpResponse, request: &HttpRequest, secret: &str) -> HttpResponse {
+    with_cookie(response, request, COOKIE, secret, LOGIN_TTL.as_secs())
 }
 
 /// Returns the secret of the new login.

@@ -1,4 +1,4 @@
-//! A request of somebody who is logged in, as pages see it.
+//! An authenticated console request, as pages see it.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -17,7 +17,7 @@ use crate::view::{ButtonStyle, PageLink, address};
 pub(crate) struct FormValues(pub Vec<(String, String)>);
 
 impl FormValues {
-    /// Reads them, unless they are too many, or have more than `bytes_max` bytes together.
+    /// Parses URL-encoded pairs. Fails if there are too many, or if they have more than `bytes_max` bytes together.
     pub(crate) fn parse(text: &[u8], bytes_max: usize) -> OperationResult<Self> {
         let pairs: Vec<_> = form_urlencoded::parse(text).take(FIELDS_MAX + 1).collect();
         if pairs.len() > FIELDS_MAX {
@@ -63,7 +63,7 @@ pub(crate) fn parse_required<T: DeserializeOwned>(field: &str, text: &str) -> Op
     parse_optional(field, text)?.ok_or_else(|| ControlError::bad_request(format!("missing field `{field}`")))
 }
 
-/// The fuzz body: a form that is read is within the limits, and means the same when a page sends it again.
+/// The fuzz target: a parsed form is within the limits, and survives a round trip.
 pub fn fuzz(bytes: &[u8]) {
     let Ok(FormValues(pairs)) = FormValues::parse(bytes, INPUT_BYTES_MAX) else { return };
     assert!(pairs.len() <= FIELDS_MAX);
@@ -75,14 +75,14 @@ pub fn fuzz(bytes: &[u8]) {
 pub(crate) struct ConsoleRequest {
     context: AdminContext,
     pub caller: Caller,
-    /// The value by which a form shows that it comes from a page of this login.
+    /// The CSRF token, by which a form proves that it comes from a page of this login.
     pub csrf_token: String,
     pub path: String,
     pub query: FormValues,
 }
 
 impl ConsoleRequest {
-    /// The context stays private, so that pages can only call operations.
+    /// Creates a request. The context stays private, so that pages can only call operations.
     pub(crate) fn new(
         context: AdminContext,
         caller: Caller,
@@ -110,24 +110,26 @@ impl ConsoleRequest {
     pub(crate) async fn domains(&self) -> Vec<String> {
         let list = self.call(&domains::List { after: None }).await;
         let mut domains: Vec<_> =
-            list.into_iter().flat_map(|list| list.entries).map(|it| it.domain).collect();
+            list.into_iter().flat_map(|list| list.entries).map(|entry| entry.domain).collect();
         let first = self.context.first_host();
         domains.sort_by_key(|domain| *domain != first);
         // A page can be about a domain that the first page lacks.
         let own = self.caller.domain.as_deref();
-        let named = ["domain", "host"].map(|name| self.parameter(name)).into_iter().find(|it| !it.is_empty());
-        domains.extend(
-            named
-                .filter(|it| own.is_none() && !domains.iter().any(|known| known == it))
-                .and_then(|it| self.context.host_of(it)),
-        );
+        let named =
+            ["domain", "host"].map(|name| self.parameter(name)).into_iter().find(|value| !value.is_empty());
+        if own.is_none()
+            && let Some(named) = named
+            && !domains.iter().any(|known| known == named)
+        {
+            domains.extend(self.context.host_of(named));
+        }
         domains
     }
 
     /// The domain in the page's address, or else the first of these.
     pub(crate) fn selected_domain<'a>(&'a self, domains: &'a [String]) -> &'a str {
         Some(self.parameter("domain"))
-            .filter(|it| !it.is_empty())
+            .filter(|domain| !domain.is_empty())
             .or(domains.first().map(String::as_str))
             .unwrap_or_default()
     }
@@ -142,12 +144,12 @@ impl ConsoleRequest {
         self.context.host_of(address.split('/').next()?.split_once('@')?.1)
     }
 
-    /// The beginning of the public addresses of an account's domain.
+    /// The public base URL of an account's domain.
     pub(crate) fn public_url(&self, account: &str) -> String {
         self.context.config().web.url(&self.host_of(account).unwrap_or_default())
     }
 
-    /// The characters that a new password needs.
+    /// The minimum length of a new password, in characters.
     pub(crate) fn password_length_min(&self) -> usize {
         self.context.administration.password_length_min(PasswordOrigin::Page)
     }

@@ -21,7 +21,7 @@ pub(crate) const PATH: &str = "/console/second-factor";
 struct TotpEnrolment {
     csrf_token: String,
     secret: String,
-    /// What the app reads from the QR code.
+    /// The URI that the authenticator app reads from the QR code.
     uri: String,
 }
 
@@ -38,9 +38,9 @@ pub(crate) async fn is_enrolment_required(
     }
 }
 
-/// Shows the page, after its form if there is a `body`.
+/// Shows the enrolment page. If there is a `body`, handles it as the page's form first.
 pub(crate) async fn handle_request(
-    visit: &ConsoleRequest,
+    console_request: &ConsoleRequest,
     context: &AdminContext,
     login: &ConsoleLogin,
     request: &HttpRequest,
@@ -79,7 +79,7 @@ pub(crate) async fn handle_request(
         let [label, key] = [jid.as_str(), &secret]
             .map(|text| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>());
         let uri = format!("otpauth://totp/Stentor:{label}?secret={key}&issuer=Stentor");
-        page.add(TotpEnrolment { csrf_token: visit.csrf_token.clone(), secret, uri });
+        page.add(TotpEnrolment { csrf_token: console_request.csrf_token.clone(), secret, uri });
     }
-    Ok(render_in_layout(visit, status, &page))
+    Ok(render_in_layout(console_request, status, &page))
 }

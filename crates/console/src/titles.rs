@@ -6,7 +6,7 @@ use stentor_admin::{OperationEffect, OperationEntry};
 use crate::humanize::{capital, sentence};
 use crate::limits::BUTTON_BYTES_MAX;
 
-/// The title and the button of those whose help speaks of a terminal, or begins with a verb that says too little.
+/// The title and button text of operations whose help mentions a terminal, or begins with a verb that says too little.
 const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("archive.export", "Show an account's archive", "Show"),
     ("block.list", "Addresses that an account has blocked", "Show"),
@@ -33,21 +33,21 @@ fn title_override(entry: &OperationEntry) -> Option<(&'static str, &'static str)
         .map(|(_, title, button)| (*title, *button))
 }
 
-/// The text up to the first of these marks.
-fn until<'a>(text: &'a str, marks: &[&str]) -> &'a str {
-    let end = marks.iter().filter_map(|mark| text.find(mark)).min();
+/// The text up to the first of these separators.
+fn until<'a>(text: &'a str, separators: &[&str]) -> &'a str {
+    let end = separators.iter().filter_map(|separator| text.find(separator)).min();
     text.get(..end.unwrap_or(text.len())).unwrap_or_default()
 }
 
 /// The first clause of an operation's help. If it destroys something, a later clause may say so, and stays.
 pub(crate) fn title(entry: &OperationEntry) -> String {
-    let marks: &[_] = if entry.metadata.effect == OperationEffect::Destroys {
+    let separators: &[_] = if entry.metadata.effect == OperationEffect::Destroys {
         &[": ", ". ", " ("]
     } else {
         &[": ", ". ", " (", ", "]
     };
     title_override(entry)
-        .map_or_else(|| until(&entry.summary(), marks).to_owned(), |(title, _)| title.to_owned())
+        .map_or_else(|| until(&entry.summary(), separators).to_owned(), |(title, _)| title.to_owned())
 }
 
 /// The text of the button that calls an operation.
@@ -68,9 +68,10 @@ pub(crate) fn heading(entry: &OperationEntry) -> (String, String) {
         help.replace("\n\n", ". ").replace(".. ", ". ").replace('\n', " ").replace("--dry-run", "a dry run");
     let first = until(&help, &[": ", ". "]);
     let rest = help.get(first.len()..).unwrap_or_default().trim_start_matches([':', '.']).split(". ");
-    let rest =
-        rest.map(str::trim).filter(|it| !it.is_empty() && !it.contains("`stentor ") && !it.contains("JSON"));
-    let intro = rest.map(|it| sentence(&capital(&it.replace('`', "")))).collect::<Vec<_>>().join(" ");
+    let rest = rest
+        .map(str::trim)
+        .filter(|part| !part.is_empty() && !part.contains("`stentor ") && !part.contains("JSON"));
+    let intro = rest.map(|part| sentence(&capital(&part.replace('`', "")))).collect::<Vec<_>>().join(" ");
     (title_override(entry).map_or(until(first, &[" ("]), |(title, _)| title).to_owned(), intro)
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use askama::Template;
 use askama::filters::HtmlSafe;
 
-/// The content of a page, without the frame around it.
+/// The content of a page, without the layout around it.
 #[derive(Default)]
 pub(crate) struct ConsolePage {
     /// The path of the menu's entry to which it belongs.
@@ -116,7 +116,7 @@ impl StatusTone {
     }
 }
 
-/// A value in a table or a list of facts.
+/// A value in a table or a property card.
 #[derive(Clone, Default, Template)]
 #[template(path = "cell.html")]
 pub(crate) struct TableCell {
@@ -165,7 +165,7 @@ pub(crate) struct TableCard {
     pub title: String,
     pub columns: Vec<String>,
     pub rows: Vec<TableRow>,
-    /// The text instead of no rows.
+    /// The text to show if there are no rows.
     pub empty: String,
     /// Links to other pages of the list.
     pub pages: Vec<PageLink>,

@@ -1,6 +1,6 @@
 //! `/account/` on the public port: the page on which users manage their own accounts, in their browser's language.
 //!
-//! This file has the way in: the login and its cookie. All addresses are relative, so they also work behind a proxy.
+//! This file has the entry point, the login and its cookie. All URLs are relative, so they also work behind a proxy.
 
 mod owner;
 
@@ -37,7 +37,7 @@ pub fn account_page(context: Arc<OnceLock<AdminContext>>) -> ExtraRoutes {
         let page = web::resource("/account/{action:[a-z]*}").app_data(web::Data::from(Arc::clone(&context)));
         app.route("/account", web::get().to(async || redirect("account/")))
             .route("/account/picture.js", web::get().to(script))
-            .service(page.get(answer).post(answer));
+            .service(page.get(handle_request).post(handle_request));
     }))
 }
 
@@ -49,18 +49,18 @@ async fn script() -> HttpResponse {
         .body(include_str!("../assets/picture.js"))
 }
 
-async fn answer(
+async fn handle_request(
     request: HttpRequest,
     body: web::Payload,
     site: web::Data<PublicSite>,
     context: web::Data<OnceLock<AdminContext>>,
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
-    let answer = match context.get() {
+    let response = match context.get() {
         Some(context) => handle_authenticated(context, &page_layout, &request, body).await,
         None => Err(ControlError::unavailable("the server is starting")),
     };
-    answer.unwrap_or_else(|error| login_form(&page_layout, error_status(&error), problem(&error), ""))
+    response.unwrap_or_else(|error| login_form(&page_layout, error_status(&error), problem(&error), ""))
 }
 
 async fn handle_authenticated(
@@ -69,7 +69,7 @@ async fn handle_authenticated(
     request: &HttpRequest,
     body: web::Payload,
 ) -> OperationResult<HttpResponse> {
-    let action = request.match_info().get("action").filter(|_| request.method() == Method::POST);
+    let action = if request.method() == Method::POST { request.match_info().get("action") } else { None };
     let peer = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
     if action == Some("login") {
         let values = read_form(request, body, LOGIN_BYTES_MAX, None).await?;
@@ -90,7 +90,7 @@ async fn handle_authenticated(
     owner.handle_form(action, &values).await
 }
 
-/// A name without a domain is one of the domain to which the browser has come.
+/// Handles the login form. A name without a domain gets the domain that the browser requested.
 async fn log_in(
     context: &AdminContext,
     page_layout: &PageLayout<'_>,
@@ -98,9 +98,12 @@ async fn log_in(
     address: &str,
     password: &str,
 ) -> OperationResult<HttpResponse> {
-    let whole =
-        page_layout.domain().filter(|_| !address.contains('@')).map(|domain| format!("{address}@{domain}"));
-    if let Ok(jid) = whole.as_deref().unwrap_or(address).parse::<AccountJid>()
+    let qualified = if address.contains('@') {
+        None
+    } else {
+        page_layout.domain().map(|domain| format!("{address}@{domain}"))
+    };
+    if let Ok(jid) = qualified.as_deref().unwrap_or(address).parse::<AccountJid>()
         && context.verify_password(peer, &jid, password).await?
         && let Some(secret) = context.log_in_owner(&jid).await?
     {
@@ -109,7 +112,7 @@ async fn log_in(
     Ok(login_form(page_layout, StatusCode::FORBIDDEN, "account-wrong", address))
 }
 
-/// `problem` is the id of a message, or empty.
+/// Renders the login form. `problem` is the id of a localised message, or empty.
 fn login_form(
     page_layout: &PageLayout<'_>,
     status: StatusCode,
@@ -146,11 +149,11 @@ fn problem(error: &ControlError) -> &'static str {
 }
 
 /// Sets the cookie, or with an empty secret removes it. Without a path, browsers send it only to this page's folder.
-fn with_login(mut answer: HttpResponse, secret: &str) -> HttpResponse {
+fn with_login(mut response: HttpResponse, secret: &str) -> HttpResponse {
     let seconds = if secret.is_empty() { 0 } else { OWNER_LOGIN_TTL.as_secs() };
     let cookie = format!("{COOKIE}={secret}; Max-Age={seconds}; HttpOnly; SameSite=Lax; Secure");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
-        answer.headers_mut().append(SET_COOKIE, cookie);
+        response.headers_mut().append(SET_COOKIE, cookie);
     }
-    answer
+    response
 }

@@ -1,4 +1,4 @@
-//! What the owner of an account sees and does there. Each operation gets the owner's own address, whatever a form has.
+//! The account page of a logged-in user. Each operation gets the owner's own address, whatever a form contains.
 
 use std::net::IpAddr;
 
@@ -23,7 +23,7 @@ use crate::limits::{NAME_CHARS_MAX, OWN_INVITATIONS_MAX};
 use crate::login::ConsoleLogin;
 use crate::request::FormValues;
 
-/// The ids of the messages that the page's address can name after a change.
+/// The message ids that the page's query string can name after a change.
 const FLASH_MESSAGE_IDS: [&str; 2] = ["account-saved", "password-changed"];
 
 pub(super) struct AccountOwnerRequest<'a> {
@@ -45,11 +45,11 @@ struct AccountOverview<'a> {
     devices: Vec<DeviceEntry>,
     /// The number of open invitations. `None` if users do not invite.
     invitations: Option<usize>,
-    /// The characters of a new password. `None` if a provider has the passwords, and decides who has an account.
+    /// The minimum length of a new password. `None` if a provider manages the passwords and the accounts.
     length_min: Option<usize>,
 }
 
-/// What the page says at its top.
+/// The notice at the top of the page.
 enum AccountNotice {
     Nothing,
     /// The id of a message.
@@ -61,7 +61,7 @@ enum AccountNotice {
 }
 
 impl AccountOverview<'_> {
-    /// A message that may name the length of passwords.
+    /// Returns a localised message, with the minimum password length filled in.
     fn text(&self, id: &str) -> String {
         self.words.format(id, &self.length_min.unwrap_or_default().to_string())
     }
@@ -141,7 +141,7 @@ impl<'a> AccountOwnerRequest<'a> {
         .await
     }
 
-    /// Carries out a form whose proof is checked.
+    /// Handles a form whose CSRF token has been checked.
     pub(super) async fn handle_form(
         &self,
         action: &str,
@@ -158,7 +158,7 @@ impl<'a> AccountOwnerRequest<'a> {
         self.page(status, AccountNotice::Problem(problem)).await
     }
 
-    /// The inner error is the id of a message.
+    /// Performs the action of a form. The inner error is the id of a localised message.
     async fn try_action(
         &self,
         action: &str,
@@ -214,7 +214,7 @@ impl<'a> AccountOwnerRequest<'a> {
         Ok(Ok(redirect("./?account-saved")))
     }
 
-    /// A new password ends all logins, so this browser gets another one.
+    /// Changes the password. That ends all logins, so this browser gets a new one.
     async fn change_password(
         &self,
         values: &FormValues,

@@ -1,9 +1,9 @@
-//! Who may administer the server, and what they have done: tokens, administrators' accounts, and the audit log.
+//! The pages for tokens, administrators' accounts, and the audit log.
 
 use stentor_admin::operations::administrators::{self, AdministratorEntry};
 use stentor_admin::operations::audit::{self, AuditEntry};
 use stentor_admin::operations::tokens;
-use stentor_admin::{AuditOutcome, Operation, OperationResult, ResultPage as List};
+use stentor_admin::{AuditOutcome, Operation, OperationResult, ResultPage};
 
 use super::{AUDIT, TOKENS, accounts};
 use crate::export::export_url;
@@ -25,8 +25,8 @@ pub(super) async fn tokens(request: &ConsoleRequest) -> OperationResult<ConsoleP
         ];
         tokens.add(cells, [request.action("Delete", &tokens::Revoke::METADATA, &[("id", &token.id)])]);
     }
-    tokens.pages =
-        request.paging_links(list.entries.last().filter(|_| list.has_more).map(|last| last.id.as_str()));
+    let last = if list.has_more { list.entries.last() } else { None };
+    tokens.pages = request.paging_links(last.map(|last| last.id.as_str()));
     let mut page = ConsolePage::new(TOKENS, "Tokens and roles");
     page.intro =
         "A token lets a program use the API. An account with a role can log in here with its password."
@@ -55,7 +55,7 @@ async fn administrators(request: &ConsoleRequest) -> OperationResult<TableCard> 
             [request.action("Take the role away", &administrators::Revoke::METADATA, &[("jid", jid)])],
         );
     }
-    let last = list.entries.last().filter(|_| list.has_more);
+    let last = if list.has_more { list.entries.last() } else { None };
     table.pages.extend(last.and_then(|last| {
         request.action("Next page", &administrators::List::METADATA, &[("after", &last.jid)])
     }));
@@ -63,8 +63,8 @@ async fn administrators(request: &ConsoleRequest) -> OperationResult<TableCard> 
 }
 
 pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let filter_form = [("operation", "What"), ("about", "About"), ("by", "Who")];
-    let [operation, about, by] = filter_form.map(|(name, _)| request.parameter(name));
+    let filters = [("operation", "What"), ("about", "About"), ("by", "Who")];
+    let [operation, about, by] = filters.map(|(name, _)| request.parameter(name));
     let after = request.parameter("after").parse::<u64>().ok();
     let input = audit::List {
         domain: None,
@@ -78,7 +78,7 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
         &audit::List::METADATA,
         &[("operation", operation), ("about", about), ("by", by), ("limit", "500")],
     );
-    let List { entries, has_more, .. } = request.call(&input).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&input).await?;
     let mut table =
         TableCard::new("", &["What", "About", "Who", "When", "Outcome"], "There is no such entry.");
     for AuditEntry { time: when, event, .. } in &entries {
@@ -98,13 +98,13 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
         ];
         table.add(cells, []);
     }
-    table.pages =
-        request.paging_links(entries.last().filter(|_| has_more).map(|last| last.id.to_string()).as_deref());
+    let last = if has_more { entries.last() } else { None };
+    table.pages = request.paging_links(last.map(|last| last.id.to_string()).as_deref());
     let mut page = ConsolePage::new(AUDIT, "Audit log");
     page.intro = "Each change, and each look at private data. The newest comes first.".to_owned();
     page.set_actions([Some(PageLink::new("Export CSV", export))]);
     page.add(FilterForm {
-        fields: filter_form.map(|(name, label)| (name, label, request.parameter(name).to_owned())).into(),
+        fields: filters.map(|(name, label)| (name, label, request.parameter(name).to_owned())).into(),
     });
     page.add(table);
     Ok(page)

@@ -7,7 +7,7 @@ use stentor_admin::operations::{
     administrators, archives, ban, bulk, devices, files, invitations, memberships, nodes, password_reset,
     profiles, push, sessions, trace, user_export, users,
 };
-use stentor_admin::{Operation, OperationResult, ResultPage as List};
+use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{ACCOUNTS, GROUPS, rooms};
 use crate::export::export_url;
@@ -34,7 +34,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         prefix: parse_optional("prefix", prefix)?,
         limit: Some(PAGE_ROWS as u16),
     };
-    let List { entries, has_more, .. } = request.call(&input).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&input).await?;
     let empty = match prefix {
         "" => "There are no accounts yet.".to_owned(),
         _ => format!("No address begins with “{prefix}”."),
@@ -56,7 +56,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
             [],
         );
     }
-    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.jid.as_str()));
+    let last = if has_more { entries.last() } else { None };
+    table.pages = request.paging_links(last.map(|last| last.jid.as_str()));
     let mut page = ConsolePage::new(
         ACCOUNTS,
         if host.is_empty() { "Accounts".to_owned() } else { format!("Accounts of {host}") },
@@ -102,9 +103,11 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     page.back = Some(PageLink::new("Accounts", ACCOUNTS));
     page.state = Some(state(is_disabled, !user.sessions.is_empty()));
     page.set_actions([
-        action("Reset the password", &password_reset::Reset::METADATA)
-            .filter(|_| !is_disabled)
-            .map(PageLink::main),
+        if is_disabled {
+            None
+        } else {
+            action("Reset the password", &password_reset::Reset::METADATA).map(PageLink::main)
+        },
         if is_disabled {
             action("Enable", &users::Enable::METADATA)
         } else {
@@ -124,18 +127,21 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
             ..NoticeBox::new(StatusTone::Bad, reason)
         });
     }
-    // The person may lack the role for these, or the server the format level.
+    // These calls fail if the caller lacks the role, or the server lacks the format level.
     let profile = request.call(&profiles::Show { jid: account.clone() }).await.ok();
     let name = profile.and_then(|profile| profile.name);
     let roles = request.call(&administrators::List { after: None }).await.ok();
-    let role = roles.iter().flat_map(|list| &list.entries).find(|it| it.jid == jid);
+    let role = roles.iter().flat_map(|list| &list.entries).find(|administrator| administrator.jid == jid);
     let contacts = number(user.contacts);
-    let property_card = [
+    let properties = [
         ("Name", TableCell::text(name.clone().unwrap_or_default())),
         (
             "Role",
             TableCell::text(
-                role.map(|it| it.role.describe_with_domain(it.domain.as_deref())).unwrap_or_default(),
+                role.map(|administrator| {
+                    administrator.role.describe_with_domain(administrator.domain.as_deref())
+                })
+                .unwrap_or_default(),
             ),
         ),
         (
@@ -147,7 +153,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     ];
     page.add(PropertyCard {
         title: String::new(),
-        facts: property_card.map(|(name, cell)| (name.to_owned(), cell)).into(),
+        facts: properties.map(|(name, cell)| (name.to_owned(), cell)).into(),
     });
     let export =
         PageLink::new("Export all data", export_url(&user_export::Export::METADATA, &[("jid", jid)]));
@@ -156,7 +162,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
         action("Blocked addresses", &contacts::Blocked::METADATA),
         action("Files and space", &files::List::METADATA),
         action("Nodes", &nodes::List::METADATA),
-        Some(export).filter(|_| request.may_call(&user_export::Export::METADATA)),
+        request.may_call(&user_export::Export::METADATA).then_some(export),
     ];
     page.add(ButtonCard { title: "Data", actions: data.into_iter().flatten().collect() });
     page.add(sessions(request, &user));

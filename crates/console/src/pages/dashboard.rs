@@ -1,4 +1,4 @@
-//! The server at a glance: its active people, its last warnings, and its settings.
+//! The dashboard: the server's active users, its recent warnings, and its settings.
 
 use stentor_admin::operations::process::{self, LogWarning, SettingEntry};
 use stentor_admin::operations::user_count::{self, AccountCounts};
@@ -28,15 +28,14 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     } else {
         let AccountCounts { accounts, day, week, month, .. } =
             request.call(&user_count::Count { host: None }).await?;
-        let property_card = [
+        let properties = [
             ("Accounts", accounts),
             ("Active in a day", day),
             ("Active in a week", week),
             ("Active in a month", month),
         ];
-        let property_card =
-            property_card.map(|(name, count)| (name.to_owned(), TableCell::text(number(count))));
-        page.add(PropertyCard { title: "People".to_owned(), facts: property_card.into() });
+        let properties = properties.map(|(name, count)| (name.to_owned(), TableCell::text(number(count))));
+        page.add(PropertyCard { title: "People".to_owned(), facts: properties.into() });
     }
     page.add(warnings);
     page.add(settings);
@@ -56,11 +55,9 @@ async fn warnings(request: &ConsoleRequest) -> OperationResult<TableCard> {
         table
             .add(vec![TableCell::text(capital(message)).with_note(details), kind, TableCell::time(time)], []);
     }
-    table.pages.extend(
-        request
-            .action("Show all", &process::Warnings::METADATA, &[])
-            .filter(|_| list.entries.len() > WARNINGS_DISPLAYED_MAX),
-    );
+    if list.entries.len() > WARNINGS_DISPLAYED_MAX {
+        table.pages.extend(request.action("Show all", &process::Warnings::METADATA, &[]));
+    }
     Ok(table)
 }
 

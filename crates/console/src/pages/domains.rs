@@ -3,7 +3,7 @@
 use stentor_admin::operations::certificates::{self, CertificateEntry};
 use stentor_admin::operations::dns;
 use stentor_admin::operations::domains::{self, DomainEntry};
-use stentor_admin::{Operation, OperationResult, ResultPage as List};
+use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{ACCOUNTS, CERTIFICATES, DOMAINS, GROUPS, ROOMS};
 use crate::humanize::{capital, sentence};
@@ -12,7 +12,7 @@ use crate::view::{ConsolePage, PageLink, StatusTone, TableCard, TableCell, addre
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let after = parse_optional("after", request.parameter("after"))?;
-    let List { entries, has_more, .. } = request.call(&domains::List { after }).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&domains::List { after }).await?;
     let is_global = request.caller.domain.is_none();
     let mut table = TableCard::new("", &["Domain", "State", "Settings"], "There are no more domains.");
     for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {
@@ -29,7 +29,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         let values = [("domain", domain.as_str())];
         // A host of the configuration changes only there.
         let change = |label, metadata| {
-            request.action(label, metadata, &values).filter(|_| profile.is_some() && is_global)
+            if profile.is_some() && is_global { request.action(label, metadata, &values) } else { None }
         };
         let actions = [
             Some(PageLink::new("Accounts", address(ACCOUNTS, &values))),
@@ -44,23 +44,29 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         ];
         table.add(cells, actions);
     }
-    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
+    let last = if has_more { entries.last() } else { None };
+    table.pages = request.paging_links(last.map(|last| last.domain.as_str()));
     let mut page = ConsolePage::new(DOMAINS, "Domains");
-    let actions = [
-        request.action("Check DNS", &dns::Check::METADATA, &[]),
-        request.action("Add domains", &domains::Add::METADATA, &[]).map(PageLink::main),
-    ];
-    page.set_actions(actions.into_iter().filter(|_| is_global));
+    if is_global {
+        page.set_actions([
+            request.action("Check DNS", &dns::Check::METADATA, &[]),
+            request.action("Add domains", &domains::Add::METADATA, &[]).map(PageLink::main),
+        ]);
+    }
     page.add(table);
     Ok(page)
 }
 
 pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let after = parse_optional("after", request.parameter("after"))?;
-    let List { entries, has_more, .. } = request.call(&certificates::List { after }).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&certificates::List { after }).await?;
     let mut table = TableCard::new("", &["Domain", "Source", "Expires"], "There are no more domains.");
     let change = |label, metadata, domain: &str| {
-        request.action(label, metadata, &[("domain", domain)]).filter(|_| request.caller.domain.is_none())
+        if request.caller.domain.is_none() {
+            request.action(label, metadata, &[("domain", domain)])
+        } else {
+            None
+        }
     };
     for CertificateEntry { domain, source, names, expires, order, error, .. } in &entries {
         let (text, tone) = match source.as_str() {
@@ -85,12 +91,16 @@ pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<Co
             } else {
                 change("Upload", &certificates::Add::METADATA, domain)
             },
-            change("Delete", &certificates::Remove::METADATA, domain)
-                .filter(|_| matches!(source.as_str(), "acme" | "added")),
+            if matches!(source.as_str(), "acme" | "added") {
+                change("Delete", &certificates::Remove::METADATA, domain)
+            } else {
+                None
+            },
         ];
         table.add(cells, actions);
     }
-    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
+    let last = if has_more { entries.last() } else { None };
+    table.pages = request.paging_links(last.map(|last| last.domain.as_str()));
     let mut page = ConsolePage::new(CERTIFICATES, "Certificates");
     page.intro = "Clients and other servers connect to a domain only if it has one.".to_owned();
     page.add(table);

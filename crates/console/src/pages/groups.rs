@@ -2,7 +2,7 @@
 
 use stentor_admin::operations::group_list::{self, GroupDetails, GroupEntry};
 use stentor_admin::operations::{groups, invitations};
-use stentor_admin::{Operation, OperationResult, ResultPage as List};
+use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{ACCOUNTS, GROUPS, ROOMS};
 use crate::humanize::{capital, number};
@@ -23,7 +23,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         prefix: parse_optional("prefix", prefix)?,
         limit: Some(PAGE_ROWS as u16),
     };
-    let List { entries, has_more, .. } = request.call(&input).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&input).await?;
     let empty = match prefix {
         "" => "There are no groups here.".to_owned(),
         _ => format!("No id begins with “{prefix}”."),
@@ -36,7 +36,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         let size = TableCell::text(number(entry.size as u64));
         table.add(vec![group, size, room(entry), TableCell::text(capital(entry.source()))], []);
     }
-    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.group.as_str()));
+    let last = if has_more { entries.last() } else { None };
+    table.pages = request.paging_links(last.map(|last| last.group.as_str()));
     let mut page = ConsolePage::new(GROUPS, "Groups");
     page.intro = "The members of a group are on each other's contact lists.".to_owned();
     page.set_actions([request
@@ -67,18 +68,21 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
     let host = group.rsplit('@').next().unwrap_or_default();
     let list = address(GROUPS, &[("domain", host)]);
     let action = |label, metadata, values: &[(&str, &str)]| {
-        request
-            .action(label, metadata, &[&[("group", group)], values].concat())
-            .filter(|_| !entry.is_directory)
+        if entry.is_directory {
+            return None;
+        }
+        request.action(label, metadata, &[&[("group", group)], values].concat())
     };
     let mut page = ConsolePage::new(GROUPS, &entry.name);
     page.back = Some(PageLink::new("Groups", &list));
     page.intro = group.to_owned();
     page.set_actions([
         action("Add members", &groups::Add::METADATA, &[]).map(PageLink::main),
-        request
-            .action("Invite", &invitations::Invite::METADATA, &[("host", host), ("groups", group)])
-            .filter(|_| !entry.is_directory),
+        if entry.is_directory {
+            None
+        } else {
+            request.action("Invite", &invitations::Invite::METADATA, &[("host", host), ("groups", group)])
+        },
         action("Change", &groups::Change::METADATA, &[("name", &entry.name)]),
         action("Delete", &groups::Delete::METADATA, &[("_next", &list)]),
     ]);
@@ -91,14 +95,14 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
     if pending > 0 {
         page.add(NoticeBox::new(StatusTone::Plain, "The last change is still on its way to the accounts."));
     }
-    let property_card = [
+    let properties = [
         ("Members", TableCell::text(number(entry.size as u64))),
         ("Room", room(&entry)),
         ("Kept by", TableCell::text(capital(entry.source()))),
     ];
     page.add(PropertyCard {
         title: String::new(),
-        facts: property_card.map(|(name, cell)| (name.to_owned(), cell)).into(),
+        facts: properties.map(|(name, cell)| (name.to_owned(), cell)).into(),
     });
 
     let mut table = TableCard::new("Members", &["Account", "Shown as"], "The group has no members.");
@@ -115,7 +119,8 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
         table.add(vec![account, TableCell::text(member.name.clone().unwrap_or_default())], [remove]);
     }
     let has_more = first + shown.len() < members.len();
-    table.pages = request.paging_links(shown.last().filter(|_| has_more).map(|last| last.jid.as_str()));
+    let last = if has_more { shown.last() } else { None };
+    table.pages = request.paging_links(last.map(|last| last.jid.as_str()));
     page.add(table);
     Ok(page)
 }

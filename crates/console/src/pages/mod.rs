@@ -43,7 +43,7 @@ pub(crate) const OPERATIONS_PATH: &str = "/console/operations";
 pub(crate) struct MenuEntry {
     pub path: &'static str,
     pub label: &'static str,
-    /// The path of its picture, in a square of 20.
+    /// The SVG path of its icon, in a 20 by 20 square.
     pub icon: &'static str,
     /// The operation that its page calls.
     operation: &'static OperationMetadata,
@@ -166,7 +166,7 @@ pub(crate) fn section_of(address: &str) -> &'static str {
     MENU.iter().map(|entry| entry.path).find(|section| *section == path).unwrap_or_default()
 }
 
-/// The page at the visit's address. With the parameter `show`, a list gives way to the page of one entry.
+/// Builds the page for the request's path. With the parameter `show`, it is the page of one entry instead of a list.
 pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     match (request.path.as_str(), request.parameter("show")) {
         (HOME, _) if request.caller.domain.is_none() => overview::page(request).await,

@@ -51,8 +51,10 @@ pub(super) async fn reports(request: &ConsoleRequest) -> OperationResult<Console
     let CursorPage { entries, position: PageCursor { next }, .. } = request.call(&input).await?;
     let mut table = TableCard::new("", &["Reported", "Reason", "By"], "No report is open.");
     for ReportEntry { id, time: when, reporter, reported, resource, author, reason, comment, .. } in entries {
-        let resource =
-            resource.map(|it| author.iter().fold(it, |nickname, author| format!("{nickname} ({author})")));
+        let resource = resource.map(|nickname| match &author {
+            Some(author) => format!("{nickname} ({author})"),
+            None => nickname,
+        });
         let actions = [
             request.action("Trace", &trace::Trace::METADATA, &[("jid", &reporter), ("other", &reported)]),
             request.action("Dismiss", &reports::Dismiss::METADATA, &[("id", &id)]),

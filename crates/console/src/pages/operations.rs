@@ -24,7 +24,7 @@ pub(super) fn list(request: &ConsoleRequest) -> ConsolePage {
             None => groups.push((group, vec![line])),
         }
     }
-    groups.sort_by(|(detail_page, _), (other, _)| detail_page.cmp(other));
+    groups.sort_by(|(one, _), (other, _)| one.cmp(other));
     let intro = "Each has a form here, a command in the shell, and a route in the API.".to_owned();
     let mut page = ConsolePage { intro, ..ConsolePage::new(OPERATIONS_PATH, "All operations") };
     page.add(LinkGroups { groups });

@@ -1,4 +1,4 @@
-//! The first page: the members, their last minutes, and what needs attention. Its script asks for it every second.
+//! The first page: the members, their recent metrics, and health alerts. Its script reloads it every second.
 
 use askama::Template;
 use stentor_admin::monitor::AlertSubject;
@@ -16,9 +16,9 @@ use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCell};
 const SLOTS: f64 = 4_096.0;
 /// The style sheet has this many colours for members.
 const COLOURS: usize = 8;
-/// The charts show the whole history, but at least so many steps.
+/// The charts show the whole history, but at least this many steps.
 const STEPS_MIN: usize = 15;
-/// A chart's figure is the mean of so many steps, so that it does not flicker.
+/// A chart's current value is the mean of this many steps, so that it does not flicker.
 const RECENT_STEPS: usize = 3;
 
 #[derive(Template)]
@@ -121,7 +121,7 @@ fn member((index, (member, band)): (usize, (&MemberOverview, String))) -> Member
     }
 }
 
-/// What needs attention, the urgent first. A concern of several members is there once.
+/// Builds the notices for health alerts, the urgent ones first. An alert that several members share appears once.
 fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBox> {
     let notice = |tone, lead: String, text: &str| NoticeBox { lead, ..NoticeBox::new(tone, text) };
     let mut notices: Vec<NoticeBox> = Vec::new();

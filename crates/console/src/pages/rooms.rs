@@ -3,7 +3,7 @@
 use serde_json::json;
 use stentor_admin::operations::rooms::{self, RoomEntry};
 use stentor_admin::operations::{history, room_defaults};
-use stentor_admin::{FieldKind, Operation, OperationEntry, OperationResult, ResultPage as List};
+use stentor_admin::{FieldKind, Operation, OperationEntry, OperationResult, ResultPage};
 
 use super::ROOMS;
 use crate::export::export_url;
@@ -29,7 +29,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         prefix: parse_optional("prefix", prefix)?,
         limit: Some(PAGE_ROWS as u16),
     };
-    let List { entries, has_more, .. } = request.call(&input).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&input).await?;
     let empty = match prefix {
         "" => "There are no rooms here.".to_owned(),
         _ => format!("No address begins with “{prefix}”."),
@@ -38,12 +38,14 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     for RoomEntry { jid, name, .. } in &entries {
         table.add(vec![link(jid), TableCell::text(name)], []);
     }
-    let mut next = entries.last().filter(|_| has_more).map(|last| last.jid.as_str());
+    let mut next = if has_more { entries.last().map(|last| last.jid.as_str()) } else { None };
     if let Some(last) = next {
         // The directory only knows that more rooms may follow.
         let input = rooms::List { after: parse_optional("after", last)?, limit: Some(1), ..input };
         let rest = request.call(&input).await?;
-        next = next.filter(|_| !rest.entries.is_empty());
+        if rest.entries.is_empty() {
+            next = None;
+        }
     }
     table.pages = request.paging_links(next);
     let mut page = ConsolePage::new(ROOMS, "Rooms");
@@ -111,7 +113,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
     for field in OperationEntry::find(rooms::Config::METADATA.name)?
         .fields()
         .iter()
-        .filter(|it| it.is_setting && it.kind != FieldKind::Secret)
+        .filter(|field| field.is_setting && field.kind != FieldKind::Secret)
     {
         settings.add(
             vec![TableCell::text(&field.description), TableCell::text(plain(at(&values, &[&field.name])))],

@@ -1,4 +1,4 @@
-//! The scripts, and what they have done.
+//! The scripts and their statistics.
 
 use stentor_admin::OperationResult;
 use stentor_admin::operations::scripts::{self, ScriptList};

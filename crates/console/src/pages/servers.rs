@@ -38,7 +38,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let title =
         overview.answered_by.map_or("Connections".to_owned(), |name| format!("Connections of {name}"));
     page.add(connections(&title, &open));
-    // Before format level 3 there are none.
+    // Blocks need format level 3.
     if let Ok(blocks) = request.call(&s2s_blocks::Blocked { address: None }).await {
         add_blocks(&mut page, request, &blocks);
     }
@@ -53,16 +53,16 @@ fn add_blocks(page: &mut ConsolePage, request: &ConsoleRequest, blocks: &Federat
             [request.action("Unblock", &s2s_blocks::Unblock::METADATA, &[("domain", domain)])],
         );
     }
-    for it in blocks.servers_in_settings.iter() {
-        servers.add(vec![TableCell::text(it), TableCell::text("the settings")], []);
+    for domain in blocks.servers_in_settings.iter() {
+        servers.add(vec![TableCell::text(domain), TableCell::text("the settings")], []);
     }
     page.add(servers);
     let mut lists =
         TableCard::new("Block lists", &["List", "Source", "Entries"], "The settings have no block list.");
     for list in &blocks.lists {
-        let entries = list
-            .entries
-            .map_or(TableCell::badge("Not fetched yet", StatusTone::Bad), |it| TableCell::text(number(it)));
+        let entries = list.entries.map_or(TableCell::badge("Not fetched yet", StatusTone::Bad), |count| {
+            TableCell::text(number(count))
+        });
         lists.add(
             vec![TableCell::text(&list.name), TableCell::text(&list.service).with_note(&list.node), entries],
             [],
@@ -119,12 +119,13 @@ fn connections(title: &str, open: &[PeerEntry]) -> TableCard {
         let mut names = connection.domains.iter().cloned();
         let server = names.next().map_or(TableCell::text("Not known yet"), |domain| link(&domain));
         let note: Vec<_> = names.chain(connection.address.map(|address| address.to_string())).collect();
-        let csrf_token =
-            connection.by_certificate.map_or("not yet", |is| if is { "certificate" } else { "DNS" });
+        let proved_by = connection
+            .by_certificate
+            .map_or("not yet", |by_certificate| if by_certificate { "certificate" } else { "DNS" });
         let cells = vec![
             server.with_note(note.join(", ")),
             TableCell::text(if connection.is_outgoing { "this server" } else { "the other" }),
-            TableCell::text(csrf_token),
+            TableCell::text(proved_by),
             TableCell::text(number(connection.stanzas)),
             TableCell::text(duration(connection.age_seconds)),
         ];

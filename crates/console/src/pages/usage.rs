@@ -1,7 +1,7 @@
-//! Who is connected, and who takes the space.
+//! The pages for connected sessions and for storage usage.
 
 use stentor_admin::operations::{announce, sessions, space};
-use stentor_admin::{Operation, OperationResult, ResultPage as List};
+use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{SESSIONS, SPACE, accounts};
 use crate::custom_output;
@@ -12,7 +12,7 @@ use crate::view::{ConsolePage, NoticeBox, StatusTone, TableCard, TableCell};
 pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     request.caller.require_role(&sessions::List::METADATA)?;
     let after = parse_optional("after", request.parameter("after"))?;
-    let List { entries, has_more, .. } = request.call(&sessions::List { user: None, after }).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&sessions::List { user: None, after }).await?;
     let mut table = TableCard::new("", &["Account", "From", "Online for"], "No client is connected.");
     for session in &entries {
         let (account, resource) = session.jid.split_once('/').unwrap_or((&session.jid, ""));
@@ -27,14 +27,15 @@ pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<Consol
         ];
         table.add(cells, [request.action("End", &sessions::Kick::METADATA, &[("jid", &session.jid)])]);
     }
-    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.jid.as_str()));
+    let last = if has_more { entries.last() } else { None };
+    table.pages = request.paging_links(last.map(|last| last.jid.as_str()));
     let mut page = ConsolePage::new(SESSIONS, "Sessions");
     page.set_actions([request.action("Announce", &announce::Announce::METADATA, &[])]);
     page.add(table);
     Ok(page)
 }
 
-/// Counting the messages reads them all, so that waits for a button.
+/// The storage page. Counting messages reads all of them, so that only starts at the press of a button.
 pub(super) async fn space(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let mut page = ConsolePage::new(SPACE, "Space");
     page.intro = "The accounts whose uploaded files take the most.".to_owned();
