@@ -1,5 +1,5 @@
-//! The messages in the spool. Those that follow each other share a row, because SQLite needs longer for a row than a
-//! reader for a message. So the order and the repeated ids of an owner's messages are found in memory.
+//! The messages in the spool. Consecutive messages share a row, because SQLite needs longer for a row than a reader for
+//! a message. So an owner's messages are sorted and deduplicated in memory.
 
 use crate::error::Result;
 use crate::limits::SPOOL_ROW_BYTES;
@@ -7,25 +7,25 @@ use crate::spool::{ImportSpool, owner_key, parse_piece, rank, stable_hash};
 use rusqlite::params;
 use stentor_transfer::{TransferMessage, TransferOwner, TransferRecord};
 
-/// The place of a piece's JSON.
+/// The location of a record's JSON in the spool.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SpoolLocation {
     pub row: i64,
     /// Its first byte and its length, if the row has several messages.
     pub byte_range: Option<(u32, u32)>,
-    /// True for an archived message with an id that does not wait. Nobody has to look into it.
+    /// True for an archived message with an id that is not an offline message. Its JSON can be copied unparsed.
     pub is_plain: bool,
-    /// True if the message waits, whatever its JSON says.
+    /// True for an offline message, whatever its JSON says.
     pub is_pending: bool,
 }
 
-/// The facts about a message that need no look at its JSON.
+/// The properties of a message that are available without parsing its JSON.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageHeader {
     pub location: SpoolLocation,
     position: u64,
     /// The hash of its id, or of its JSON if it has no id. The flags do not change the hash of an id, because a second
-    /// run may skip the archived copy of a waiting message.
+    /// run may skip the archived copy of an offline message.
     pub hash: u64,
     pub at: u64,
     has_id: bool,
@@ -41,7 +41,7 @@ pub(crate) struct MessageBatch {
     texts: String,
 }
 
-/// Reads the JSON of pieces. It keeps the last row, since the next piece is usually there too.
+/// Reads the JSON of records. It keeps the last row, since the next record is usually there too.
 #[derive(Debug, Default)]
 pub(crate) struct RowCache(Option<(i64, String)>);
 
@@ -79,7 +79,7 @@ impl RowCache {
 }
 
 impl ImportSpool {
-    /// Adds a message, which comes with the JSON of its piece.
+    /// Adds a message. `json` is the JSON of its record.
     pub(crate) fn put_message(
         &self,
         owner: &TransferOwner,
@@ -151,18 +151,20 @@ impl ImportSpool {
         let mut row_cache = RowCache::default();
         let mut repeated = Vec::new();
         let mut failure = Ok(());
-        // Sources have a waiting message both in the queue and in the archive.
+        // Sources have an offline message both in the queue and in the archive.
         all.dedup_by(|second, first| {
-            let mut is_same =
-                || -> Result<bool> { Ok(row_cache.id(self, first)? == row_cache.id(self, second)?) };
-            if first.hash != second.hash
-                || !first.has_id
-                || !is_same().unwrap_or_else(|error| {
-                    failure = Err(error);
-                    false
-                })
-            {
+            if first.hash != second.hash || !first.has_id {
                 return false;
+            }
+            let mut has_same_id =
+                || -> Result<bool> { Ok(row_cache.id(self, first)? == row_cache.id(self, second)?) };
+            match has_same_id() {
+                Ok(true) => {}
+                Ok(false) => return false,
+                Err(error) => {
+                    failure = Err(error);
+                    return false;
+                }
             }
             if first.is_archived == second.is_archived {
                 repeated.push(*second);

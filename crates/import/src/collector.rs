@@ -1,5 +1,5 @@
-//! Takes the pieces of all readers. It brings older forms of data into the one that the server stores, and notes what
-//! does not come.
+//! Collects the records of all readers. It converts older forms of data to the one that the server stores, and reports
+//! the data that is not imported.
 
 use crate::error::Result;
 use crate::history::{ImportHistory, ImportHistoryCache};
@@ -44,7 +44,7 @@ pub(crate) struct ImportCollector<'a> {
 }
 
 impl<'a> ImportCollector<'a> {
-    /// `progress` gets the number of pieces so far.
+    /// `progress` gets the number of records so far.
     pub(crate) fn new(
         progress: &'a dyn Fn(u64),
         import_history: Option<&'a dyn ImportHistory>,
@@ -60,7 +60,7 @@ impl<'a> ImportCollector<'a> {
         })
     }
 
-    /// The time before which an earlier run has brought all archived messages of an owner. Zero for a new owner.
+    /// The time before which an earlier run has imported all archived messages of an owner. Zero for a new owner.
     pub(crate) fn since(&self, owner: &TransferOwner) -> Result<u64> {
         self.previous_import.since(owner, &self.spool)
     }
@@ -70,28 +70,28 @@ impl<'a> ImportCollector<'a> {
         self.previous_import.is_unchanged(owner, fingerprint, &self.spool)
     }
 
-    /// True if an earlier run has brought an owner of the domains so far.
+    /// True if an earlier run has imported an owner of the domains so far.
     pub(crate) fn is_second_run(&self) -> bool {
         self.previous_import.has_owners.get()
     }
 
-    /// Notes a thing that does not come. This never fails.
+    /// Reports an item that is not imported. This never fails.
     pub(crate) fn report_omitted(&self, name: impl ToString, reason: &str) -> Result {
         self.report.borrow_mut().record_omitted(name, reason);
         Ok(())
     }
 
-    /// Notes a thing that comes in another form.
+    /// Reports an item that is imported in another form.
     pub(crate) fn report_changed(&self, name: impl ToString, reason: &str) {
         self.report.borrow_mut().record_changed(name, reason);
     }
 
-    /// Adds a piece. Items and messages stay in the order in which they come.
+    /// Adds a record. Items and messages stay in the order in which they come.
     pub(crate) fn add(&self, owner: &TransferOwner, record: TransferRecord) -> Result {
         self.add_at(owner, 0, record)
     }
 
-    /// The same with a position, which orders items and messages.
+    /// Adds a record with a position, which orders items and messages.
     pub(crate) fn add_at(&self, owner: &TransferOwner, position: u64, record: TransferRecord) -> Result {
         let is_account = matches!(owner, TransferOwner::Account(_));
         match record {
@@ -101,7 +101,9 @@ impl<'a> ImportCollector<'a> {
             TransferRecord::LastLogout { .. } if self.skips_logouts => {
                 self.report_omitted(owner, "last logouts: they need `stentor cluster upgrade finish`")
             }
-            TransferRecord::Message(it) if !it.is_waiting && (1..self.since(owner)?).contains(&it.at) => {
+            TransferRecord::Message(message)
+                if !message.is_waiting && (1..self.since(owner)?).contains(&message.at) =>
+            {
                 Ok(())
             }
             TransferRecord::Private(xml) => self.derive_bookmarks(owner, &xml),
@@ -151,7 +153,7 @@ impl<'a> ImportCollector<'a> {
         self.add_at(owner, position, TransferRecord::Message(message))
     }
 
-    /// Adds a message that waits for its recipient. If its stanza id is in the archive, it is that entry.
+    /// Adds an offline message. If its stanza id is in the archive, it is that entry.
     pub(crate) fn add_offline(&self, owner: &TransferOwner, at: Option<u64>, xml: String) -> Result {
         let Ok(message) = Element::parse(&xml, CLIENT) else {
             return self.report_omitted(owner, &format!("waiting messages: {INVALID}"));
@@ -173,7 +175,7 @@ impl<'a> ImportCollector<'a> {
         self.put(owner, record, PiecePlacement { position, is_derived: false })
     }
 
-    /// Adds keys for SCRAM. Their length tells the hash function, which exports omit or mislabel.
+    /// Adds keys for SCRAM. Their length identifies the hash function, which exports omit or mislabel.
     pub(crate) fn add_scram_keys(&self, owner: &TransferOwner, keys: TransferScramKeys) -> Result {
         let hash = match STANDARD.decode(&keys.stored_key).map(|key| key.len()) {
             Ok(20) => "SHA-1",
@@ -204,7 +206,9 @@ impl<'a> ImportCollector<'a> {
 
     /// Adds an uploaded file, if it exists. A link is not followed, since the file becomes public.
     pub(crate) fn add_file(&self, owner: &TransferOwner, slot: &str, path: &Path) -> Result {
-        match path.to_str().filter(|_| path.symlink_metadata().is_ok_and(|about| about.is_file())) {
+        let is_file = path.symlink_metadata().is_ok_and(|metadata| metadata.is_file());
+        let file_path = if is_file { path.to_str() } else { None };
+        match file_path {
             Some(path) => {
                 self.add(owner, TransferRecord::File { slot: slot.to_owned(), path: path.to_owned() })
             }
@@ -237,9 +241,12 @@ impl<'a> ImportCollector<'a> {
         } else if element.is("storage", OLD_BOOKMARKS) {
             let mut rest = ElementBuilder::new("storage", OLD_BOOKMARKS);
             for child in element.children() {
-                match child.attribute("jid").filter(|_| child.is("conference", OLD_BOOKMARKS)) {
-                    Some(room) => self.add_derived_item(owner, BOOKMARKS, room, &bookmark(child))?,
-                    None => rest = rest.child(child),
+                if child.is("conference", OLD_BOOKMARKS)
+                    && let Some(room) = child.attribute("jid")
+                {
+                    self.add_derived_item(owner, BOOKMARKS, room, &bookmark(child))?;
+                } else {
+                    rest = rest.child(child);
                 }
             }
             element = rest.build();
@@ -254,7 +261,11 @@ impl<'a> ImportCollector<'a> {
         };
         let mut rest = ElementBuilder::new("vCard", VCARD);
         for child in card.children() {
-            let text = child.child("BINVAL", VCARD).filter(|_| child.name() == "PHOTO").map(ElementRef::text);
+            let text = if child.name() == "PHOTO" {
+                child.child("BINVAL", VCARD).map(ElementRef::text)
+            } else {
+                None
+            };
             let base64: String = text.unwrap_or_default().split_ascii_whitespace().collect();
             let Some(picture) = STANDARD.decode(&base64).ok().filter(|picture| !picture.is_empty()) else {
                 rest = rest.child(child);
@@ -314,7 +325,7 @@ impl<'a> ImportCollector<'a> {
         Ok(())
     }
 
-    /// Removes what all sources together have shown to be needless or without an owner. `origin` names them.
+    /// Removes the records that are redundant or have no owner, once all sources are read. `origin` names the sources.
     pub(crate) fn finish(mut self, origin: &str) -> Result<(ImportSpool, MigrationReport)> {
         // The rooms of a host may come from a server of their own, whose run must not remove the accounts.
         let has_accounts = matches!(self.spool.owner_after(None)?, Some(TransferOwner::Account(_)));

@@ -83,7 +83,7 @@ impl<R: Read> ErlangParser<R> {
     /// The next term. `None` at the end.
     ///
     /// # Errors
-    /// The text is cut, damaged or too large.
+    /// The text is truncated, damaged or too large.
     pub fn next_term(&mut self) -> SyntaxResult<Option<ErlangTerm>> {
         self.0.begin_value();
         if self.0.peek_token()?.is_none() {

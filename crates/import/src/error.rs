@@ -1,13 +1,14 @@
-//! Why a source cannot be read, or an export cannot be written.
+//! The error type of imports and exports.
 
 use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// See the module. No message quotes the source, which has passwords and private messages.
+/// The reason why a source cannot be read, or an export cannot be written. No message quotes the source, which has
+/// passwords and private messages.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrationError {
-    /// The source is cut, damaged, or of an unknown kind.
+    /// The source is truncated, damaged, or of an unknown kind.
     #[error("{location}: {reason}")]
     Unreadable {
         /// The file or the database.
@@ -20,7 +21,7 @@ pub enum MigrationError {
     File {
         /// The file.
         path: PathBuf,
-        /// The system's answer.
+        /// The I/O error.
         error: io::Error,
     },
     /// The temporary file has failed.
@@ -36,7 +37,7 @@ impl MigrationError {
         Self::Unreadable { location: location.to_string(), reason: reason.to_string() }
     }
 
-    /// Turns the system's answer about a file into an error.
+    /// Returns a function that wraps an I/O error of this file.
     pub(crate) fn for_file(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| Self::File { path: path.to_owned(), error }
     }

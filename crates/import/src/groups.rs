@@ -1,5 +1,5 @@
-//! Shared groups of other servers. Those whose members see each other become groups. Where people see others in another
-//! way, they become ordinary contacts.
+//! Shared groups of other servers. Groups whose members see each other are imported as groups. Where people see others
+//! in another way, they become ordinary contacts.
 
 use crate::collector::ImportCollector;
 use crate::error::Result;
@@ -24,7 +24,7 @@ pub(crate) struct SharedGroup {
     pub displayed: Vec<String>,
     /// True if all accounts of its host are members.
     pub has_everybody: bool,
-    /// The members, each with its name. It stops growing behind the limit.
+    /// The members, each with its name. It stops growing once it exceeds the limit.
     members: BTreeMap<String, Option<String>>,
 }
 
@@ -73,9 +73,13 @@ impl SharedGroups {
             let is_in = |group: &&mut SharedGroup| {
                 group.has_everybody && group.host.as_deref() == Some(domain_of(jid))
             };
-            let of_all = self.0.values_mut().filter(is_in).map(|group| group.add_member(jid, None)).count();
+            let mut is_in_group_of_all = false;
+            for group in self.0.values_mut().filter(is_in) {
+                group.add_member(jid, None);
+                is_in_group_of_all = true;
+            }
             if named.contains(jid)
-                || of_all > 0 && self.0.values().any(|group| group.members.contains_key(jid))
+                || is_in_group_of_all && self.0.values().any(|group| group.members.contains_key(jid))
             {
                 accounts.insert(jid.to_owned());
             }
@@ -91,7 +95,12 @@ impl SharedGroups {
             } else {
                 collector.report_omitted(key, "groups: its members do not see each other")?;
             }
-            for displayed in group.displayed.iter().filter(|it| *it != key).filter_map(|it| self.0.get(it)) {
+            for displayed in group
+                .displayed
+                .iter()
+                .filter(|other_key| *other_key != key)
+                .filter_map(|other_key| self.0.get(other_key))
+            {
                 group_importer.add_contacts(key, group, displayed, |_, _| true)?;
                 // A subscription needs an item on both sides.
                 if !displayed.displayed.contains(key) {
@@ -121,8 +130,9 @@ impl GroupImporter<'_> {
         let id = id.unwrap_or_else(|| "group".to_owned());
         let mut candidates =
             (1..).map(|n: u32| if n == 1 { format!("{id}@{host}") } else { format!("{id}-{n}@{host}") });
-        let address = candidates.find(|address| self.addresses.insert(address.clone())).unwrap_or_default();
-        let fit = |name: &String| {
+        let address = candidates.find(|address| !self.addresses.contains(address)).unwrap_or_default();
+        self.addresses.insert(address.clone());
+        let checked_name = |name: &String| {
             if !is_valid_name(name) {
                 collector.report_changed(
                     key,
@@ -131,12 +141,14 @@ impl GroupImporter<'_> {
             }
             is_valid_name(name).then(|| name.clone())
         };
-        let mut group = TransferGroup { name: fit(&shared.label).unwrap_or(id), ..TransferGroup::default() };
+        let mut group =
+            TransferGroup { name: checked_name(&shared.label).unwrap_or(id), ..TransferGroup::default() };
         for (member, name) in shared.members.iter().filter(|(member, _)| domain_of(member) == host) {
-            match self.accounts.contains(member) {
-                true => drop(group.members.insert(member.clone(), name.as_ref().and_then(fit))),
-                false => collector
-                    .report_omitted(format!("{key} {member}"), "members of groups: it has no account")?,
+            if self.accounts.contains(member) {
+                group.members.insert(member.clone(), name.as_ref().and_then(checked_name));
+            } else {
+                collector
+                    .report_omitted(format!("{key} {member}"), "members of groups: it has no account")?;
             }
         }
         if group.members.len() > GROUP_CONTACTS_MAX {
@@ -161,8 +173,8 @@ impl GroupImporter<'_> {
         collector.add(&TransferOwner::Group(address), TransferRecord::Group(group))
     }
 
-    /// Puts the members of `displayed` on the rosters of those members of `group` who have an account, for the pairs that
-    /// `is_selected` chooses.
+    /// Puts the members of `displayed` on the rosters of those members of `group` who have an account, for the pairs
+    /// that `is_selected` chooses.
     fn add_contacts(
         &self,
         key: &str,

@@ -1,4 +1,4 @@
-//! What earlier runs have brought. A second run skips those messages, and finds the owners that the sources have removed.
+//! The state of earlier imports. A second run skips their messages, and finds the owners that the sources have removed.
 
 use crate::error::Result;
 use crate::spool::{ImportSpool, owner_key, rank, to_json};
@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use stentor_transfer::{ImportedOwner, TransferOwner};
 
-/// The server, as it answers a second run.
+/// The server's information about earlier imports, for a second run.
 pub trait ImportHistory {
     /// Calls `take` with each imported owner of the host that has this domain.
     ///
@@ -16,7 +16,7 @@ pub trait ImportHistory {
     fn owners(&self, domain: &str, take: &mut dyn FnMut(ImportedOwner) -> Result) -> Result;
 }
 
-/// Asks the server once for each host that the sources name, and keeps the answers in the spool.
+/// Queries the server once for each host that the sources name, and keeps the results in the spool.
 #[derive(Default)]
 pub(crate) struct ImportHistoryCache<'a> {
     server: Option<&'a dyn ImportHistory>,
@@ -32,23 +32,24 @@ impl<'a> ImportHistoryCache<'a> {
         Self { server, ..Self::default() }
     }
 
-    /// Learns the owners of this owner's host, unless they are known.
+    /// Loads the imported owners of this owner's host, unless they are loaded already.
     pub(crate) fn load_host(&self, owner: &TransferOwner, spool: &ImportSpool) -> Result {
-        let Some(server) = self.server.filter(|_| !self.domains.borrow().contains(owner.domain())) else {
+        let Some(server) = self.server else { return Ok(()) };
+        if self.domains.borrow().contains(owner.domain()) {
             return Ok(());
-        };
+        }
         self.domains.borrow_mut().insert(owner.domain().to_owned());
         let mut insert = spool.database.prepare("INSERT OR REPLACE INTO known VALUES (?, ?, ?, ?, ?)")?;
         server.owners(owner.domain(), &mut |known| {
-            let it = &known.contents;
+            let manifest = &known.contents;
             insert.execute(params![
-                owner_key(&it.owner),
-                it.origin.cast_signed(),
-                it.since.cast_signed(),
-                it.fingerprint.map(u64::cast_signed),
+                owner_key(&manifest.owner),
+                manifest.origin.cast_signed(),
+                manifest.since.cast_signed(),
+                manifest.fingerprint.map(u64::cast_signed),
                 to_json(&known)
             ])?;
-            self.domains.borrow_mut().insert(it.owner.domain().to_owned());
+            self.domains.borrow_mut().insert(manifest.owner.domain().to_owned());
             self.has_owners.set(true);
             Ok(())
         })
@@ -69,7 +70,8 @@ impl<'a> ImportHistoryCache<'a> {
         Ok(since)
     }
 
-    /// Notes the fingerprint of an account's files. Returns true if an earlier run had the same, so that they need no reading.
+    /// Records the fingerprint of an account's files. Returns true if an earlier run had the same, so that they need
+    /// not be read.
     pub(crate) fn is_unchanged(
         &self,
         owner: &TransferOwner,
@@ -100,7 +102,7 @@ impl ImportSpool {
         Ok(())
     }
 
-    /// What the server knows of an owner.
+    /// The server's state of an owner, if an earlier run has imported it.
     pub(crate) fn imported_owner(&self, owner: &TransferOwner) -> Result<Option<ImportedOwner>> {
         let mut select = self.database.prepare_cached("SELECT json FROM known WHERE owner = ?")?;
         let json = select.query_row([owner_key(owner)], |row| row.get(0)).optional()?;

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 /// Bytes that are read at once.
 const BUFFER_BYTES: usize = 16 << 10;
 
-/// Why a text is no value.
+/// The reason why a text cannot be parsed as a value.
 #[derive(Debug, thiserror::Error)]
 pub enum SyntaxError {
     /// It ends within a value.
@@ -81,8 +81,8 @@ impl<R: Read> ParserInput<R> {
         Ok(())
     }
 
-    /// Takes those of the next bytes that are wanted, within a line and without reading. The next [`ParserInput::take`] checks
-    /// the limit.
+    /// Takes the next bytes while they are wanted, within the line and the buffer. The next [`ParserInput::take`]
+    /// checks the limit.
     pub(crate) fn take_run(&mut self, is_wanted: impl Fn(u8) -> bool) -> &[u8] {
         let rest = self.buffer.get(self.position..).unwrap_or_default();
         let length = rest.iter().position(|byte| *byte == b'\n' || !is_wanted(*byte)).unwrap_or(rest.len());
@@ -91,7 +91,7 @@ impl<R: Read> ParserInput<R> {
         rest.get(..length).unwrap_or_default()
     }
 
-    /// A short cut for a text in double quotes without an escape, if it stands between these bytes and is read already.
+    /// A fast path for a double-quoted text without escapes, if it is between these bytes and in the buffer already.
     /// `after` begins with the quote. The next [`ParserInput::take`] checks the limit.
     #[inline]
     pub(crate) fn take_between(&mut self, before: &[u8], after: &[u8]) -> Option<&[u8]> {
@@ -167,7 +167,7 @@ impl<R: Read> ParserInput<R> {
         Ok(())
     }
 
-    /// The error for what stands here. At the end of the input, that is a cut.
+    /// The error for the current position. At the end of the input, that is a truncation.
     pub(crate) fn syntax_error(&mut self, reason: &'static str) -> SyntaxError {
         match self.peek(0) {
             Ok(Some(_)) => SyntaxError::Malformed(self.line, reason),

@@ -1,10 +1,12 @@
 //! Reads the data of other servers, and reads and writes XEP-0227.
 //!
-//! [`read`] recognises a [`ImportSource`], and puts all its data into a [`ImportSpool`] as the pieces of `stentor_transfer`. The spool
-//! is on disk, and sorts them by owner. So a source may have any size and any order, and one that is cut is refused before
-//! anything is imported. Whatever does not come is counted and named in the [`MigrationReport`]. Sources are only read.
+//! [`read`] recognises an [`ImportSource`], and puts all its data into an [`ImportSpool`] as the records of
+//! `stentor_transfer`. The spool is on disk, and sorts them by owner. So a source may have any size and any order, and
+//! a truncated one is refused before anything is imported. Data that is not imported is counted and named in the
+//! [`MigrationReport`]. Sources are only read.
 //!
-//! A [`OwnerImportPlan`] takes the pieces of one owner out of the spool. A second run skips the messages that came [`ImportHistory`].
+//! An [`OwnerImportPlan`] takes the records of one owner out of the spool. A second run skips the messages that are
+//! imported already, according to the [`ImportHistory`].
 
 mod archives;
 mod collector;

@@ -11,11 +11,11 @@ pub(crate) const DEPTH_MAX: usize = 200;
 /// Files that include each other (XEP-0227 5.1 needs three).
 pub(crate) const INCLUDES_MAX: usize = 8;
 
-/// Bytes of one piece as JSON. Prosody and ejabberd accept stanzas of 512 KiB, unless their operator allows more.
+/// Bytes of one record as JSON. Prosody and ejabberd accept stanzas of 512 KiB, unless their operator allows more.
 pub(crate) const PIECE_BYTES_MAX: usize = 2 << 20;
-/// Pieces of one portion. A portion is one commit, during which its entity does nothing else.
+/// Records of one batch. A batch is one commit, during which its entity does nothing else.
 pub(crate) const BATCH_PIECES_MAX: usize = 250;
-/// Bytes at which a portion takes no further piece.
+/// Bytes at which a batch takes no further record.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;
 /// Bytes at which a row of the spool takes no further message.
 pub(crate) const SPOOL_ROW_BYTES: usize = 64 << 10;

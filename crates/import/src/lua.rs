@@ -48,12 +48,12 @@ impl LuaValue {
         if let Self::Table(_, pairs) = self { pairs } else { &[] }
     }
 
-    /// Those of them whose keys are strings. Bytes that are not UTF-8 are replaced, so that no entry disappears.
+    /// The pairs whose keys are strings. Bytes that are not UTF-8 are replaced, so that no entry disappears.
     pub fn named(&self) -> impl Iterator<Item = (String, &Self)> {
         self.keyed().map(|(key, value)| (key.into_owned(), value))
     }
 
-    /// The same without a copy of each key.
+    /// The pairs whose keys are strings, without a copy of each key.
     pub(crate) fn keyed(&self) -> impl Iterator<Item = (Cow<'_, str>, &Self)> {
         self.pairs().iter().filter_map(|(key, value)| match key {
             Self::Text(key) => Some((String::from_utf8_lossy(key), value)),
@@ -63,8 +63,8 @@ impl LuaValue {
 
     /// The value with this name in a table, or `nil`.
     pub fn get(&self, name: &str) -> &Self {
-        let is_it = |key: &Self| matches!(key, Self::Text(key) if **key == *name.as_bytes());
-        self.pairs().iter().find(|(key, _)| is_it(key)).map_or(&Self::Nil, |(_, value)| value)
+        let has_name = |key: &Self| matches!(key, Self::Text(key) if **key == *name.as_bytes());
+        self.pairs().iter().find(|(key, _)| has_name(key)).map_or(&Self::Nil, |(_, value)| value)
     }
 
     /// The value with the key `false`, where Prosody keeps what is about the whole table.
@@ -88,7 +88,7 @@ impl<R: Read> LuaParser<R> {
     /// The value of the next statement. `None` at the end.
     ///
     /// # Errors
-    /// The text is cut, damaged or too large.
+    /// The text is truncated, damaged or too large.
     pub fn next_statement(&mut self) -> SyntaxResult<Option<LuaValue>> {
         self.0.begin_value();
         if self.0.peek_token()?.is_none() {

@@ -1,4 +1,4 @@
-//! The pieces of one owner on their way out of the spool. Several plans can be under way, each on a thread of its own.
+//! Reads the records of one owner from the spool, in batches. Several plans can run at once, each on its own thread.
 
 use crate::archives::{MessageHeader, RowCache, SpoolLocation};
 use crate::error::{MigrationError, Result};
@@ -14,56 +14,56 @@ use stentor_transfer::{
     TransferRecord, TransferRecordKind,
 };
 
-/// The portions of an owner, and what a second run compares. It takes 25 bytes of memory for each piece, and
-/// 80 while it is made.
+/// The batches of an owner, and the manifest that a second run compares. It takes 25 bytes of memory for each record,
+/// and 80 while it is built.
 #[derive(Debug)]
 pub struct OwnerImportPlan<'a> {
     spool: &'a Mutex<ImportSpool>,
-    /// What the sources have of the owner. Without digests, they no longer have it.
+    /// The manifest of the owner in the sources. Without digests, the sources no longer have the owner.
     pub contents: ImportManifest,
-    /// What an earlier run has brought.
+    /// The owner's state after an earlier run, if there was one.
     pub known: Option<ImportedOwner>,
     /// The password of an account.
     pub credentials: Option<TransferCredentials>,
-    /// True if the archive no longer has the last messages of that run.
+    /// True if the archive no longer has the last messages of the earlier run.
     pub has_lost_archive: bool,
-    /// A hash of all pieces, and of the revision that they renew.
+    /// A hash of all records, and of the revision that they renew.
     pub source: String,
-    /// The archived and the waiting messages that are left out, because an earlier one has their id.
+    /// The numbers of archived and of offline messages that are left out, because an earlier one has their id.
     duplicates: [usize; 2],
-    /// The place and the kind of each piece, in order.
+    /// The location and the kind of each record, in order.
     rows: Vec<SpoolLocation>,
     kinds: Vec<TransferRecordKind>,
     files: Vec<SpoolLocation>,
-    /// The pieces that were taken. `None` behind the last portion.
+    /// The number of records that were taken. `None` after the last batch.
     taken: Option<usize>,
     /// The time of the last message without an id, and how often each text has come at that time.
     identical_messages: (u64, HashMap<u64, u64>),
 }
 
-/// A portion as JSON, in which most messages are as the spool has them.
+/// A batch as JSON, in which most messages are as the spool has them.
 #[derive(Debug)]
 pub struct SerializedBatch {
-    /// The portion without its archived messages.
+    /// The batch without its archived messages.
     pub batch: ImportBatch,
-    /// The number of those.
+    /// The number of archived messages that `batch` lacks.
     archived: u64,
-    /// The array of all its pieces.
+    /// The array of all its records.
     pieces: String,
 }
 
 impl SerializedBatch {
-    /// The number of all its pieces.
+    /// The number of all its records.
     pub fn size(&self) -> u64 {
         self.batch.pieces.len() as u64 + self.archived
     }
 
-    /// The JSON of the whole portion.
+    /// The JSON of the whole batch.
     pub fn to_json(&self) -> String {
         let source = self.batch.source.clone();
         let contents = self.batch.contents.clone();
         let empty = ImportBatch { source, contents, pieces: Vec::new(), renewal: None, ..self.batch };
-        // Only a hash and a number come before the pieces.
+        // Only a hash and a number come before the records.
         let empty = to_json(&empty);
         let (before, behind) = empty.split_once("[]").unwrap_or_default();
         [before, &self.pieces, behind].concat()
@@ -117,8 +117,8 @@ impl<'a> OwnerImportPlan<'a> {
         let known = locked.imported_owner(owner)?;
         let listed = locked.rows(owner, &(0..=u8::MAX))?;
         let (messages, duplicates) = locked.messages(owner)?;
-        let duplicates = [false, true]
-            .map(|is_pending| duplicates.iter().filter(|it| it.location.is_pending == is_pending).count());
+        let offline_duplicates = duplicates.iter().filter(|header| header.location.is_pending).count();
+        let duplicates = [duplicates.len() - offline_duplicates, offline_duplicates];
         let archived_at = |message_header: &MessageHeader| {
             (message_header.is_archived || !message_header.location.is_pending).then_some(message_header.at)
         };
@@ -175,7 +175,7 @@ impl<'a> OwnerImportPlan<'a> {
             if let TransferRecord::Credentials(given) = record {
                 credentials = Some(given);
             }
-            let password = credentials.as_ref().and_then(|it| it.password.as_deref());
+            let password = credentials.as_ref().and_then(|credentials| credentials.password.as_deref());
             add(
                 &mut digests,
                 TransferRecordKind::Last,
@@ -185,9 +185,9 @@ impl<'a> OwnerImportPlan<'a> {
         let all = digests.values().fold(all, |all, digest| all.rotate_left(1) ^ digest);
         let source = stable_hash(&format!("{all} {}", known.as_ref().map_or("", |known| &known.revision)));
         let source = format!("{source:x}");
-        let manifest = match known.as_ref().filter(|_| is_unchanged) {
-            Some(known) => known.contents.clone(),
-            None => ImportManifest { owner: owner.clone(), origin, since, digests, fingerprint },
+        let manifest = match &known {
+            Some(known) if is_unchanged => known.contents.clone(),
+            _ => ImportManifest { owner: owner.clone(), origin, since, digests, fingerprint },
         };
         Ok(Self {
             spool,
@@ -205,34 +205,37 @@ impl<'a> OwnerImportPlan<'a> {
         })
     }
 
-    /// The number of pieces, with the files.
+    /// The number of records, with the files.
     pub fn size(&self) -> u64 {
         (self.rows.len() + self.files.len()) as u64
     }
 
-    /// Names the messages that are left out.
+    /// Reports the duplicate messages that are left out.
     pub fn report_duplicates(&self, report: &mut MigrationReport) {
         let owner = &self.contents.owner;
-        for (waits, count) in [false, true].into_iter().zip(self.duplicates) {
-            let reason = || format!("{}: an earlier one has the same id", message_kind(owner, waits));
+        let mut report_omitted = |is_offline: bool, count: usize| {
             for _ in 0..count {
-                report.record_omitted(owner, &reason());
+                let reason = format!("{}: an earlier one has the same id", message_kind(owner, is_offline));
+                report.record_omitted(owner, &reason);
             }
-        }
+        };
+        let [archived, offline] = self.duplicates;
+        report_omitted(false, archived);
+        report_omitted(true, offline);
     }
 
-    /// The kind of one of its pieces.
+    /// The kind of one of its records.
     pub fn kind(&self, record: &TransferRecord) -> TransferRecordKind {
         kind_for_rank(piece_rank(&self.contents.owner, record))
     }
 
-    /// Leaves only the pieces of the kinds that are wanted.
+    /// Leaves only the records of the kinds that are wanted.
     pub fn retain_kinds(&mut self, is_wanted: impl Fn(TransferRecordKind) -> bool) {
         let mut kinds = std::mem::take(&mut self.kinds).into_iter();
         self.rows.retain(|_| kinds.next().is_none_or(&is_wanted));
     }
 
-    /// The next portion. Files are not among the pieces. Each message has an id.
+    /// The next batch. Files are not among the records. Each message has an id.
     ///
     /// # Errors
     /// The temporary file has failed.
@@ -242,23 +245,25 @@ impl<'a> OwnerImportPlan<'a> {
         let mut written = SerializedBatch { batch, archived: 0, pieces: "[".to_owned() };
         let spool = self.spool.lock();
         let mut row_cache = RowCache::default();
-        for (number, place) in self.rows.iter().skip(from).take(BATCH_PIECES_MAX).enumerate() {
+        for (number, location) in self.rows.iter().skip(from).take(BATCH_PIECES_MAX).enumerate() {
             if written.pieces.len() >= BATCH_BYTES {
                 break;
             }
-            written.pieces.extend((number > 0).then_some(','));
-            if place.is_plain {
-                written.pieces.push_str(row_cache.json_at(&spool, *place)?);
+            if number > 0 {
+                written.pieces.push(',');
+            }
+            if location.is_plain {
+                written.pieces.push_str(row_cache.json_at(&spool, *location)?);
                 written.archived += 1;
                 continue;
             }
-            let mut record = row_cache.piece(&spool, *place)?;
+            let mut record = row_cache.piece(&spool, *location)?;
             // A message without an id gets one from its time and text, by which a second run recognises it.
             if let TransferRecord::Message(message @ TransferMessage { id: None, .. }) = &mut record {
                 if self.identical_messages.0 != message.at {
                     self.identical_messages = (message.at, HashMap::new());
                 }
-                let hash = stable_hash(row_cache.json_at(&spool, *place)?);
+                let hash = stable_hash(row_cache.json_at(&spool, *location)?);
                 let count = self.identical_messages.1.entry(hash).or_default();
                 *count += 1;
                 message.id = Some(format!("{hash:x}-{count}"));
@@ -274,9 +279,11 @@ impl<'a> OwnerImportPlan<'a> {
 
     /// The slot and the path of each file.
     pub fn files(&self) -> impl Iterator<Item = Result<(String, String)>> {
-        self.files.iter().filter_map(|place| match RowCache::default().piece(&self.spool.lock(), *place) {
-            Ok(TransferRecord::File { slot, path }) => Some(Ok((slot, path))),
-            other => other.err().map(Err),
+        self.files.iter().filter_map(|location| {
+            match RowCache::default().piece(&self.spool.lock(), *location) {
+                Ok(TransferRecord::File { slot, path }) => Some(Ok((slot, path))),
+                other => other.err().map(Err),
+            }
         })
     }
 }

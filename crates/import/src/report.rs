@@ -1,4 +1,4 @@
-//! What an import brings, and what it does not.
+//! The report of an import or an export.
 
 use crate::error::{MigrationError, Result};
 use crate::limits::{NAMES_MAX, REASONS_MAX};
@@ -6,33 +6,33 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use stentor_transfer::{TransferOwner, TransferRecord};
 
-/// See the module.
+/// The data that an import or an export has transferred, changed or left out.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct MigrationReport {
     /// The kind of each source, and the data that this kind never holds.
     pub sources: Vec<String>,
-    /// The things that come, by their kind.
+    /// The numbers of transferred items, by their kind.
     pub counts: BTreeMap<&'static str, u64>,
-    /// The things that do not come, by the reason.
+    /// The items that are left out, by the reason.
     pub left_out: BTreeMap<String, MigrationFinding>,
-    /// The things that come, but differ from before, by the reason.
+    /// The items that are transferred in another form, by the reason.
     pub changed: BTreeMap<String, MigrationFinding>,
-    /// The files that are cut or damaged, each with its reason. [`MigrationReport::check_damage`] names them.
+    /// The files that are truncated or damaged, each with its reason. [`MigrationReport::check_damage`] names them.
     #[serde(skip)]
     pub(crate) damaged: MigrationFinding,
 }
 
-/// The things with one reason.
+/// The items that are reported for one reason.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct MigrationFinding {
     /// Their number.
     pub count: u64,
-    /// The first thousand names. Several things in a row can have the same.
+    /// The first thousand names. Consecutive items can share one.
     pub names: Vec<String>,
 }
 
 impl MigrationFinding {
-    /// Counts a thing, and keeps its name.
+    /// Counts an item, and keeps its name.
     pub(crate) fn add(&mut self, name: String) {
         self.count += 1;
         if self.names.len() < NAMES_MAX && self.names.last() != Some(&name) {
@@ -45,7 +45,7 @@ impl MigrationReport {
     /// Checks that the sources were whole. A damaged file may hold a ban or a block list, so no import may begin.
     ///
     /// # Errors
-    /// Files are cut or damaged. The error names them.
+    /// Files are truncated or damaged. The error names them.
     pub fn check_damage(&self) -> Result {
         let MigrationFinding { count, names } = &self.damaged;
         let reason = format!("{count}. Repair or remove them before the import:\n{}", names.join("\n"));
@@ -60,17 +60,17 @@ impl MigrationReport {
         }
     }
 
-    /// Notes a thing that does not come.
+    /// Records an item that is left out.
     pub fn record_omitted(&mut self, name: impl ToString, reason: &str) {
         add(&mut self.left_out, name, reason);
     }
 
-    /// Notes a thing that comes in another form.
+    /// Records an item that is transferred in another form.
     pub fn record_changed(&mut self, name: impl ToString, reason: &str) {
         add(&mut self.changed, name, reason);
     }
 
-    /// Counts so many things of a kind.
+    /// Adds `count` items of a kind.
     pub fn count(&mut self, kind: &'static str, count: u64) {
         *self.counts.entry(kind).or_default() += count;
     }
@@ -86,7 +86,7 @@ impl MigrationReport {
         }
     }
 
-    /// Counts a piece.
+    /// Counts a record.
     pub fn count_piece(&mut self, owner: &TransferOwner, record: &TransferRecord) {
         match record {
             TransferRecord::Blocked(jids) => self.count(Self::kind(owner, record), jids.len() as u64),
@@ -103,7 +103,7 @@ impl MigrationReport {
         }
     }
 
-    /// The kind of a piece, in the plural.
+    /// The kind of a record, in the plural.
     pub fn kind(owner: &TransferOwner, record: &TransferRecord) -> &'static str {
         let is_room = matches!(owner, TransferOwner::Room(_));
         match record {
@@ -137,7 +137,7 @@ impl MigrationReport {
         }
     }
 
-    /// The name by which an operator finds a piece. It has nothing that somebody wrote.
+    /// The name by which an operator finds a record. It contains no text that a user wrote.
     pub fn name(owner: &TransferOwner, record: &TransferRecord) -> String {
         let details = match record {
             TransferRecord::Contact(contact) => [&*contact.jid, ""],
@@ -152,8 +152,8 @@ impl MigrationReport {
         };
         details
             .iter()
-            .filter(|it| !it.is_empty())
-            .fold(owner.to_string(), |name, it| format!("{name} {it:.200}"))
+            .filter(|detail| !detail.is_empty())
+            .fold(owner.to_string(), |name, detail| format!("{name} {detail:.200}"))
     }
 }
 

@@ -19,7 +19,7 @@ pub enum ImportSource {
     Database(Box<dyn SourceDatabase>),
 }
 
-/// The facts that are not in the sources.
+/// The options of an import, for information that is not in the sources.
 #[derive(Clone, Debug, Default)]
 pub struct ImportOptions {
     /// The folder of the old server's uploaded files.
@@ -43,7 +43,7 @@ enum SourceFormat {
 }
 
 impl SourceFormat {
-    /// The name by which a second run knows a source again. A server's own data is always whole, so a copy will do.
+    /// The name by which a second run recognises a source. A server's own data is always complete, so a copy will do.
     /// XML may have any part of a domain, so there the path counts. Owners store a hash of these names.
     fn origin(self, path: &Path) -> String {
         match self {
@@ -88,12 +88,12 @@ impl SourceFormat {
     }
 }
 
-/// Reads all sources into one spool. With `import_history`, it skips the archived messages that the server has. `progress`
-/// gets the number of pieces so far.
+/// Reads all sources into one spool. With `import_history`, it skips the archived messages that the server has.
+/// `progress` gets the number of records so far.
 ///
 /// # Errors
-/// A source is of an unknown kind, cut, damaged or empty, or cannot be read. The damaged files of a folder are no error
-/// here, so that one run finds all of them: call [`MigrationReport::check_damage`].
+/// A source is of an unknown kind, truncated, damaged or empty, or cannot be read. The damaged files of a folder are no
+/// error here, so that one run finds all of them: call [`MigrationReport::check_damage`].
 pub fn read(
     sources: Vec<ImportSource>,
     options: &ImportOptions,
@@ -103,13 +103,15 @@ pub fn read(
     let mut collector = ImportCollector::new(progress, import_history)?;
     collector.skips_logouts = options.skips_logouts;
     // With several sources, each has only a part of an account.
-    collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE).filter(|_| sources.len() == 1);
+    if sources.len() == 1 {
+        collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE);
+    }
     let mut has_files = false;
     let mut origin = BTreeSet::new();
     for source in sources {
         let before = collector.spool.added();
         let path = if let ImportSource::Path(path) = &source { path.canonicalize().ok() } else { None };
-        let (place, source_format) = match source {
+        let (source_name, source_format) = match source {
             ImportSource::Path(path) => (path.display().to_string(), read_path(&path, options, &collector)?),
             ImportSource::Database(mut database) => {
                 (database.display_name(), read_database(&mut *database, options, &collector)?)
@@ -123,18 +125,20 @@ pub fn read(
                 _ => "",
             };
             return Err(MigrationError::unreadable(
-                place,
+                source_name,
                 format!("it is empty: it has no account, room or node{hint}"),
             ));
         }
         origin.insert(source_format.origin(&path.unwrap_or_default()));
         has_files |= matches!(source_format, SourceFormat::ProsodyFolder | SourceFormat::ProsodySql);
-        collector.report.borrow_mut().sources.push(format!("{place}: {}", source_format.description()));
+        collector.report.borrow_mut().sources.push(format!("{source_name}: {}", source_format.description()));
     }
-    match options.uploads.as_deref().filter(|_| !has_files) {
-        Some(folder) if prosody::is_data_folder(folder)? => prosody::read_uploads(folder, &collector)?,
-        Some(folder) => ejabberd::read_uploads(folder, &collector)?,
-        None => {}
+    if !has_files && let Some(folder) = options.uploads.as_deref() {
+        if prosody::is_data_folder(folder)? {
+            prosody::read_uploads(folder, &collector)?;
+        } else {
+            ejabberd::read_uploads(folder, &collector)?;
+        }
     }
     collector.finish(&Vec::from_iter(origin).join(" "))
 }
@@ -178,7 +182,7 @@ fn read_path(path: &Path, options: &ImportOptions, collector: &ImportCollector<'
         [b'[', ..] => prosody::read_groups(path, collector).map(|()| SourceFormat::ProsodyGroups),
         [b'{' | b'%', ..] => ejabberd::read_dump(path, collector).map(|()| SourceFormat::EjabberdDump),
         start if start.starts_with(b"SQLite format 3\0") => {
-            let beside = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
+            let beside = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
             let uploads = Some(options.uploads.clone().unwrap_or_else(|| beside.to_owned()));
             read_database(
                 &mut SqliteSource::open(path)?,
@@ -214,7 +218,8 @@ fn read_database(
     if has("users") && has("rosterusers") {
         // Older versions of MongooseIM have only tables with the names of ejabberd's.
         database.for_each_row("SELECT * FROM users LIMIT 1", &mut |row| {
-            refused = refused.or(row.columns.iter().any(|it| it == "pass_details").then_some("MongooseIM"));
+            refused =
+                refused.or(row.columns.iter().any(|column| column == "pass_details").then_some("MongooseIM"));
             Ok(())
         })?;
     }

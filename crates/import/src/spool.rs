@@ -1,4 +1,4 @@
-//! Pieces in a temporary SQLite database, which sorts them with little memory. Only this process can open its file,
+//! Records in a temporary SQLite database, which sorts them with little memory. Only this process can open its file,
 //! since that has no name.
 
 use crate::archives::{MessageBatch, RowCache, SpoolLocation};
@@ -9,18 +9,18 @@ use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
 use stentor_transfer::{TransferOwner, TransferRecord, TransferRecordKind};
 
-/// The places of some kinds of pieces within their owner. `Portion` explains the order.
+/// The sort order of some kinds of records within their owner. `ImportBatch` explains the order.
 pub(crate) mod rank {
     pub(crate) const LAST_LOGOUT: u8 = 0;
     pub(crate) const NODES: u8 = 7;
     pub(crate) const MESSAGES: u8 = 10;
     pub(crate) const LAST: u8 = 15;
     pub(crate) const FILES: u8 = 16;
-    /// The only row of an owner that an earlier run has brought, and that the sources no longer have.
+    /// The only row of an owner that an earlier run has imported, and that the sources no longer have.
     pub(crate) const ABSENT: u8 = 17;
     /// The row of an account that was not read, because its fingerprint is that of an earlier run.
     pub(crate) const UNCHANGED: u8 = 18;
-    /// The place of items within their node.
+    /// The sort order of items within their node.
     pub(crate) const ITEMS: u8 = 3;
 }
 
@@ -35,7 +35,7 @@ const SCHEMA: &str = "
     CREATE TABLE later (key, json);
     BEGIN";
 
-/// See the module.
+/// A temporary database that holds the records of an import or an export, sorted by owner.
 #[derive(Debug)]
 pub struct ImportSpool {
     pub(crate) database: Connection,
@@ -45,16 +45,16 @@ pub struct ImportSpool {
     pub(crate) origin: u64,
 }
 
-/// How a piece is put into the spool.
+/// How a record is put into the spool.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PiecePlacement {
     /// Orders messages and items. Those with the same position stay in the order of their arrival.
     pub position: u64,
-    /// True if the piece was made from an older form of the data. It yields to one that the source has itself.
+    /// True if the record was made from an older form of the data. It yields to one that the source has itself.
     pub is_derived: bool,
 }
 
-/// The kind, the node, the kind within the node, and the key that make a piece unique within its owner.
+/// The kind, the node, the kind within the node, and the key that make a record unique within its owner.
 fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a str, u8, Option<String>) {
     let single = Some(String::new());
     match record {
@@ -85,7 +85,7 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
     }
 }
 
-/// The kind of the pieces with this rank.
+/// The kind of the records with this rank.
 pub(crate) fn kind_for_rank(rank: u8) -> TransferRecordKind {
     match rank {
         rank::LAST_LOGOUT => TransferRecordKind::Logout,
@@ -102,7 +102,7 @@ pub(crate) fn kind_for_rank(rank: u8) -> TransferRecordKind {
     }
 }
 
-/// The rank of a piece.
+/// The rank of a record.
 pub(crate) fn piece_rank(owner: &TransferOwner, record: &TransferRecord) -> u8 {
     piece_key(owner, record).0
 }
@@ -112,15 +112,15 @@ pub(crate) fn stable_hash(text: &str) -> u64 {
     SipHasher13::new().hash(text.as_bytes())
 }
 
-/// The outcome when two pieces have the same place.
+/// The outcome when two records have the same key.
 enum MergeWinner {
-    /// The second piece has taken in the first, and replaces it.
+    /// The first record was merged into the second, which replaces it.
     Second,
-    /// The first has taken in the second, and keeps its position.
+    /// The second record was merged into the first, which keeps its position.
     First,
 }
 
-/// Sources spread one piece over several rows.
+/// Merges two records with the same key, since sources spread one record over several rows.
 fn merge(first: &mut TransferRecord, second: &mut TransferRecord) -> MergeWinner {
     match (first, second) {
         (TransferRecord::Contact(first), TransferRecord::Contact(second)) => {
@@ -207,12 +207,12 @@ impl ImportSpool {
         Ok(Self { database, added: Cell::new(0), message_batch: RefCell::default(), origin: 0 })
     }
 
-    /// The number of pieces that were added, also those that became part of another.
+    /// The number of records that were added, also those that became part of another.
     pub fn added(&self) -> u64 {
         self.added.get().unsigned_abs()
     }
 
-    /// Adds a piece of an export, at its position among messages or items.
+    /// Adds a record of an export, at its position among messages or items.
     ///
     /// # Errors
     /// The temporary file has failed.
@@ -221,7 +221,7 @@ impl ImportSpool {
         self.put(owner, (record, json), PiecePlacement { position, ..PiecePlacement::default() })
     }
 
-    /// Adds a piece, which comes with its JSON.
+    /// Adds a record together with its JSON.
     pub(crate) fn put(
         &self,
         owner: &TransferOwner,
@@ -273,7 +273,7 @@ impl ImportSpool {
         Ok(next.optional()?.map(|key: String| parse_owner_key(&key)))
     }
 
-    /// Calls `take` with those pieces of an owner that have these ranks, in order.
+    /// Calls `take` with those records of an owner that have these ranks, in order.
     pub(crate) fn for_each_piece<E: From<MigrationError>>(
         &self,
         owner: &TransferOwner,
@@ -281,19 +281,20 @@ impl ImportSpool {
         mut take: impl FnMut(TransferRecord) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut row_cache = RowCache::default();
-        for (rank, _, piece_key) in self.rows(owner, &ranks)? {
+        for (rank, _, location) in self.rows(owner, &ranks)? {
             if rank != rank::MESSAGES {
-                take(row_cache.piece(self, piece_key)?)?;
+                take(row_cache.piece(self, location)?)?;
                 continue;
             }
-            for head in self.messages(owner)?.0 {
-                take(row_cache.piece(self, head.location)?)?;
+            for header in self.messages(owner)?.0 {
+                take(row_cache.piece(self, header.location)?)?;
             }
         }
         Ok(())
     }
 
-    /// The rank, the hash and the place of an owner's pieces with these ranks, in order. One stands for all messages.
+    /// The rank, the hash and the location of an owner's records with these ranks, in order. One entry stands for all
+    /// messages.
     pub(crate) fn rows(
         &self,
         owner: &TransferOwner,

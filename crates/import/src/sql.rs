@@ -6,7 +6,7 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
 use std::path::Path;
 
-/// A row of an answer.
+/// A row of a query's result.
 #[derive(Clone, Copy, Debug)]
 pub struct SqlRow<'a> {
     /// The names of the columns.
@@ -28,7 +28,7 @@ impl SqlRow<'_> {
     }
 }
 
-/// A database that is only read. All answers are from the same moment.
+/// A read-only database. All results come from the same snapshot.
 pub trait SourceDatabase {
     /// Its name for messages, without a password.
     fn display_name(&self) -> String;
@@ -88,7 +88,7 @@ impl ArchiveTable<'_> {
             },
         )?;
         let statement =
-            |some: &[String]| format!("SELECT * FROM ({}) AS newer {order}", some.join(" UNION ALL "));
+            |batch: &[String]| format!("SELECT * FROM ({}) AS newer {order}", batch.join(" UNION ALL "));
         Ok(is_plain.then(|| selects.chunks(SELECTS_MAX).map(statement).collect()))
     }
 }

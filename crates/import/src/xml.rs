@@ -1,4 +1,4 @@
-//! XML for pieces: written from the trees of other servers, or changed a little.
+//! XML for records: written from the trees of other servers, or changed a little.
 
 use jiff::Timestamp;
 use stentor_xml::{Element, ElementRef, escape_attribute, escape_text};
@@ -7,13 +7,17 @@ pub(crate) const CLIENT: &str = "jabber:client";
 pub(crate) const DELAY: &str = "urn:xmpp:delay";
 pub(crate) const STANZA_IDS: &str = "urn:xmpp:sid:0";
 
-/// The reason for a piece whose XML cannot be used.
+/// The reason for a record whose XML cannot be used.
 pub(crate) const INVALID: &str = "its XML is invalid";
 
 /// Appends a name. `None` if it has a character that would end it, and so add markup. The framer checks the rest.
 pub(crate) fn push_name(name: &str, out: &mut String) -> Option<()> {
     let is_markup = |byte| matches!(byte, 0..=b'"' | b'&' | b'\'' | b'/' | b'<'..=b'?');
-    (!name.is_empty() && !name.bytes().any(is_markup)).then(|| out.push_str(name))
+    if name.is_empty() || name.bytes().any(is_markup) {
+        return None;
+    }
+    out.push_str(name);
+    Some(())
 }
 
 /// Appends an attribute.
@@ -30,7 +34,9 @@ pub(crate) fn push_attribute(name: &str, value: &str, out: &mut String) -> Optio
 pub(crate) fn tag(name: &str, attributes: &[(&str, Option<&str>)]) -> String {
     let mut out = format!("<{name}");
     for (name, value) in attributes {
-        value.and_then(|value| push_attribute(name, value, &mut out));
+        if let Some(value) = value {
+            push_attribute(name, value, &mut out);
+        }
     }
     out
 }
@@ -87,9 +93,9 @@ fn parse_java_time(stamp: &str) -> Option<Timestamp> {
     Timestamp::strptime("%Y %b %d %T %z", format!("{year} {month} {day} {time} {hours:+03}00")).ok()
 }
 
-/// The reverse.
+/// Formats milliseconds since 1970 UTC as a time of XEP-0082.
 pub(crate) fn stamp(milliseconds: u64) -> String {
-    let time = i64::try_from(milliseconds).ok().and_then(|it| Timestamp::from_millisecond(it).ok());
+    let time = i64::try_from(milliseconds).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
     format!("{:.3}", time.unwrap_or(Timestamp::MAX))
 }
 

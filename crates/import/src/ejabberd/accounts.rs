@@ -10,20 +10,22 @@ use stentor_transfer::{TransferContact, TransferMessage, TransferOwner, Transfer
 /// The reason for a rule of a privacy list that is no block.
 pub(crate) const OTHER_RULE: &str = "rules of privacy lists that do not block an address completely";
 
-/// Names each field of a row that has a value, and is not among the `known` ones, which spaces separate. A later version
-/// may keep a ban or an access rule there.
+/// Reports each field of a row that has a value, and is not in the space-separated list `known`. A later version may
+/// keep a ban or an access rule there.
 pub(super) fn report_unknown_fields<'a>(
     (table, name): (&str, &str),
     known: &str,
     filled: impl Iterator<Item = &'a String>,
     collector: &ImportCollector<'_>,
 ) -> Result {
-    filled.filter(|field| !known.split(' ').any(|it| it == *field)).try_for_each(|field| {
-        collector.report_omitted(name, &format!("the field {field} of ejabberd's table {table} is not read"))
-    })
+    for field in filled.filter(|field| !known.split(' ').any(|known_field| known_field == *field)) {
+        collector
+            .report_omitted(name, &format!("the field {field} of ejabberd's table {table} is not read"))?;
+    }
+    Ok(())
 }
 
-/// Takes a row of the roster. `ask` is `out` if the user has asked, `in` if the contact has, or `both`.
+/// Imports a row of the roster. `ask` is `out` if the user has asked, `in` if the contact has, or `both`.
 pub(super) fn contact(
     owner: &TransferOwner,
     mut contact: TransferContact,
@@ -32,7 +34,7 @@ pub(super) fn contact(
     collector: &ImportCollector<'_>,
 ) -> Result {
     contact.asks = matches!(ask, "out" | "both" | "subscribe");
-    contact.name.take_if(|name| name.is_empty());
+    contact.name = contact.name.filter(|name| !name.is_empty());
     if matches!(ask, "in" | "both") {
         collector
             .add(owner, TransferRecord::Request { jid: contact.jid.clone(), xml: xml::request(status) })?;

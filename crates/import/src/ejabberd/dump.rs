@@ -202,8 +202,12 @@ fn read_node_row(table: &str, row: DumpRow<'_>, node_importer: &NodeImporter<'_>
             )
         }
         "pubsub_state" => {
-            let states: Vec<&str> =
-                row.get("subscriptions").parts().iter().filter_map(|it| it.at(0).text()).collect();
+            let states: Vec<&str> = row
+                .get("subscriptions")
+                .parts()
+                .iter()
+                .filter_map(|subscription| subscription.at(0).text())
+                .collect();
             node_importer.add_state(&text(key.at(1)), &address(key.at(0)), &row.text("affiliation"), &states)
         }
         _ => {

@@ -12,7 +12,7 @@ impl SharedGroups {
         group
     }
 
-    /// Takes the options of a group.
+    /// Imports the options of a group.
     pub(super) fn add_options(&mut self, name: &str, host: &str, options: &ErlangTerm) {
         let group = self.host_group(name, host);
         let label =
@@ -24,7 +24,7 @@ impl SharedGroups {
             ["all_users", "online_users"].iter().any(|key| options.get(key).is_atom("true"));
     }
 
-    /// Takes a member of a group.
+    /// Imports a member of a group.
     pub(super) fn add_member(&mut self, name: &str, host: &str, jid: &str) {
         self.host_group(name, host).add_member(jid, None);
     }

@@ -12,7 +12,7 @@ const IGNORED_OPTIONS: &[&str] = &["rsm", "sql"];
 pub(super) struct NodeImporter<'a>(pub &'a ImportCollector<'a>);
 
 impl NodeImporter<'_> {
-    /// Takes a node. `host` is an account or a service.
+    /// Imports a node. `host` is an account or a service.
     pub(super) fn add_node(&self, number: &str, host: &str, name: &str) -> Result {
         let node = match host.contains('@') {
             true => (TransferOwner::Account(host.to_owned()), name),
@@ -26,7 +26,7 @@ impl NodeImporter<'_> {
         )
     }
 
-    /// Takes options of a node, each with its name.
+    /// Imports options of a node, each with its name.
     pub(super) fn add_options<'t>(
         &self,
         number: &str,
@@ -44,7 +44,7 @@ impl NodeImporter<'_> {
         self.defer(number, 0, TransferRecord::Settings { node: String::new(), fields })
     }
 
-    /// Takes a person's affiliation with a node, and the states of the person's subscriptions.
+    /// Imports a person's affiliation with a node, and the states of the person's subscriptions.
     pub(super) fn add_state(
         &self,
         number: &str,
@@ -76,7 +76,7 @@ impl NodeImporter<'_> {
         )
     }
 
-    /// Takes an item that was last changed at this time.
+    /// Imports an item that was last changed at this time.
     pub(super) fn add_item(
         &self,
         number: &str,
@@ -100,7 +100,7 @@ impl NodeImporter<'_> {
         self.0.defer(&format!("node {number}"), &(position, record))
     }
 
-    /// Gives all pieces to their nodes.
+    /// Gives all records to their nodes.
     pub(super) fn finish(&self) -> Result {
         self.0.for_each_deferred(|key, (position, mut record): (u64, TransferRecord)| {
             let Some((owner, name)) = self.0.remembered::<(TransferOwner, String)>(key)? else {

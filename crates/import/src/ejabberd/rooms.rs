@@ -24,7 +24,7 @@ const FIELDS: &[(&str, &str)] = &[
     ("public", "publicroom"),
     ("title", "roomname"),
 ];
-/// Options that do not exist here, each with the value that asks for something.
+/// Options that do not exist here, each with the value that would need support.
 const UNSUPPORTED_OPTIONS: &[(&str, &str)] = &[
     ("allow_query_users", "false"),
     ("allow_subscription", "true"),
@@ -35,7 +35,7 @@ const UNSUPPORTED_OPTIONS: &[(&str, &str)] = &[
     ("logging", "true"),
 ];
 
-/// Takes the options of a room.
+/// Imports the options of a room.
 pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<'_>) -> Result {
     let owner = &TransferOwner::Room(jid.to_owned());
     // With `members_by_default`, everybody who enters a moderated room has voice.
@@ -53,9 +53,9 @@ pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<
     let lists = [("subscribers", "subscribers of rooms (MucSub)"), ("hats_users", "hats in rooms")];
     let people = lists
         .into_iter()
-        .flat_map(|(list, reason)| options.get(list).parts().iter().map(move |it| (it, reason)));
-    for (person, reason) in
-        people.chain(options.get("roles").parts().iter().filter(is_given).map(|it| (it, "voices in rooms")))
+        .flat_map(|(list, reason)| options.get(list).parts().iter().map(move |person| (person, reason)));
+    for (person, reason) in people
+        .chain(options.get("roles").parts().iter().filter(is_given).map(|person| (person, "voices in rooms")))
     {
         collector.report_omitted(format!("{jid} {}", address(person.at(0))), reason)?;
     }
@@ -63,7 +63,7 @@ pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<
     for person in options.get("affiliations").parts() {
         let (affiliation, reason) = match person.at(1) {
             ErlangTerm::Tuple(_) => {
-                (text(person.at(1).at(0)), Some(text(person.at(1).at(1))).filter(|it| !it.is_empty()))
+                (text(person.at(1).at(0)), Some(text(person.at(1).at(1))).filter(|reason| !reason.is_empty()))
             }
             affiliation => (text(affiliation), None),
         };
@@ -110,7 +110,7 @@ fn occupant(room: &str, nick: &str) -> String {
     if nick.is_empty() { room.to_owned() } else { format!("{room}/{nick}") }
 }
 
-/// Takes a message of the archive. It is stored with its author's real address, also in an anonymous room. It comes
+/// Imports a message of the archive. It is stored with its author's real address, also in an anonymous room. It comes
 /// from the nickname here.
 pub(super) fn message(
     room: &str,

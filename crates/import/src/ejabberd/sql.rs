@@ -78,7 +78,8 @@ pub(crate) fn read_database(
             _ => None,
         };
         let take = &mut |row: SqlRow<'_>| {
-            let filled = row.columns.iter().filter(|it| !matches!(row.get(it), "" | "f" | "false" | "0"));
+            let filled =
+                row.columns.iter().filter(|column| !matches!(row.get(column), "" | "f" | "false" | "0"));
             accounts::report_unknown_fields((table, row_name(table, &row)), &known, filled, collector)?;
             match *table {
                 "sr_group" => groups.add_options(row.get("name"), &host_of(row)?, &term(row, "opts")),
@@ -110,7 +111,7 @@ pub(crate) fn read_database(
     groups.finish(collector)
 }
 
-/// The statements for the archived messages that an earlier run has not brought.
+/// The statements for the archived messages that an earlier run has not imported.
 fn newer_messages(
     database: &mut dyn SourceDatabase,
     host_of: &dyn Fn(SqlRow<'_>) -> Result<String>,
@@ -118,7 +119,9 @@ fn newer_messages(
 ) -> Result<Option<Vec<String>>> {
     let mut keys = vec!["username"];
     database.for_each_row("SELECT * FROM archive LIMIT 1", &mut |row| {
-        keys.extend(row.columns.iter().any(|it| it == "server_host").then_some("server_host"));
+        if row.columns.iter().any(|column| column == "server_host") {
+            keys.push("server_host");
+        }
         Ok(())
     })?;
     ArchiveTable { table: "archive", filter: "1 = 1", keys: &keys, time: "timestamp", order: "" }
@@ -143,8 +146,8 @@ fn term(row: SqlRow<'_>, column: &str) -> ErlangTerm {
 
 /// The word among these that begins with the letter in a column.
 fn word(initial: &str, words: &[&'static str]) -> &'static str {
-    let is_it = |word: &&&str| word.get(..1).is_some_and(|first| first.eq_ignore_ascii_case(initial));
-    words.iter().find(is_it).copied().unwrap_or("none")
+    let has_initial = |word: &&&str| word.get(..1).is_some_and(|first| first.eq_ignore_ascii_case(initial));
+    words.iter().find(has_initial).copied().unwrap_or("none")
 }
 
 fn read_account_row(table: &str, jid: &str, row: SqlRow<'_>, collector: &ImportCollector<'_>) -> Result {
@@ -259,7 +262,8 @@ fn read_node_row(table: &str, row: SqlRow<'_>, node_importer: &NodeImporter<'_>)
                 initial => word(initial, &["owner", "publisher", "member"]),
             };
             // Each subscription is a letter, a colon and an id.
-            let initials = row.get("subscriptions").split(',').filter_map(|it| it.split(':').next());
+            let initials =
+                row.get("subscriptions").split(',').filter_map(|subscription| subscription.split(':').next());
             let states: Vec<&str> =
                 initials.map(|initial| word(initial, &["subscribed", "pending", "unconfigured"])).collect();
             node_importer.add_state(number, row.get("jid"), affiliation, &states)

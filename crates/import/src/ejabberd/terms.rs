@@ -35,9 +35,10 @@ pub(super) fn microseconds(time: &ErlangTerm) -> u64 {
 /// A setting as the values of a field.
 pub(super) fn values(term: &ErlangTerm) -> Vec<String> {
     match term {
-        ErlangTerm::List(terms) => {
-            terms.iter().map(|it| if it.parts().is_empty() { text(it) } else { address(it) }).collect()
-        }
+        ErlangTerm::List(terms) => terms
+            .iter()
+            .map(|item| if item.parts().is_empty() { text(item) } else { address(item) })
+            .collect(),
         term => vec![text(term)],
     }
 }
@@ -50,7 +51,10 @@ pub(super) fn to_xml(element: &ErlangTerm) -> Option<String> {
 
 /// This recurses as deep as the parser allows.
 fn write(element: &ErlangTerm, out: &mut String) -> Option<()> {
-    let name = element.at(1).text().filter(|_| element.at(0).is_atom("xmlel"))?;
+    if !element.at(0).is_atom("xmlel") {
+        return None;
+    }
+    let name = element.at(1).text()?;
     out.push('<');
     push_name(name, out)?;
     for attribute in element.at(2).parts() {

@@ -18,9 +18,9 @@ pub(crate) fn read_uploads(folder: &Path, collector: &ImportCollector<'_>) -> Re
     })?;
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     for files in entries(folder)? {
-        let Some(owner) =
-            collector.remembered(&format!("uploads {}", name(&files)))?.filter(|_| files.is_dir())
-        else {
+        let owner = collector.remembered::<String>(&format!("uploads {}", name(&files)))?;
+        let owner = if files.is_dir() { owner } else { None };
+        let Some(owner) = owner else {
             collector.report_omitted(files.display(), "files: their owner has no account")?;
             continue;
         };

@@ -83,7 +83,7 @@ pub(super) fn read(files: &[ProsodyStoreFile], importer: &ProsodyImporter<'_>) -
 }
 
 fn parse<'a>(files: &'a [ProsodyStoreFile], sender: &SyncSender<FileItemBatch<'a>>) -> Result {
-    // The receiver leaves only with an error of its own, which is the one that counts.
+    // The receiver is only dropped after an error of its own, which is the one that is returned.
     let send =
         |batch| sender.send(batch).map_err(|_| MigrationError::unreadable("the spool", "it has failed"));
     let mut batch = Vec::new();
@@ -143,8 +143,8 @@ pub(super) fn for_each_statement(
     Ok(Some(format!("{}: {damage}", path.display())))
 }
 
-/// A reader behind an entry that is older than `since`, or else at the beginning, and the byte at which it began. The
-/// search goes back from the end in growing steps, so its cost follows the newer entries.
+/// Returns a parser that starts after an entry that is older than `since`, or else at the beginning, and its start
+/// offset. The search goes back from the end in growing steps, so its cost depends only on the newer entries.
 fn skip_older(file: &File, since: u64) -> io::Result<(u64, LuaParser<&File>)> {
     if since == 0 {
         return Ok((0, LuaParser::new(file)));
@@ -156,10 +156,9 @@ fn skip_older(file: &File, since: u64) -> io::Result<(u64, LuaParser<&File>)> {
         let mut probe = [0; PROBE_BYTES as usize];
         let at = seeker.seek(SeekFrom::Start(length - back))?;
         let read = seeker.read(&mut probe)?;
-        if let Some(end) = probe
-            .get(..read)
-            .and_then(|it| it.windows(ENTRY_SEPARATOR.len()).position(|it| it == ENTRY_SEPARATOR))
-        {
+        if let Some(end) = probe.get(..read).and_then(|bytes| {
+            bytes.windows(ENTRY_SEPARATOR.len()).position(|window| window == ENTRY_SEPARATOR)
+        }) {
             let start = seeker.seek(SeekFrom::Start(at + end as u64 + 2))?;
             let mut lua_parser = LuaParser::new(file);
             if lua_parser

@@ -18,8 +18,8 @@ use stentor_transfer::TransferOwner;
 /// `RANDOM/NAME`.
 const OLDER_UPLOADS: &str = "http_upload";
 
-/// The stores of a host with accounts whose files are no part of an account's fingerprint. Groups are owners of their own,
-/// and uploaded files are compared one by one.
+/// The stores of a host with accounts whose files are no part of an account's fingerprint. Groups are owners of their
+/// own, and uploaded files are compared one by one.
 const NOT_OF_ACCOUNTS: [&str; 3] = ["group_info", "groups", "uploads"];
 
 /// True if a host in this folder has one of the usual stores.
@@ -49,10 +49,10 @@ pub(crate) fn read_folder(folder: &Path, uploads: &Path, collector: &ImportColle
             if !store.is_dir() {
                 list(store, [host_name.clone(), store_name, String::new()])?;
             } else if has_users(&store) {
-                let skipped = Some(&unchanged).filter(|_| !NOT_OF_ACCOUNTS.contains(&&*store_name));
+                let is_of_accounts = !NOT_OF_ACCOUNTS.contains(&&*store_name);
                 for file in entries(&store)? {
                     let user = name(&file);
-                    if !skipped.is_some_and(|skipped| skipped.contains(&user)) {
+                    if !is_of_accounts || !unchanged.contains(&user) {
                         list(file, [host_name.clone(), store_name.clone(), user])?;
                     }
                 }
@@ -71,9 +71,10 @@ fn has_users(store: &Path) -> bool {
 
 /// The users of a host whose files have the names, sizes and times that an earlier run saw.
 fn unchanged_accounts(host: &Path, collector: &ImportCollector<'_>) -> Result<BTreeSet<String>> {
-    let Some(stable_before) = collector.stable_before.filter(|_| host.join("accounts").is_dir()) else {
+    let Some(stable_before) = collector.stable_before else { return Ok(BTreeSet::new()) };
+    if !host.join("accounts").is_dir() {
         return Ok(BTreeSet::new());
-    };
+    }
     // `None` for a user with a file that may still change unnoticed.
     let mut fingerprints = BTreeMap::<String, Option<u64>>::new();
     for store in
@@ -83,14 +84,14 @@ fn unchanged_accounts(host: &Path, collector: &ImportCollector<'_>) -> Result<BT
         for file in store.read_dir().map_err(MigrationError::for_file(store))? {
             let file = file.map_err(MigrationError::for_file(store))?;
             let hash = || {
-                let about = file.metadata().ok().filter(Metadata::is_file)?;
-                let time = about
+                let metadata = file.metadata().ok().filter(Metadata::is_file)?;
+                let time = metadata
                     .modified()
                     .ok()
                     .filter(|time| *time < stable_before)?
                     .duration_since(UNIX_EPOCH)
                     .ok()?;
-                Some(stable_hash(&format!("{store_name} {} {}", about.len(), time.as_nanos())))
+                Some(stable_hash(&format!("{store_name} {} {}", metadata.len(), time.as_nanos())))
             };
             let sum = fingerprints.entry(name(file.file_name().as_ref())).or_insert(Some(0));
             *sum = sum.zip(hash()).map(|(sum, hash)| sum.wrapping_add(hash));

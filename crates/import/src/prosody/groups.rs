@@ -41,7 +41,7 @@ pub(crate) fn read_groups(path: &Path, collector: &ImportCollector<'_>) -> Resul
         match jid.split_whitespace().next().filter(|jid| jid.contains('@')) {
             Some(jid) => groups
                 .entry(current)
-                .add_member(&jid.to_lowercase(), Some(name.trim()).filter(|it| !it.is_empty())),
+                .add_member(&jid.to_lowercase(), Some(name.trim()).filter(|name| !name.is_empty())),
             None => collector.report_omitted(
                 format!("{current} {line:.200}"),
                 "members of groups: the address is invalid",

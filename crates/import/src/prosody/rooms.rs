@@ -30,7 +30,7 @@ const FIELDS: &[(&str, &str)] = &[
 const OTHERS: &[&str] =
     &["hidden", "locked", "occupant_id_salt", "persistent", "subject", "subject_from", "subject_time"];
 
-/// Takes the value of a room in `config`.
+/// Imports the value of a room in `config`.
 pub(super) fn room(jid: &str, room: &LuaValue, collector: &ImportCollector<'_>) -> Result {
     let owner = &TransferOwner::Room(jid.to_owned());
     let data = room.get("_data");
@@ -40,13 +40,15 @@ pub(super) fn room(jid: &str, room: &LuaValue, collector: &ImportCollector<'_>) 
     let flags = [
         ("publicroom", !data.get("hidden").is_true()),
         ("persistentroom", data.get("persistent").is_true()),
-        ("passwordprotectedroom", data.get("password").text().is_some_and(|it| !it.is_empty())),
+        ("passwordprotectedroom", data.get("password").text().is_some_and(|password| !password.is_empty())),
     ];
     let flag = |(name, is_on)| (format!("muc#roomconfig_{name}"), values(&LuaValue::Boolean(is_on)));
     let mut fields: TransferFormFields = flags.into_iter().map(flag).collect();
     for (name, value) in data.named().filter(|(name, _)| !OTHERS.contains(&&**name)) {
         match FIELDS.iter().find(|(known, _)| *known == name) {
-            Some((_, field)) => drop(fields.insert((*field).to_owned(), values(value))),
+            Some((_, field)) => {
+                fields.insert((*field).to_owned(), values(value));
+            }
             None => collector.report_changed(owner, &format!("rooms: there is no option {name} here")),
         }
     }
@@ -80,7 +82,7 @@ pub(super) fn room(jid: &str, room: &LuaValue, collector: &ImportCollector<'_>) 
     Ok(())
 }
 
-/// Takes an entry of `muc_log`. `kind` is the name of the stanza with its type.
+/// Imports an entry of `muc_log`. `kind` is the name of the stanza with its type.
 pub(super) fn message(
     room: &str,
     kind: &str,

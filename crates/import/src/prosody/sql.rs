@@ -50,7 +50,7 @@ fn read_values(database: &mut dyn SourceDatabase, importer: &ProsodyImporter<'_>
             (_, None) => {
                 importer.collector.report_omitted(location.join(" "), "a value in the database is damaged")?
             }
-            // This row has the values by position, such as the children of an element, and the keys that are no strings.
+            // This row has the values by position, such as the children of an element, and the non-string keys.
             ("", Some(LuaValue::Table(values, others))) => {
                 list.extend(values);
                 pairs.extend(others);

@@ -98,7 +98,7 @@ impl<'a> ProsodyImporter<'a> {
         self.groups.into_inner().finish(self.collector)
     }
 
-    /// Takes the value of a user in a store.
+    /// Imports the value of a user in a store.
     pub(super) fn add_value(&self, location: ProsodyLocation<'_>, value: &LuaValue) -> Result {
         let collector = self.collector;
         let account = &TransferOwner::Account(location.address());
@@ -149,7 +149,7 @@ impl<'a> ProsodyImporter<'a> {
         }
     }
 
-    /// The time before which an earlier run has brought all entries of a list. Zero unless it is an archive.
+    /// The time before which an earlier run has imported all entries of a list. Zero unless it is an archive.
     pub(super) fn since(&self, location: ProsodyLocation<'_>) -> Result<u64> {
         match location.store {
             "muc_log" => self.collector.since(&TransferOwner::Room(location.address())),
@@ -160,7 +160,7 @@ impl<'a> ProsodyImporter<'a> {
         }
     }
 
-    /// Takes an entry of a list.
+    /// Imports an entry of a list.
     pub(super) fn add_entry(
         &self,
         location: ProsodyLocation<'_>,
@@ -199,7 +199,10 @@ impl<'a> ProsodyImporter<'a> {
             (_, Some(("pep", node))) => collector.add(account, item(node, None, xml)),
             (_, Some(("pubsub", name))) => {
                 let node = TransferOwner::Node { service: location.host.to_owned(), name: name.to_owned() };
-                collector.add(&node, item("", Some(with.to_owned()).filter(|it| !it.is_empty()), xml))
+                collector.add(
+                    &node,
+                    item("", Some(with.to_owned()).filter(|publisher| !publisher.is_empty()), xml),
+                )
             }
             _ => self.report_unsupported(location),
         }
@@ -225,7 +228,7 @@ impl<'a> ProsodyImporter<'a> {
         }
     }
 
-    /// Takes the name or the members of a group of mod_groups_internal. The place's user is the group's id.
+    /// Imports the name or the members of a group of mod_groups_internal. The location's user is the group's id.
     fn add_circle(&self, location: ProsodyLocation<'_>, value: &LuaValue) {
         let key = location.address();
         let mut groups = self.groups.borrow_mut();
@@ -233,9 +236,10 @@ impl<'a> ProsodyImporter<'a> {
         group.host = Some(location.host.to_owned());
         group.displayed = vec![key.clone()];
         if location.store == "groups" {
-            return value
-                .named()
-                .for_each(|(user, _)| group.add_member(&format!("{user}@{}", location.host), None));
+            for (user, _) in value.named() {
+                group.add_member(&format!("{user}@{}", location.host), None);
+            }
+            return;
         }
         group.label = value.get("name").text().unwrap_or(location.user).to_owned();
         group.name.clone_from(&group.label);
@@ -269,7 +273,7 @@ impl<'a> ProsodyImporter<'a> {
             let salt = STANDARD.encode(salt);
             Some(TransferScramKeys { salt, iterations, stored_key, server_key, sasl_prepared: None })
         };
-        match (account.get("password").text().filter(|it| !it.is_empty()), keys()) {
+        match (account.get("password").text().filter(|password| !password.is_empty()), keys()) {
             (None, Some(keys)) => self.collector.add_scram_keys(owner, keys),
             (password, _) => self.collector.add_password(owner, password.unwrap_or_default()),
         }
@@ -299,9 +303,11 @@ impl<'a> ProsodyImporter<'a> {
 
     /// `name` is empty for the node of a service.
     fn add_node(&self, owner: &TransferOwner, name: &str, node: &LuaValue) -> Result {
-        let defaults = SERVICE_DEFAULTS.iter().filter(|_| name.is_empty());
-        let mut fields: TransferFormFields =
-            defaults.map(|(option, value)| (format!("pubsub#{option}"), vec![(*value).to_owned()])).collect();
+        let defaults = if name.is_empty() { SERVICE_DEFAULTS } else { &[] };
+        let mut fields: TransferFormFields = defaults
+            .iter()
+            .map(|(option, value)| (format!("pubsub#{option}"), vec![(*value).to_owned()]))
+            .collect();
         for (option, value) in node.get("config").named().filter(|(option, _)| !option.starts_with('_')) {
             let option = match &*option {
                 "payload_type" => "type",

@@ -82,7 +82,9 @@ impl PieDocument {
         is_empty: bool,
     ) -> Result<Option<OpenTag>> {
         let mut scope = around.clone();
-        for declaration in start.attributes().flatten().filter(|it| it.key.as_namespace_binding().is_some()) {
+        for declaration in
+            start.attributes().flatten().filter(|attribute| attribute.key.as_namespace_binding().is_some())
+        {
             scope.insert(declaration.key.into_inner().to_owned(), declaration.value.replace('\'', "&apos;"));
         }
         let raw = String::from(&**start);

@@ -1,7 +1,7 @@
 //! XEP-0227 Portable Import/Export Format, version 1.1.
 //!
 //! It has no place for rooms, nodes of services, push registrations or files. An export of this server has them in its
-//! own namespace (3): `<room/>` and `<node/>` in a host, and pieces as JSON in `<data/>`. Prosody and ejabberd cannot
+//! own namespace (3): `<room/>` and `<node/>` in a host, and records as JSON in `<data/>`. Prosody and ejabberd cannot
 //! load that, so `peers.rs` writes for them.
 
 mod document;

@@ -71,7 +71,7 @@ impl ExportTarget {
         create(&path)?.write_all(configuration.as_bytes()).map_err(MigrationError::for_file(&path))
     }
 
-    /// True if the server loads this piece of an account.
+    /// True if the server loads this record of an account.
     pub(super) fn can_load(self, record: &TransferRecord) -> bool {
         match record {
             TransferRecord::Contact(_)
@@ -137,7 +137,7 @@ impl ExportTarget {
         Ok(())
     }
 
-    /// Counts the pieces of an account that the server loads, and names the others.
+    /// Counts the records of an account that the server loads, and names the others.
     fn summarize(
         self,
         spool: &ImportSpool,
@@ -191,7 +191,8 @@ impl ExportTarget {
         account: &AccountSummary,
         report: &mut MigrationReport,
     ) -> TransferScramKeys {
-        let mut keys = match account.keys.clone().filter(|_| !account.is_disabled) {
+        let usable_keys = if account.is_disabled { None } else { account.keys.clone() };
+        let mut keys = match usable_keys {
             Some(keys) => {
                 report.count("passwords", 1);
                 keys

@@ -90,8 +90,8 @@ impl PieReader<'_> {
     fn resolve_path(&self, document: &PieDocument, name: &str) -> Result<PathBuf> {
         let beside = document.path.with_file_name("").join(name);
         // Tigase's paths begin at the top folder.
-        let path =
-            Some(self.folder.join(name)).filter(|it| !beside.exists() && it.exists()).unwrap_or(beside);
+        let from_top = self.folder.join(name);
+        let path = if !beside.exists() && from_top.exists() { from_top } else { beside };
         let path = path.canonicalize().map_err(MigrationError::for_file(&path))?;
         if path.starts_with(&self.folder) {
             Ok(path)
@@ -247,7 +247,7 @@ impl PieReader<'_> {
             (ParentElement::Nodes, "affiliations" | "subscriptions", _) => root
                 .children()
                 .filter_map(|child| person(&attribute("node"), child))
-                .try_for_each(|it| collector.add(owner, it)),
+                .try_for_each(|record| collector.add(owner, record)),
             (ParentElement::Items(node), "item", _) => {
                 let at = root.attribute_in(OWN, "published").and_then(xml::milliseconds).unwrap_or(0);
                 let publisher = root.attribute("publisher").map(Into::into);
@@ -269,12 +269,13 @@ impl PieReader<'_> {
         for list in query.children().filter(|list| list.name() == "list") {
             for rule in list.children() {
                 let kind = (rule.attribute("type"), rule.attribute("action"), rule.children().count());
-                match rule
-                    .attribute("value")
-                    .filter(|_| list.attribute("name") == default && kind == (Some("jid"), Some("deny"), 0))
+                if list.attribute("name") == default
+                    && kind == (Some("jid"), Some("deny"), 0)
+                    && let Some(jid) = rule.attribute("value")
                 {
-                    Some(jid) => blocked.push(jid.to_owned()),
-                    None => self.collector.report_omitted(owner, OTHER_RULE)?,
+                    blocked.push(jid.to_owned());
+                } else {
+                    self.collector.report_omitted(owner, OTHER_RULE)?;
                 }
             }
         }
@@ -284,7 +285,7 @@ impl PieReader<'_> {
 
 fn keys(credentials: ElementRef<'_>) -> TransferScramKeys {
     let text =
-        |name| credentials.child(name, SCRAM).map(|it| it.text().trim().to_owned()).unwrap_or_default();
+        |name| credentials.child(name, SCRAM).map(|child| child.text().trim().to_owned()).unwrap_or_default();
     let mut values = ["salt", "stored-key", "server-key"].map(text);
     // ejabberd writes all three in base64 twice. The key's length shows that.
     if STANDARD.decode(text("stored-key")).is_ok_and(|key| [28, 44, 88].contains(&key.len())) {
@@ -340,23 +341,20 @@ fn fields(configure: ElementRef<'_>) -> TransferFormFields {
     configure.child("x", FORMS).into_iter().flat_map(ElementRef::children).filter_map(field).collect()
 }
 
-fn person(element_ref: &str, person: ElementRef<'_>) -> Option<TransferRecord> {
-    let element_ref = element_ref.to_owned();
+fn person(node: &str, person: ElementRef<'_>) -> Option<TransferRecord> {
+    let node = node.to_owned();
     let jid = person.attribute("jid")?.to_owned();
     Some(match (person.attribute("affiliation"), person.attribute("subscription")) {
         (Some(affiliation), _) => TransferRecord::Affiliation {
-            node: element_ref,
+            node,
             jid,
             affiliation: affiliation.to_owned(),
             nick: None,
             reason: None,
         },
         (None, Some("none")) => return None,
-        (None, state) => TransferRecord::Subscription {
-            node: element_ref,
-            jid,
-            is_pending: state == Some("pending"),
-            is_paused: false,
-        },
+        (None, state) => {
+            TransferRecord::Subscription { node, jid, is_pending: state == Some("pending"), is_paused: false }
+        }
     })
 }

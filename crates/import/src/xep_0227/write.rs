@@ -52,7 +52,7 @@ pub(super) fn host_tags(domain: &str) -> [String; 2] {
 pub(super) struct PieWriter<'a> {
     out: &'a mut dyn Write,
     path: &'a Path,
-    /// The other server that is to load it. It gets only the pieces that it reads.
+    /// The other server that is to load it. It gets only the records that it reads.
     target: Option<ExportTarget>,
     /// The start tags of the open elements, without their `>`.
     open: Vec<String>,
@@ -98,11 +98,11 @@ impl<'a> PieWriter<'a> {
         around: &[String],
     ) -> Result {
         let target = self.target;
-        let mut pass = |ranks, place: &dyn Fn(&TransferRecord) -> Option<NestedXml>| {
+        let mut pass = |ranks, to_xml: &dyn Fn(&TransferRecord) -> Option<NestedXml>| {
             spool.for_each_piece(owner, ranks, |record| {
                 let loaded =
                     Some(&record).filter(|record| target.is_none_or(|target| target.can_load(record)));
-                let Some((tags, xml)) = loaded.and_then(place) else { return Ok(()) };
+                let Some((tags, xml)) = loaded.and_then(to_xml) else { return Ok(()) };
                 self.enter(&[around, &tags].concat())?;
                 self.write_line(&xml)
             })
@@ -110,7 +110,7 @@ impl<'a> PieWriter<'a> {
         let TransferOwner::Account(jid) = owner else {
             return pass(0..=rank::FILES, &|record| Some(data(record)));
         };
-        // A user has one element for the settings of all nodes and one for their items, and a waiting message can also
+        // A user has one element for the settings of all nodes and one for their items, and an offline message can also
         // be in the archive. So these kinds are read twice.
         pass(0..=rank::NODES, &|record| {
             (!matches!(record, TransferRecord::Item(_))).then(|| piece_xml(record))
@@ -145,7 +145,7 @@ pub(super) fn within(name: &str, namespace: &str) -> String {
     tag(name, &[("xmlns", Some(namespace))])
 }
 
-/// A piece for which the format has no place.
+/// A record for which the format has no place.
 fn data(record: &TransferRecord) -> NestedXml {
     let mut xml = "<stentor:data>".to_owned();
     escape_text(&to_json(record), &mut xml);
@@ -157,7 +157,8 @@ fn stanza(xml: &str) -> String {
     Element::parse(xml, CLIENT).map(|stanza| serialize(stanza.root())).unwrap_or_default()
 }
 
-/// The same, from `sender` if it names none. Such a stanza would end the import of another server.
+/// A stanza with its namespace, and from `sender` if it names none. A stanza without a sender would end the import of
+/// another server.
 fn stanza_from(xml: &str, sender: &str) -> String {
     let mut written = stanza(xml);
     if Element::parse(xml, CLIENT).is_ok_and(|stanza| stanza.attribute("from").is_none()) {
@@ -174,7 +175,7 @@ fn piece_xml(record: &TransferRecord) -> NestedXml {
     let person = |name, jid: &str, state: &str| tag(name, &[("jid", Some(jid)), (name, Some(state))]) + "/>";
     match record {
         TransferRecord::Credentials(credentials) => {
-            (Vec::new(), credentials.keys.iter().map(|(hash, it)| keys(hash, it)).collect())
+            (Vec::new(), credentials.keys.iter().map(|(hash, scram_keys)| keys(hash, scram_keys)).collect())
         }
         TransferRecord::Contact(contact) => (vec![within("query", ROSTER)], roster_item(contact)),
         TransferRecord::Request { jid, xml } => (Vec::new(), stanza_from(xml, jid)),
@@ -191,7 +192,9 @@ fn piece_xml(record: &TransferRecord) -> NestedXml {
         TransferRecord::Item(item) => {
             let start = tag("item", &[("id", Some(&item.id)), ("stentor:published", Some(&stamp(item.at)))]);
             let mut payload = String::new();
-            Element::parse(&item.xml, "").iter().for_each(|element| element.write_to(PUBSUB, &mut payload));
+            if let Ok(element) = Element::parse(&item.xml, "") {
+                element.write_to(PUBSUB, &mut payload);
+            }
             (items_tags(&item.node), format!("{start}>{payload}</item>"))
         }
         _ => data(record),
@@ -250,7 +253,7 @@ fn form(fields: &TransferFormFields) -> String {
     format!("<x xmlns='{FORMS}' type='form'>{kind}{}</x>", fields.iter().map(field).collect::<String>())
 }
 
-/// A waiting message has its time, and its id in the archive.
+/// The XML of an offline message, with its time and its id in the archive.
 fn waiting(message: &TransferMessage, account: &str, domain: &str) -> NestedXml {
     let xml = stanza_from(&message.xml, account);
     let open =

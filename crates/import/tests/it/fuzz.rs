@@ -20,7 +20,7 @@ fn lua_text(value: &LuaValue) -> String {
     }
 }
 
-/// An accepted value is the same when it is written and read again. Any start of that statement is cut.
+/// An accepted value is the same when it is written and read again. Any prefix of that statement counts as truncated.
 #[allow(dead_code, reason = "each target has one body")]
 pub(crate) fn lua(data: &[u8]) {
     let read = |text: &[u8]| lua::LuaParser::new(text).next_statement();

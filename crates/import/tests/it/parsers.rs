@@ -87,7 +87,9 @@ proptest! {
     fn changed_inputs_keep_the_properties(changes in prop::collection::vec((any::<usize>(), any::<usize>()), 0..4)) {
         for (seed, body) in [(LUA, fuzz::lua as fn(&[u8])), (ERLANG, fuzz::erlang)] {
             let mut input = seed.to_vec();
-            changes.iter().for_each(|(to, from)| input[to % seed.len()] = seed[from % seed.len()]);
+            for (to, from) in &changes {
+                input[to % seed.len()] = seed[from % seed.len()];
+            }
             body(&input);
         }
     }

@@ -50,7 +50,7 @@ fn prosody_gets_a_file_for_each_account() {
     }
     assert!(files["b@h.xml"].contains("<stored-key>AAAAAAAA"), "no password fits a disabled account");
     assert_eq!(left_out(&report), ["blocked addresses", "rooms", "waiting messages"]);
-    assert_eq!(Vec::from_iter(report.changed.values().flat_map(|it| &it.names)), ["b@h"]);
+    assert_eq!(Vec::from_iter(report.changed.values().flat_map(|finding| &finding.names)), ["b@h"]);
 }
 
 #[test]

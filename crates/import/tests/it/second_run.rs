@@ -46,8 +46,8 @@ fn spool(source: &Path, history: &FakeImportHistory) -> ImportSpool {
     spool
 }
 
-/// Imports the source that `write` makes from a name and the seconds of its messages. Then imports it again, with further
-/// messages and a new account.
+/// Imports the source that `write` makes from a name and the seconds of its messages. Then imports it again, with
+/// further messages and a new account.
 fn check(name: &str, write: impl Fn(&[(&str, &[u64])]) -> tempfile::TempDir) {
     // The last two are within the overlap. A clock was wrong for the one in the year 2096.
     let mut times: Vec<u64> = (0..100).map(|hour| START + hour * 3_600).collect();

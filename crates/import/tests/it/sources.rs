@@ -1,4 +1,4 @@
-//! Sources that the tests write themselves, and the pieces that they become.
+//! Tests that write their own import sources and check the resulting records.
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use stentor_import::{
     ImportOptions, ImportSource, ImportSpool, MigrationError, MigrationReport, OwnerImportPlan, read,
 };
 
-/// Reads `source` among these files. Returns each owner with each of its pieces as JSON.
+/// Writes `files` to a temporary folder and reads `source` in it. Returns each record as JSON, with its owner.
 fn pieces(
     files: &[(&str, &str)],
     source: &str,
@@ -25,7 +25,7 @@ pub(crate) fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
     folder
 }
 
-/// Reads an SQLite file that these statements fill, among these files.
+/// Reads an SQLite file that is filled by `statements` and placed next to `files`.
 fn pieces_in_sql(
     statements: &str,
     files: &[(&str, &str)],
@@ -43,7 +43,7 @@ fn pieces_of(source: &Path) -> Result<(Vec<(String, Value)>, MigrationReport), M
     Ok((contents(spool, &mut report)?, report))
 }
 
-/// Each owner with each of its pieces as JSON.
+/// Returns each record of the spool as JSON, with its owner.
 pub(crate) fn contents(
     spool: ImportSpool,
     report: &mut MigrationReport,
@@ -77,7 +77,7 @@ pub(crate) fn for_plans(
     }
 }
 
-/// The pieces of an owner that have this kind.
+/// Returns the records of `owner` that have this kind.
 fn pieces_by_kind(all: &[(String, Value)], owner: &str, kind: &str) -> Vec<Value> {
     all.iter().filter(|(name, _)| name == owner).filter_map(|(_, piece)| piece.get(kind).cloned()).collect()
 }
@@ -221,8 +221,12 @@ fn only_people_who_see_each_other_become_a_group() {
         (&json!("Help Desk"), &json!({ "a@h": null, "b@h": null }))
     );
     assert_eq!(pieces_by_kind(&all, "help-desk-2@h", "group")[0]["members"], json!({ "a@h": null }));
-    let contacts =
-        |owner| pieces_by_kind(&all, owner, "contact").iter().map(|it| it["jid"].clone()).collect::<Vec<_>>();
+    let contacts = |owner| {
+        pieces_by_kind(&all, owner, "contact")
+            .iter()
+            .map(|contact| contact["jid"].clone())
+            .collect::<Vec<_>>()
+    };
     assert_eq!(contacts("a@h"), ["c@h", "d@h", "far@other"]);
     assert_eq!(contacts("b@h"), ["far@other"]);
     assert_eq!(contacts("c@h"), ["a@h"]);
@@ -312,7 +316,8 @@ fn message_comes_once_for_its_id() {
     }
     let mut report = MigrationReport::default();
     let messages = pieces_by_kind(&contents(spool, &mut report).unwrap(), "a@h", "message");
-    let seen: Vec<_> = messages.iter().map(|it| json!([it["xml"], it["is_waiting"] == true])).collect();
+    let seen: Vec<_> =
+        messages.iter().map(|message| json!([message["xml"], message["is_waiting"] == true])).collect();
     assert_eq!(seen, [json!(["first", false]), json!(["second", true])]);
     assert!(report.left_out.keys().eq(["archived messages: an earlier one has the same id"]), "{report:?}");
 }
@@ -366,7 +371,7 @@ fn snikket_keeps_circles_and_restrictions() {
     let group = &pieces_by_kind(&all, "our-family@h", "group")[0];
     assert_eq!(json!([group["name"], group["members"]]), json!(["Our Family", { "a@h": null, "b@h": null }]));
     assert_eq!(["a@h", "b@h"].map(|owner| pieces_by_kind(&all, owner, "disabled").len()), [0, 1]);
-    assert_eq!(Vec::from_iter(report.changed.values().flat_map(|it| &it.names)), ["b@h", "x1@h"]);
+    assert_eq!(Vec::from_iter(report.changed.values().flat_map(|finding| &finding.names)), ["b@h", "x1@h"]);
     assert_eq!(report.left_out["the key expires of Prosody's store accounts is not read"].names, ["b@h"]);
 }
 
