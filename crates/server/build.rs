@@ -10,7 +10,8 @@ const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
 
 fn main() {
     println!("cargo::rerun-if-env-changed=STENTOR_COMMIT");
-    // A commit alone rebuilds only the program of a package. Other builds name the commit at the last change of their sources.
+    // A new commit alone triggers a rebuild only in the `dist` profile. Other builds report the commit at which their
+    // sources last changed.
     for folder in Path::new("..").read_dir().into_iter().flatten().flatten() {
         let sources = folder.path().join("src");
         if sources.exists() && !TOOLS.iter().any(|tool| folder.file_name() == *tool) {
@@ -18,7 +19,9 @@ fn main() {
         }
     }
     let history = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|path| Path::new(path).exists());
-    if let Some(history) = history.filter(|_| profile().is_some_and(|profile| profile == "dist")) {
+    if let Some(history) = history
+        && profile().is_some_and(|profile| profile == "dist")
+    {
         println!("cargo::rerun-if-changed={history}");
     }
     let commit = env::var("STENTOR_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(commit);

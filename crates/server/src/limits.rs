@@ -10,17 +10,18 @@ pub const DESCRIPTORS_RESERVED: u64 = 256;
 
 const _: () = assert!(DESCRIPTORS_RESERVED as usize > 4 * CONTROL_CONNECTIONS_MAX);
 
-/// If the configuration has no limit for streams, there may be one for each so many bytes of memory. That is about what
-/// an idle one needs, with its account.
+/// The bytes of memory per stream from which the default stream limit is computed. An idle stream needs about this
+/// much, with its account.
 pub const STREAM_BYTES: u64 = 32 * 1024;
 
-/// That limit is never lower than this.
+/// The lower bound of the default stream limit.
 pub const STREAMS_MIN: u64 = 100_000;
 
-/// The default limit for HTTP connections is one for each so many streams. A transfer needs more memory than a stream.
+/// The default limit for HTTP connections is the stream limit divided by this. A transfer needs more memory than a
+/// stream.
 pub const STREAMS_PER_HTTP_CONNECTION: u64 = 32;
 
-/// That limit is never lower than this.
+/// The lower bound of the default limit for HTTP connections.
 pub const HTTP_CONNECTIONS_MIN: u64 = 2_048;
 
 const _: () = assert!(HTTP_CONNECTIONS_MIN as usize > stentor_net::limits::HTTP_ADDRESS_MAX);
@@ -37,7 +38,7 @@ pub const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time limit for the store to remove a member that leaves, or to report that others have removed it. It is
-/// enough for an answer, and longer than a lease.
+/// enough for a response, and longer than a lease.
 pub const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time limit from the end of the sessions to the end of the process. In this time, the control socket finishes
@@ -62,24 +63,24 @@ pub const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(24 * 3_600)
 /// How long the certificate of a stored domain is used before its files are read again.
 pub const CERTIFICATE_CACHE_TTL: Duration = Duration::from_secs(3_600);
 
-/// The same if they could not be used.
+/// How long to wait before the certificate files of a stored domain are read again, if they could not be used.
 pub const CERTIFICATE_ERROR_TTL: Duration = Duration::from_secs(10);
 
-/// How long the store may take to answer a question about readiness. A server with slower logins is not ready, and
-/// the answer must not be delayed any longer.
+/// The time limit for the store query of a readiness check. A server with slower logins is not ready, and the
+/// response must not be delayed any longer.
 pub const READINESS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The size of one script's actions that wait. Beyond it, the oldest are dropped, and count as a failure.
+/// The maximum size of one script's pending actions. Beyond it, the oldest are dropped, and count as a failure.
 pub(crate) const SCRIPT_BACKLOG_BYTES_MAX: u64 = 1 << 30;
 
-/// Warnings and errors of the log that stay in memory.
+/// The number of log warnings and errors that are kept in memory.
 pub(crate) const WARNINGS_MAX: usize = 200;
 
-/// Characters of the message of such a line, and of its fields.
+/// The maximum characters of a kept warning's message, and of its fields.
 pub(crate) const WARNING_CHARS_MAX: usize = 1_000;
 
 /// How long `stentor setup` waits for the certificate. An order takes some seconds.
 pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// The time between two of its questions.
+/// The interval at which `stentor setup` polls for the certificate.
 pub(crate) const SETUP_POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -45,7 +45,7 @@ pub(crate) struct ConnectionServices {
     pub(crate) federation: Option<Arc<FederationManager>>,
     /// The domains, certificates, webhooks and providers.
     pub(crate) jobs: stentor_jobs::JobContext,
-    /// The rates of the API and the console.
+    /// The rate limits of the API and the console.
     pub(crate) shares: Arc<CallerQuotas>,
 }
 
@@ -165,7 +165,7 @@ impl RunningServer {
         ))
     }
 
-    /// Puts the settings for other servers in force, with the servers that operators have blocked.
+    /// Applies the federation settings, including the servers that operators have blocked.
     fn reload_federation(&self, config: &Config) {
         let ConnectionServices { services, federation: Some(federation), .. } = &self.connections else {
             return;
@@ -181,11 +181,11 @@ impl RunningServer {
         ));
     }
 
-    /// Puts the blocks of the catalog in force after each change, until the future is dropped.
+    /// Applies the catalog's blocked servers after each change, until the future is dropped.
     pub(crate) async fn follow_catalog(self: Arc<Self>) {
         loop {
             self.connections.jobs.catalog_sync.changed.notified().await;
-            // A reload must not come between.
+            // The lock keeps a concurrent reload out.
             self.reload_federation(&self.config.lock());
         }
     }

@@ -57,7 +57,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let (sender, mut phase) = watch::channel(ServerPhase::Running);
     let control_service = Arc::new(ControlService::new(&config, sender.clone()));
     process::notify(SystemdState::Starting(control_service.startup_task()));
-    // The control socket answers until the server has ended, so that an operator can always ask for its state.
+    // The control socket responds until the server has ended, so that an operator can always query its state.
     let (close_control, control_closed) = oneshot::channel::<()>();
     let control = tokio::spawn(socket.run(Arc::clone(&control_service), async move {
         let _ = control_closed.await;
@@ -70,11 +70,11 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     };
     let (startup_state, level, catalog, (keys, key_settings)) = tokio::select! {
         opened = opening => opened?,
-        // Joining takes as long as the store does not answer.
+        // Joining blocks as long as the store does not respond.
         () = wait_for_stop_request(&mut handlers, phase.clone()) => {
             sender.send_replace(ServerPhase::Ending);
             drop(close_control);
-            // The command that stopped the server still gets its answer.
+            // The command that stopped the server still gets its response.
             let _ = control.await;
             tracing::info!("stopped");
             return Ok(());
@@ -96,7 +96,12 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         push_apps: PushApps::new(PushAppTable::new(&config).map_err(ServeError::PushApp)?),
         proxy: BytestreamProxy::new(
             &config.bytestreams,
-            proxy_ports.iter().flat_map(|it| it.local_addr()).map(|it| it.port()).next().unwrap_or(0),
+            proxy_ports
+                .iter()
+                .flat_map(|listener| listener.local_addr())
+                .map(|address| address.port())
+                .next()
+                .unwrap_or(0),
         ),
         block_lists: Arc::default(),
         job_statuses: Arc::default(),
@@ -136,7 +141,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
     accepting.extend(wiring::accept_transfers(proxy_ports, &jobs.proxy));
     let _challenges = wiring::serve_challenges(challenge_ports, &jobs.keystore)?;
-    let uploads = files.clone().filter(|_| config.has_uploads());
+    let uploads = if config.has_uploads() { files.clone() } else { None };
     accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
     let quotas = Arc::new(CallerQuotas::new(config.admin.requests_per_second_max));
     let connections = ConnectionServices {
@@ -173,7 +178,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     run(&mut phase, &mut handlers, &server, &runtime, cluster.as_ref()).await?;
     tracing::info!("stopping");
     process::notify(SystemdState::Stopping);
-    accepting.iter().for_each(JoinHandle::abort);
+    for task in &accepting {
+        task.abort();
+    }
     let drain = match *phase.borrow() {
         ServerPhase::Ending => Duration::ZERO,
         ServerPhase::Draining | ServerPhase::Running => server.drain_timeout(),
@@ -319,7 +326,7 @@ fn create_data_folder(path: &Path) -> Result<(), ServeError> {
         .map_err(|source| ServeError::Data { path: path.to_owned(), source })
 }
 
-/// The signals that the server obeys.
+/// The signals that the server handles.
 struct SignalHandlers {
     terminate: Signal,
     interrupt: Signal,

@@ -73,7 +73,7 @@ pub struct GlobalOptions {
 }
 
 impl GlobalOptions {
-    /// The configuration file, where one is named.
+    /// The configuration file named by `--config` or `STENTOR_CONFIG`, if any.
     pub fn config(&self) -> Option<PathBuf> {
         let variable = || std::env::var_os("STENTOR_CONFIG").filter(|value| !value.is_empty());
         self.config.clone().or_else(|| variable().map(PathBuf::from))

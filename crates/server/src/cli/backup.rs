@@ -44,8 +44,8 @@ fn with_progress<T>(output: &CliOutput, bytes: &(dyn Fn() -> u64 + Sync), work: 
     if io::stderr().is_terminal() { progress.show(output, work) } else { work() }
 }
 
-/// Has damaged blocks set aside, so that the backup can read all others, and warns of each loss. If that fails, the backup
-/// is still tried: the server may be of a version without this check.
+/// Sets damaged blocks aside, so that the backup can read all others, and warns of each loss. If the check fails,
+/// the backup is still attempted: the server's version may lack this check.
 fn warn_of_damage(output: &CliOutput, check: impl FnOnce(&Check) -> Result<StoreCheckReport, CliError>) {
     for damage in check(&Check { files_only: true }).into_iter().flat_map(|report| report.damage) {
         output.print_warning(&damage, None);
@@ -64,7 +64,7 @@ fn with_checked_store<T>(
     })
 }
 
-/// Writes a backup to the standard output. It is a failure if the reader does not take all of it.
+/// Writes a backup to the standard output. Fails if the reader does not consume all of it.
 fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Result<(), CliError> {
     let mut out = CountingIo(io::stdout().lock(), count);
     if out.0.is_terminal() {

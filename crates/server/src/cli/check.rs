@@ -13,7 +13,7 @@ use stentor_store::postgres::{ConnectionBudget, DurabilitySettings};
 use super::source::ConfigSource;
 use crate::wiring;
 
-/// Prints every mistake of the configuration. It fails if one of them prevents a start.
+/// Prints every error in the configuration. Fails if one of them prevents a start.
 pub(super) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let file = source.path()?;
     check_as_server_user(source, &file, output);
@@ -55,14 +55,14 @@ fn unchecked(error: &str) -> Vec<String> {
     vec![format!("could not check its settings: {error}")]
 }
 
-/// A risk is no failure, and neither is a database that does not answer: a server starts in both cases.
+/// Prints the risks as warnings. Neither a risk nor an unreachable database is a failure: a server starts anyway.
 fn warn(risks: &[String], output: &CliOutput) {
     for risk in risks.iter() {
         output.print_warning(&format!("database: {risk}"), None);
     }
 }
 
-/// `stentor check database`. Unlike `stentor check`, it fails if the database does not answer.
+/// `stentor check database`. Unlike `stentor check`, it fails if the database does not respond.
 pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let config = source.read()?.config;
     if config.store.embedded().is_some() {
@@ -98,7 +98,7 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
     output.print(&data, |_| [budget.to_string()].into_iter().chain(standbys).collect())
 }
 
-/// Says what is open, and to whom.
+/// Describes a listener: its addresses, and who can reach it.
 fn describe(listener: &ListenerInfo) -> String {
     let ListenerInfo { setting, peers, addresses } = listener;
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();

@@ -22,10 +22,10 @@ use zeroize::Zeroizing;
 
 use super::files::{self, CLOCK_TOLERANCE, VALIDITY, write};
 
-/// The subject of a new authority.
+/// The subject of a new CA certificate.
 const CA_SUBJECT: &str = "stentor-cluster authority";
 
-/// Creates an authority, a gossip key, and a certificate for each member.
+/// Creates a CA, a gossip key, and a certificate for each member.
 pub(super) fn init(folder: &Path, members: &[String], output: &CliOutput) -> Result<(), CliError> {
     let mut names = HashSet::new();
     if let Some(name) = members.iter().find(|name| !names.insert(*name)) {
@@ -40,9 +40,9 @@ pub(super) fn init(folder: &Path, members: &[String], output: &CliOutput) -> Res
     files::create_private_folder(folder)?;
     let key = new_key()?;
     let params = ca_params()?;
-    let sign_member_certificate = params.self_signed(&key).map_err(|error| to_failure(&error))?;
+    let ca_certificate = params.self_signed(&key).map_err(|error| to_failure(&error))?;
     let [certificate_file, key_file] = authority;
-    write(&certificate_file, 0o644, sign_member_certificate.pem().as_bytes())?;
+    write(&certificate_file, 0o644, ca_certificate.pem().as_bytes())?;
     write(&key_file, 0o600, key.serialize_pem().as_bytes())?;
     write(&gossip, 0o600, gossip_line()?.as_bytes())?;
     let issuer = Issuer::new(params, key);
@@ -65,7 +65,7 @@ pub(super) fn init(folder: &Path, members: &[String], output: &CliOutput) -> Res
     )
 }
 
-/// Creates a member's certificate in `folder`, with the existing authority in the folder `authority`.
+/// Creates a member's certificate in `folder`, signed by the existing CA in the folder `authority`.
 pub(super) fn certificate(
     name: &str,
     authority: &Path,
@@ -77,17 +77,17 @@ pub(super) fn certificate(
     if !may_replace {
         files::ensure_absent(written.iter(), "name another member, or add --replace")?;
     }
-    let (sign_member_certificate, own_key) = sign_with_ca_in(authority, name)?;
+    let (member_certificate, own_key) = sign_with_ca_in(authority, name)?;
     files::create_private_folder(folder)?;
     for file in written.iter().filter(|file| may_replace && file.symlink_metadata().is_ok()) {
         std::fs::remove_file(file).map_err(|error| files::failure(file, &error))?;
     }
-    write_member(folder, name, &sign_member_certificate, &own_key)?;
+    write_member(folder, name, &member_certificate, &own_key)?;
     print_written(&written, output, &[])
 }
 
-/// A member's certificate and its key. While a cluster changes its authority, `authority.crt` has several, and the key
-/// decides which one signs.
+/// Returns a member's certificate and its key. During a CA rotation, `authority.crt` has several certificates, and
+/// the key determines which one signs.
 fn sign_with_ca_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<String>), CliError> {
     let certificate_file = ca_file(folder, "crt");
     let key_file = ca_file(folder, "key");
@@ -119,8 +119,8 @@ fn sign_with_ca_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<Strin
     Err(unusable(&certificate_file, &why))
 }
 
-/// The subject and key identifier of an authority, which its certificates must repeat byte by byte. `None` if the
-/// subject has an unusual kind of text.
+/// The subject and key identifier of a CA, which the certificates it issues must match byte for byte. `None` if the
+/// subject uses an unusual string type.
 fn issuer_params(authority: &[u8]) -> Option<CertificateParams> {
     let (_, authority) = X509Certificate::from_der(authority).ok()?;
     let mut params = CertificateParams::default();
@@ -198,7 +198,7 @@ fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, CliErr
     Ok(params)
 }
 
-/// The authority can only sign certificates of members, even if its key is stolen.
+/// The parameters of a new CA. It can only sign certificates of members, even if its key is stolen.
 fn ca_params() -> Result<CertificateParams, CliError> {
     let mut params = params(Vec::new(), CA_SUBJECT)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -306,7 +306,7 @@ mod tests {
         assert!(!one.join("a.crt").exists());
     }
 
-    /// Helm's authority has an Ed25519 key, and a subject of printable text.
+    /// Helm's CA has an Ed25519 key, and a subject of type PrintableString.
     #[test]
     fn authority_of_another_program_can_sign() {
         let folder = tempfile::tempdir().expect("a folder");

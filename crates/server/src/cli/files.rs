@@ -16,8 +16,8 @@ pub(super) const VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// A certificate is valid from one day ago, for machines whose clock is slow.
 pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_secs(86_400);
 
-/// Fails if one of the files exists. This comes before anything is written, since half of the files would be in the
-/// way of the next attempt. `hint` names an alternative.
+/// Fails if one of the files exists. Call this before writing anything, since a partial set of files would block
+/// the next attempt. `hint` names an alternative.
 pub(super) fn ensure_absent<'a>(
     files: impl Iterator<Item = &'a PathBuf>,
     hint: &str,
@@ -31,7 +31,7 @@ pub(super) fn ensure_absent<'a>(
     Err(CliError::new(ControlErrorKind::Conflict, lines.join("\n")))
 }
 
-/// Why a file could not be used.
+/// Converts an I/O error on `path` into a command error.
 pub(super) fn failure(path: &Path, error: &std::io::Error) -> CliError {
     CliError::new(ControlErrorKind::from_io_error(error), format!("{}: {error}", path.display()))
 }

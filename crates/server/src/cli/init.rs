@@ -75,7 +75,7 @@ pub(super) fn run(
     })
 }
 
-/// The path as a word for a shell.
+/// Quotes the path for a shell, if necessary.
 fn quoted(path: &Path) -> String {
     let path = path.display().to_string();
     let is_plain =
@@ -109,8 +109,8 @@ fn certificate_file(folder: &Path, domain: &str, ending: &str) -> PathBuf {
     folder.join("certificates").join(format!("{domain}.{ending}"))
 }
 
-/// The example with these domains. It also offers PLAIN, which many programs need (decision 0006), and the page of
-/// accounts.
+/// Returns the example configuration with these domains. It also enables PLAIN, which many programs need
+/// (decision 0006), and the account page.
 fn configuration(domains: &[String]) -> String {
     let (first, more) =
         domains.split_first().map_or((EXAMPLE_DOMAIN, &[][..]), |(first, more)| (first, more));

@@ -24,7 +24,7 @@ fn write_pages(folder: &Path, page: &Path) -> io::Result<()> {
     let command = program();
     let notes = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     clap_mangen::generate_to(command.after_help(Resettable::Reset), folder)?;
-    // Its lines are examples and a table. `man` would join them into one paragraph.
+    // The notes are examples and a table. `man` would join their lines into one paragraph.
     let mut roff = Roff::new();
     roff.control("SH", ["NOTES"]).control("nf", []);
     for line in notes.lines() {

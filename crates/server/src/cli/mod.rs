@@ -36,7 +36,9 @@ use arguments::{CheckCommand, ClusterCommand, GlobalOptions, ScriptCommand, Stor
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
-    let parsed = program().try_get_matches().and_then(|it| Ok((GlobalOptions::from_arg_matches(&it)?, it)));
+    let parsed = program()
+        .try_get_matches()
+        .and_then(|matches| Ok((GlobalOptions::from_arg_matches(&matches)?, matches)));
     let (options, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => return handle_usage_error(&error),
@@ -65,8 +67,8 @@ fn usage_failure(error: &clap::Error) -> CliError {
         return CliError::with_kind(CliErrorKind::Usage, "no command is named; --help lists them");
     }
     let text = error.render().to_string();
-    let is_told = |paragraph: &&str| !paragraph.starts_with("For more information");
-    let paragraphs: Vec<_> = text.split("\n\n").map(str::trim).filter(is_told).collect();
+    let is_relevant = |paragraph: &&str| !paragraph.starts_with("For more information");
+    let paragraphs: Vec<_> = text.split("\n\n").map(str::trim).filter(is_relevant).collect();
     let message = paragraphs.join("\n");
     CliError::with_kind(CliErrorKind::Usage, message.trim_start_matches("error: "))
 }
@@ -96,7 +98,7 @@ fn run(options: &GlobalOptions, matches: &ArgMatches, output: &CliOutput) -> Res
         }
         LocalCommand::ProxyConfig { proxy } => proxy::run(&source.read()?, proxy, output),
         LocalCommand::Completions { shell } => {
-            // It panics if it cannot write, so it writes into memory.
+            // `generate` panics on a write error, so it writes into memory.
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut program(), "stentor", &mut script);
             write([&*script].into_iter())
@@ -126,8 +128,8 @@ fn run_server(source: ConfigSource, output: &CliOutput) -> Result<(), CliError> 
     };
     // The log has the error, so it is not printed a second time.
     tracing::error!(%error, "the server has to stop");
-    let is_told = tracing::enabled!(Level::ERROR) && !output.is_json;
-    Err(CliError::new(error.kind(), if is_told { String::new() } else { error.to_string() }))
+    let is_logged = tracing::enabled!(Level::ERROR) && !output.is_json;
+    Err(CliError::new(error.kind(), if is_logged { String::new() } else { error.to_string() }))
 }
 
 fn run_cluster(command: ClusterCommand, output: &CliOutput) -> Result<(), CliError> {

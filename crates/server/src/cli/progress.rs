@@ -32,7 +32,7 @@ impl ByteProgress<'_> {
                     show(&self.line());
                 }
             };
-            // Without a thread, the work is only silent.
+            // If the thread cannot be spawned, the work runs without progress output.
             let _ = std::thread::Builder::new().name("progress".to_owned()).spawn_scoped(scope, tick);
             work()
         })
@@ -60,13 +60,17 @@ impl<T> CountingIo<'_, T> {
 
 impl<T: Read> Read for CountingIo<'_, T> {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        self.0.read(to).inspect(|read| self.add(*read))
+        let read = self.0.read(to)?;
+        self.add(read);
+        Ok(read)
     }
 }
 
 impl<T: Write> Write for CountingIo<'_, T> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes).inspect(|written| self.add(*written))
+        let written = self.0.write(bytes)?;
+        self.add(written);
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -21,7 +21,7 @@ pub enum ReverseProxy {
     Haproxy,
 }
 
-/// Prints it.
+/// Prints the configuration for a reverse proxy.
 pub(super) fn run(loaded: &LoadedConfig, proxy: ReverseProxy, output: &CliOutput) -> Result<(), CliError> {
     let config = &loaded.config;
     for warning in loaded.warnings.list().iter().filter(|warning| warning.setting.starts_with("web.")) {
@@ -39,7 +39,7 @@ pub(super) fn run(loaded: &LoadedConfig, proxy: ReverseProxy, output: &CliOutput
 /// The address at which the proxy reaches the server.
 fn address(config: &Config) -> Result<SocketAddr, String> {
     let web = &config.web;
-    let listen = web.listen.first().filter(|_| !web.proxies.is_empty());
+    let listen = if web.proxies.is_empty() { None } else { web.listen.first() };
     let Some(&listen) = listen else {
         return Err("the public port uses TLS itself. For a proxy on this machine, write this under [web], and restart the \
                     server:\nlisten = [\"127.0.0.1:5443\"]\nproxies = [\"127.0.0.1\"]\npublic_url = \"https://HOST\""

@@ -20,7 +20,7 @@ use super::files::failure;
 use super::progress::{ByteProgress, CountingIo};
 use crate::wiring::{self, SharedDatabase};
 
-/// Accounts that are read at once.
+/// The number of accounts that are read in one page.
 const ACCOUNTS_PAGE: usize = 1_000;
 
 /// Creates the store of `config` from the backup at `path`. `-` is the standard input.
@@ -37,7 +37,7 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
         false => Box::new(File::open(path).map_err(|error| failure(path, &error))?),
     };
     let count = AtomicU64::new(0);
-    let total = path.metadata().ok().filter(|_| path != Path::new("-")).map(|file| file.len());
+    let total = if path == Path::new("-") { None } else { path.metadata().ok().map(|file| file.len()) };
     let progress = ByteProgress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
     let input = BufReader::new(TextReader::new(CountingIo(file, &count)));
     let (location, imported) = match config.store.embedded() {
@@ -134,8 +134,8 @@ pub(super) fn chown_like(path: &Path, folder: &Path) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The error after a failed import. If the backup is damaged, a database keeps the rows before the error.
-/// `removal` is its command that removes them.
+/// Builds the error for a failed restore. If the backup is damaged, a database keeps the rows written before the
+/// error. `removal` is the database command that removes them.
 fn restore_failure(error: RestoreError, path: &Path, location: &str, removal: Option<&str>) -> CliError {
     let (kind, message) = match error {
         RestoreError::NotEmpty(store) => (
@@ -177,7 +177,8 @@ fn restore_failure(error: RestoreError, path: &Path, location: &str, removal: Op
     CliError::new(kind, message)
 }
 
-/// Domains with accounts in the store that are neither hosts of the configuration nor stored, and the number of accounts of each.
+/// Returns the domains that have accounts in the store but are neither configured hosts nor stored domains, each
+/// with its number of accounts.
 fn unserved_domains(config: &Config) -> Result<BTreeMap<String, u64>, CliError> {
     let store = open(config)?;
     let mut domains = BTreeMap::new();

@@ -42,7 +42,7 @@ fn fields(object: Option<&Value>) -> impl Iterator<Item = (String, Value)> + use
     object.and_then(Value::as_object).cloned().into_iter().flatten()
 }
 
-/// The stanza of the command line, with the addresses that it lacks.
+/// Parses the stanza from the command line, and fills in missing addresses.
 fn stanza(given: &str, from: &str, to: &str, hook: ScriptHook) -> Result<Stanza, String> {
     let kind = if hook == ScriptHook::RoomMessage { "groupchat" } else { "chat" };
     let mut stanza = match given.trim_start().starts_with('<') {
@@ -128,18 +128,20 @@ pub(super) fn run(
         }
     };
     let HookCall { stanza, is_changed, effects: work, .. } = call;
-    let changed = stanza
-        .filter(|_| is_changed && cli_error.is_none())
-        .map(|it| String::from_utf8_lossy(&it.to_bytes()).into_owned());
+    let changed = if is_changed && cli_error.is_none() {
+        stanza.map(|stanza| String::from_utf8_lossy(&stanza.to_bytes()).into_owned())
+    } else {
+        None
+    };
     let work = if cli_error.is_some() { HookEffects::default() } else { work };
     let data = json!({
         "verdict": verdict, "failure": cli_error, "returned": hook_result, "stanza": changed, "asked": asked,
         "kept": Vec::from_iter(work.changes.values()), "actions": work.actions, "log": work.log_lines, "counters": work.counters,
     });
     output.print(&data, |_| {
-        let mut log_lines: Vec<_> =
-            asked.iter().map(|it| format!("asks {}: {}", it.service, it.body)).collect();
-        log_lines.push(match (verdict, &hook_result.refuse) {
+        let mut lines: Vec<_> =
+            asked.iter().map(|request| format!("asks {}: {}", request.service, request.body)).collect();
+        lines.push(match (verdict, &hook_result.refuse) {
             ("wait", _) => "waits for the answer; give one with --answer".to_owned(),
             (_, Some(text)) => format!("refuses: {text}"),
             _ if cli_error.is_some() => format!("fails, and the settings {verdict} then"),
@@ -147,22 +149,22 @@ pub(super) fn run(
         });
         let terms =
             fields(Some(&json!(hook_result))).filter(|(name, value)| name != "refuse" && !value.is_null());
-        log_lines.extend(terms.map(|(name, value)| format!("returns the {name} {value}")));
-        log_lines.extend(changed.iter().map(|stanza| format!("changes the message: {stanza}")));
-        log_lines.extend(effects(&work, call.now));
-        log_lines
+        lines.extend(terms.map(|(name, value)| format!("returns the {name} {value}")));
+        lines.extend(changed.iter().map(|stanza| format!("changes the message: {stanza}")));
+        lines.extend(effects(&work, call.now));
+        lines
     })?;
     cli_error.map_or(Ok(()), |why| Err(CliError::new(ControlErrorKind::Refused, why)))
 }
 
 fn effects(hook_effects: &HookEffects, now: u64) -> Vec<String> {
-    let kept = hook_effects.changes.values().map(|it| {
-        let name = &it.name;
-        let value = &it.value;
-        let seconds = it.until.map(|until| until.saturating_sub(now) / 1_000);
+    let kept = hook_effects.changes.values().map(|change| {
+        let name = &change.name;
+        let value = &change.value;
+        let seconds = change.until.map(|until| until.saturating_sub(now) / 1_000);
         match seconds {
-            _ if it.is_removal() => format!("removes {name}"),
-            Some(seconds) if it.is_timer => {
+            _ if change.is_removal() => format!("removes {name}"),
+            Some(seconds) if change.is_timer => {
                 format!("starts the timer {name} of {seconds} seconds, with {value}")
             }
             Some(seconds) => format!("keeps {name} = {value} for {seconds} seconds"),

@@ -40,7 +40,7 @@ pub(super) fn run(
     let text = edit_config(&old, &before, arguments).map_err(to_failure)?;
     let config = Config::parse(&path, &text, &[])?.config;
     if let Some(secret) =
-        config.tls.secret_file.as_ref().filter(|it| before.tls.secret_file.is_none() && !it.exists())
+        config.tls.secret_file.as_ref().filter(|file| before.tls.secret_file.is_none() && !file.exists())
     {
         // The server's group owns its data.
         let group = fs::metadata(&config.data).ok().map(|data| data.gid());
@@ -71,11 +71,11 @@ pub(super) fn run(
         domain,
         directory,
     )?;
-    output.print(&certificate, |it| {
+    output.print(&certificate, |entry| {
         vec![
             format!(
                 "{domain} has a trusted certificate until {}. It renews itself.",
-                it.expires.as_deref().unwrap_or_default()
+                entry.expires.as_deref().unwrap_or_default()
             ),
             format!("Create an account: sudo stentor user create NAME@{domain}"),
             "Open the console:  sudo stentor console".to_owned(),
@@ -87,7 +87,7 @@ fn to_failure(message: impl Into<String>) -> CliError {
     CliError::new(ControlErrorKind::Refused, message)
 }
 
-/// The text of the configuration, with the domain and all that an order needs.
+/// Returns the configuration text with the domain and all settings that an ACME order needs.
 fn edit_config(text: &str, config: &Config, arguments: &SetupArguments) -> Result<String, String> {
     let first = config.hosts.first().map_or("", |host| &host.domain);
     if config.cluster.is_some() || first != "localhost" && first != arguments.domain {
@@ -142,7 +142,7 @@ fn set(document: &mut DocumentMut, section: &str, key: &str, value: impl Into<Va
     Ok(())
 }
 
-/// Writes a whole file or nothing, with this mode, user and group.
+/// Replaces a file atomically, with this mode, user and group.
 fn replace(
     path: &Path,
     bytes: &[u8],
@@ -154,10 +154,13 @@ fn replace(
     let placed = chown(&new, user, group)
         .and_then(|()| fs::set_permissions(&new, Permissions::from_mode(mode)))
         .and_then(|()| fs::rename(&new, path));
-    placed.inspect_err(|_| drop(fs::remove_file(&new))).map_err(|error| failure(path, &error))
+    if placed.is_err() {
+        let _ = fs::remove_file(&new);
+    }
+    placed.map_err(|error| failure(path, &error))
 }
 
-/// Waits for the end of the order. After an earlier failure, it asks for a new one at once.
+/// Waits until the ACME order has finished. If an earlier order failed, requests a new one at once.
 fn wait_for_certificate(
     cli_session: &mut CliSession,
     domain: &str,
@@ -166,7 +169,8 @@ fn wait_for_certificate(
     let show = Show { domain: domain.to_owned() };
     let begun = Instant::now();
     let cli_error = |entry: CertificateEntry| {
-        entry.error.filter(|_| entry.next_order > Some(AdminContext::timestamp(AdminContext::now() + 2_000)))
+        let is_retry_later = entry.next_order > Some(AdminContext::timestamp(AdminContext::now() + 2_000));
+        if is_retry_later { entry.error } else { None }
     };
     if cli_error(cli_session.call(&show)?).is_some() {
         cli_session.call(&Renew { domain: domain.to_owned() })?;
@@ -195,7 +199,8 @@ mod tests {
     const PACKAGED: &str = include_str!("../../../../packaging/stentor.toml");
 
     fn parse(text: &str) -> Result<Config, String> {
-        Config::parse(Path::new(INSTALLED_CONFIG), text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+        let loaded = Config::parse(Path::new(INSTALLED_CONFIG), text, &[]);
+        loaded.map(|loaded| loaded.config).map_err(|error| error.to_string())
     }
 
     fn set_up(text: &str, domain: &str) -> Result<String, String> {

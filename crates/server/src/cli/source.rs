@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_config::{Config, LoadedConfig, MISNAMED_PREFIX};
 
-/// The usual places of the configuration, if no other is named.
+/// The default locations of the configuration, used if no file is named.
 const DEFAULT_PATHS: [&str; 2] = ["stentor.toml", "/etc/stentor/stentor.toml"];
 
 /// The file of the configuration, and the environment at the start of the program.
@@ -17,9 +17,9 @@ pub struct ConfigSource {
 }
 
 impl ConfigSource {
-    /// Uses the named file, or the first that exists in the usual places.
+    /// Uses the named file, or else the first default location that exists.
     pub fn new(explicit_path: Option<PathBuf>) -> Self {
-        // Bytes that are not UTF-8 are replaced by a mark. The rule of the setting reports them as a mistake.
+        // Invalid UTF-8 becomes the replacement character, which the setting's validation reports as an error.
         let environment = std::env::vars_os()
             .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
             .filter(|(name, _)| name.starts_with(MISNAMED_PREFIX))
@@ -30,7 +30,7 @@ impl ConfigSource {
     /// Reads and checks everything, also the certificates.
     ///
     /// # Errors
-    /// There is no file, or its mistakes prevent a start.
+    /// There is no file, or its errors prevent a start.
     pub fn load(&self) -> Result<LoadedConfig, CliError> {
         Ok(Config::load(&self.path()?, &self.environment, SystemTime::now())?)
     }
@@ -38,7 +38,7 @@ impl ConfigSource {
     /// Like [`Self::load`], and also checks the data folder.
     ///
     /// # Errors
-    /// The same.
+    /// There is no file, or its errors prevent a start.
     pub(super) fn check(&self) -> Result<LoadedConfig, CliError> {
         Ok(Config::check(&self.path()?, &self.environment, SystemTime::now())?)
     }
@@ -46,13 +46,13 @@ impl ConfigSource {
     /// Reads only the settings, for commands that do not need the certificates.
     ///
     /// # Errors
-    /// There is no file, or it has mistakes.
+    /// There is no file, or it has errors.
     pub fn read(&self) -> Result<LoadedConfig, CliError> {
         Ok(Config::read(&self.path()?, &self.environment)?)
     }
 
-    /// The control socket of the running server. Mistakes that were made in the file since its start do not prevent
-    /// this.
+    /// Returns the control socket of the running server, even if the file has acquired errors since the server
+    /// started.
     ///
     /// # Errors
     /// There is no file.
@@ -69,7 +69,7 @@ impl ConfigSource {
     /// The path of the file.
     ///
     /// # Errors
-    /// No file was named, and there is none in the usual places.
+    /// No file was named, and there is none in the default locations.
     pub fn path(&self) -> Result<PathBuf, CliError> {
         let found = || DEFAULT_PATHS.iter().map(PathBuf::from).find(|path| path.exists());
         self.explicit_path.clone().or_else(found).ok_or_else(|| {

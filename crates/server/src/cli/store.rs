@@ -1,4 +1,4 @@
-//! `stentor store check`, and the way to the store: through the running server, or directly if none runs.
+//! `stentor store check`, and access to the store: through the running server, or directly if none runs.
 
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession};
 use stentor_admin::operations::store::Check;
@@ -8,7 +8,7 @@ use stentor_store::Store;
 
 use super::{ConfigSource, restore};
 
-/// Who reads the data.
+/// How a command reaches the store: through the running server, or directly.
 pub(super) enum StoreAccess {
     Server(CliSession),
     Store(Box<Config>),
@@ -42,7 +42,7 @@ fn has_store(config: &Config) -> bool {
     config.store.embedded().is_none() || config.store.path.exists()
 }
 
-/// Opens the store for this work.
+/// Opens the store, runs `work` on it, and closes it.
 pub(super) fn with_store<T>(
     config: &Config,
     work: impl FnOnce(&Store) -> Result<T, CliError>,

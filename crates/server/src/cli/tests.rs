@@ -2,7 +2,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use clap::Command as Clap;
+use clap::Command;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use stentor_config::{Config, DiagnosticSeverity};
 
@@ -32,7 +32,7 @@ fn whole_help() -> String {
     text
 }
 
-fn help(command: Clap, parents: &str, text: &mut String) {
+fn help(command: Command, parents: &str, text: &mut String) {
     let name = format!("{parents}{} ", command.get_name());
     let rendered = command.clone().bin_name(name.trim()).render_long_help();
     let lines: Vec<_> = rendered.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
@@ -46,7 +46,7 @@ fn help(command: Clap, parents: &str, text: &mut String) {
 fn help_has_one_vocabulary() {
     let program = program();
     let mut shown: Vec<_> =
-        program.get_subcommands().filter(|it| !it.is_hide_set()).map(Clap::get_name).collect();
+        program.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name).collect();
     let mut listed: Vec<_> =
         arguments::HELP_SECTIONS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
     shown.sort_unstable();
@@ -64,10 +64,10 @@ fn help_has_one_vocabulary() {
         let words = example
             .split('\'')
             .enumerate()
-            .flat_map(|(at, part)| part.split(move |it| it == ' ' && at % 2 == 0));
+            .flat_map(|(at, part)| part.split(move |character| character == ' ' && at % 2 == 0));
         let parsed = program
             .clone()
-            .try_get_matches_from(["stentor"].into_iter().chain(words.filter(|it| !it.is_empty())));
+            .try_get_matches_from(["stentor"].into_iter().chain(words.filter(|word| !word.is_empty())));
         assert!(ParsedCommand::find(&parsed.expect(example)).is_some(), "{example}");
     }
 }
@@ -260,7 +260,7 @@ fn certificates_are_checked() {
     );
 }
 
-/// If one of the two files is not named, the mistakes of the other are reported at the same time.
+/// If one of the two files is not named, the errors of the other are still reported.
 #[test]
 fn certificate_and_key_are_checked_separately() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -365,9 +365,9 @@ fn cluster_files_are_checked() {
     check(&|_| {}, &[]);
     check(
         &|at| {
-            ["crt", "key"]
-                .iter()
-                .for_each(|end| rename(&at.join(format!("b.{end}")), &at.join(format!("a.{end}"))))
+            for extension in ["crt", "key"] {
+                rename(&at.join(format!("b.{extension}")), &at.join(format!("a.{extension}")));
+            }
         },
         &[
             "cluster.certificate: cluster/a.crt is not for a.stentor-cluster, but for: b.stentor-cluster; allowed:",
@@ -404,7 +404,9 @@ fn cluster_files_are_checked() {
     );
     check(
         &|at| {
-            ["gossip.keys", "authority.crt"].iter().for_each(|name| rename(&at.join(name), &at.join("gone")))
+            for name in ["gossip.keys", "authority.crt"] {
+                rename(&at.join(name), &at.join("gone"));
+            }
         },
         &[
             "authority.crt cannot be read: No such file",
@@ -418,7 +420,7 @@ fn private(path: &Path, text: &str) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).expect("set");
 }
 
-/// A certificate of the member a with only this usage, and its authority.
+/// Writes a certificate for member `a` that allows only this usage, and its CA certificate.
 fn issue(folder: &Path, usage: ExtendedKeyUsagePurpose) {
     let key = || KeyPair::generate().expect("a key");
     let mut authority = CertificateParams::default();

@@ -39,13 +39,14 @@ pub(super) fn run(output: &CliOutput) -> Result<(), CliError> {
     })
 }
 
-/// The engines that this program can open. The settings know MongoDB in every build, so that a mistake names the feature.
+/// The engines that this program can open. The settings accept MongoDB in every build, so that the error can name
+/// the missing feature.
 fn engines(has_mongodb: bool) -> Vec<&'static str> {
     let engines = ENGINES.iter().filter(|(_, engine)| has_mongodb || *engine != StoreEngine::MongoDb);
     engines.map(|(name, _)| *name).collect()
 }
 
-/// `level` is that of this crate. Two profiles optimise only crates below it.
+/// Says whether the build is optimised. `level` is this crate's. Two profiles optimise only its dependencies.
 fn optimised(profile: &str, level: &str) -> &'static str {
     match (profile, level) {
         ("quick" | "ci", "0") => "partly",

@@ -26,7 +26,7 @@ pub(crate) struct LogControl {
     pub(crate) recent_warnings: RecentWarnings,
 }
 
-/// Why the log could not be started or changed.
+/// An error while starting or changing the log.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogError {
     /// The filter cannot be understood.
@@ -44,7 +44,7 @@ impl LogControl {
     /// Changes what is logged.
     ///
     /// # Errors
-    /// The current filter stays.
+    /// The filter cannot be applied. The current one stays in force.
     pub(crate) fn set_filter(&self, filter: &str) -> Result<(), LogError> {
         self.filter.reload(EnvFilter::builder().parse(filter)?)?;
         Ok(())
@@ -54,7 +54,7 @@ impl LogControl {
 /// Starts the log of this process.
 ///
 /// # Errors
-/// Nothing is logged then.
+/// The filter is invalid, or the process already has a log.
 pub(crate) fn start_logging(config: &LogConfig) -> Result<LogControl, LogError> {
     let (filter, handle) = reload::Layer::new(EnvFilter::builder().parse(&config.filter)?);
     let is_terminal = io::stderr().is_terminal();

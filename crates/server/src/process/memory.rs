@@ -4,7 +4,7 @@ use std::fs::read_to_string;
 use std::path::Path;
 
 /// The bytes of the machine's memory, or the lower limit of a container or service (cgroups of version 2). `None` if
-/// the system does not tell.
+/// the system does not report it.
 pub(super) fn memory_bytes() -> Option<u64> {
     memory_limit_from(|path| read_to_string(path).ok())
 }
@@ -28,8 +28,9 @@ mod tests {
     fn lowest_limit_counts() {
         let check = |files: &[(&str, &str)], expected: u64| {
             let all = [files, &[("/proc/meminfo", "MemTotal:   8 kB\nMemFree: 1 kB\n")]].concat();
-            let read =
-                |path: &Path| all.iter().find(|(name, _)| Path::new(name) == path).map(|it| it.1.to_owned());
+            let read = |path: &Path| {
+                all.iter().find(|(name, _)| Path::new(name) == path).map(|file| file.1.to_owned())
+            };
             assert_eq!(memory_limit_from(read), Some(expected), "{files:?}");
         };
         check(&[], 8_192);

@@ -12,7 +12,7 @@ const DESCRIPTORS: &str = "/proc/self/fd";
 
 /// The metrics that the system shows. `started` is the start of the process.
 pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
-    // Rules take each change of this value for a restart.
+    // Prometheus rules treat each change of this value as a restart.
     static START: OnceLock<f64> = OnceLock::new();
     let now = stentor_files::unix_time();
     let start = *START.get_or_init(|| now.saturating_sub(started.elapsed()).as_secs_f64());
@@ -28,7 +28,7 @@ pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
         ("process_max_fds", "The limit of file descriptors", getrlimit(Resource::Nofile).current),
     ];
     let gauges =
-        gauges.into_iter().filter_map(|(name, help, it)| Some(Metric::gauge(name, help, it? as f64)));
+        gauges.into_iter().filter_map(|(name, help, value)| Some(Metric::gauge(name, help, value? as f64)));
     let cpu = clock_gettime(ClockId::ProcessCPUTime);
     let cpu =
         Metric::gauge("process_cpu_seconds_total", "CPU time", cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);

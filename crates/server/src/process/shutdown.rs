@@ -26,10 +26,12 @@ pub(crate) struct ShutdownHandles<'a> {
     pub(crate) control: JoinHandle<()>,
 }
 
-/// Stops a server. Its sessions get the time `drain`. If the store does not answer, some threads may still wait for
-/// it.
+/// Stops a server. Its sessions have the time `drain` to end. If the store does not respond, some threads may still
+/// be waiting for it afterwards.
 pub(crate) async fn shut_down(handles: ShutdownHandles<'_>, drain: Duration) {
-    if let Some(cluster) = handles.cluster.filter(|_| !drain.is_zero()) {
+    if let Some(cluster) = handles.cluster
+        && !drain.is_zero()
+    {
         tokio::select! {
             () = wiring::drain_member(cluster, MOVE_TIMEOUT) => {}
             () = wait_for_forced_stop(handles.phase.clone()) => {}
@@ -77,15 +79,19 @@ async fn close_incoming_peers(federation: &FederationManager) {
     }
 }
 
-/// Closes the connections that this server opened to others, which may send on them too. Before this, the last presence
-/// of the sessions has left on them.
+/// Closes the connections that this server opened to others, which may send on them too. The final presence of the
+/// sessions has already been sent on them.
 async fn close_outgoing_peers(federation: Option<&FederationManager>) {
     let Some(federation) = federation else { return };
     let begun = Instant::now();
     federation.close_outgoing();
     let all_gone = async {
         // Messages that are not acknowledged may already have caused newer connections.
-        while federation.connections().iter().any(|it| it.is_outgoing && it.since < begun) {
+        while federation
+            .connections()
+            .iter()
+            .any(|connection| connection.is_outgoing && connection.since < begun)
+        {
             tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
         }
     };
@@ -97,7 +103,7 @@ async fn close_outgoing_peers(federation: Option<&FederationManager>) {
 /// then stores it with the streams that the next process resumes.
 async fn drain_events(runtime_handle: &RuntimeHandle) {
     let all_done = async {
-        // The second look sees the events that were between two arbiters at the first.
+        // The second check catches events that were in flight between two arbiters during the first.
         while !(runtime_handle.is_idle().await && runtime_handle.is_idle().await) {
             tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
         }

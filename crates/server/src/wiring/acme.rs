@@ -1,4 +1,4 @@
-//! The port on which a certificate authority checks that this server has a domain.
+//! The port on which a CA verifies that this server controls a domain.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub(crate) fn bind_challenge_ports(config: &Config) -> Result<Vec<TcpListener>, 
     Ok(listeners)
 }
 
-/// Answers challenges until the result is dropped.
+/// Responds to ACME challenges until the result is dropped.
 pub(crate) fn serve_challenges(
     listeners: Vec<TcpListener>,
     keystore: &Arc<Keystore>,

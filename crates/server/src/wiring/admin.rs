@@ -10,7 +10,7 @@ use super::ports::log_listening;
 
 pub(crate) const SETTING: &str = "admin.listen";
 
-/// Answers requests on these ports, until the process ends.
+/// Serves requests on these ports, until the process ends.
 pub(crate) fn accept_admin(ports: Vec<TcpListener>, context: &AdminContext) -> Result<(), ServeError> {
     log_listening(SETTING, &ports);
     let mut routes: Vec<listener::RouteInstaller> = Vec::new();

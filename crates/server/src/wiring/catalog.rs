@@ -28,12 +28,12 @@ pub(crate) async fn read_level(store: &Store) -> Result<FormatLevel, ServeError>
     FormatLevel::READABLE.contains(level).then_some(level).ok_or(ServeError::Level(level))
 }
 
-/// Reads the catalog. This waits as long as the store does not answer.
+/// Reads the catalog. This waits as long as the store does not respond.
 pub(crate) async fn read_catalog(store: &Store) -> Result<CatalogChanges, ServeError> {
     retry_read("domains", || domains::read_all(store)).await.map_err(ServeError::Domains)
 }
 
-/// Repeats a reading as long as the store does not answer.
+/// Retries a read as long as the store is unavailable.
 pub(super) async fn retry_read<T>(
     subject: &str,
     read: impl AsyncFn() -> OperationResult<T>,

@@ -57,14 +57,15 @@ fn load(config: &Config, connections: &ConnectionServices) -> Result<bool, Serve
 fn is_renewed(config: &Config, used: &TlsCertificates) -> Result<bool, ServeError> {
     let used = used.configured();
     let found = settings::certificates(config)?;
-    let is_used =
-        |domain: &str, leaf: Option<&_>| used.iter().any(|(of, it)| of == domain && Some(it) == leaf);
+    let is_used = |domain: &str, leaf: Option<&_>| {
+        used.iter().any(|(host, certificate)| host == domain && Some(certificate) == leaf)
+    };
     // A host without files gets another self-signed certificate each time.
     let mut in_files = config.hosts.iter().zip(&found).filter(|(host, _)| config.tls.reads_files(host));
     Ok(!in_files.all(|(_, found)| is_used(&found.domain, found.chain.first())))
 }
 
-/// Warnings of the files of hosts. Those of a host with a stored certificate are not in use.
+/// Returns expiry warnings for the hosts' certificate files. Hosts with a stored certificate do not use their files.
 fn warnings(config: &Config, used: &TlsCertificates, is_stored: impl Fn(&str) -> bool) -> Vec<String> {
     let now = SystemTime::now();
     let warning = |(domain, leaf)| {

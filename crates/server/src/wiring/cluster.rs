@@ -1,4 +1,4 @@
-//! The base of the server: its store, and its membership in a cluster, which it also ends.
+//! Opens the store, and joins and leaves the cluster.
 
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
@@ -24,7 +24,7 @@ use super::secret::{proposed_secret, secret};
 use super::settings::{self, identity};
 use crate::limits::{LEASE_CHECK_INTERVAL, LEAVE_TIMEOUT};
 
-/// The base on which the runtime starts.
+/// The store, membership and secret that the runtime needs to start.
 pub(crate) struct StartupState {
     pub(crate) store: Store,
     pub(crate) membership: ClusterMembership,
@@ -46,8 +46,8 @@ impl StartupState {
     }
 }
 
-/// Opens the store. A member of a cluster joins first. This waits as long as the database does not answer, or a dead
-/// member with this name has a lease.
+/// Opens the store. A member of a cluster joins first. This waits as long as the database does not respond, or a
+/// dead member with this name has a lease.
 pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, ServeError> {
     if let Some(embedded) = config.store.embedded() {
         let store = run_blocking(move || Store::open(&embedded)).await??;
@@ -170,7 +170,7 @@ pub(crate) async fn drain_member(handle: &ClusterHandle, time: Duration) {
     }
 }
 
-/// Resolves when this member's lease has expired, because the store does not answer. Then no slot can be moved.
+/// Resolves when this member's lease has expired, because the store does not respond. Then no slot can be moved.
 async fn wait_for_lease_expiry(handle: &ClusterHandle) {
     while handle.status().await.is_some_and(|status| status.lease_ms > 0) {
         tokio::time::sleep(LEASE_CHECK_INTERVAL).await;
@@ -206,7 +206,7 @@ fn join_error(error: ClusterJoinError, config: &Config, salt: u64) -> ServeError
 }
 
 /// Replaces this process by one with the same program, arguments and environment. It joins as another incarnation, so
-/// nothing from the old process can leave any more. Returns only if the system refuses.
+/// nothing from the old process can be sent any more. Returns only if the system refuses.
 pub(crate) fn reexec() -> std::io::Error {
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "stentor".into());

@@ -33,7 +33,7 @@ pub(crate) fn configured_components(config: &Config) -> BTreeMap<Box<str>, Compo
     components.domains().map(|domain| (domain.as_str().into(), component(domain))).collect()
 }
 
-/// The namespaces whose requests components answer.
+/// The namespaces whose requests are delegated to components.
 pub(crate) fn delegations(config: &Config) -> DelegationTable {
     let of_component = |(component, namespaces): (&String, &Vec<String>)| {
         let domains = config.components.domains_of_connection(component);

@@ -32,13 +32,13 @@ pub(crate) trait SharedDatabase: SharedStore {
     /// Marks the store as that of this cluster, unless another one has members in it.
     fn claim(&self, cluster: &str) -> Result<(), BoxedDatabaseError>;
 
-    /// The common secret of all servers. The first one offers it.
+    /// Returns the secret that all servers share. The first server's `offered` value becomes the secret.
     fn secret(&self, offered: [u8; 32]) -> Result<StoreSecret, BoxedDatabaseError>;
 
-    /// That secret, if a server has offered one.
+    /// Returns the shared secret, if a server has offered one.
     fn stored_secret(&self) -> Result<Option<StoreSecret>, BoxedDatabaseError>;
 
-    /// Replaces that secret by the one of a backup.
+    /// Replaces the shared secret with the one from a backup.
     fn replace_secret(&self, secret: StoreSecret) -> Result<(), BoxedDatabaseError>;
 }
 

@@ -1,4 +1,4 @@
-//! Why the server could not start, or could not continue.
+//! Errors that prevent the server from starting or continuing.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use super::cluster;
 use super::database::BoxedDatabaseError;
 use super::ports::listen_hint;
 
-/// Why the server could not start.
+/// An error that prevents the server from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServeError {
     /// The data folder cannot be created or used.
@@ -22,7 +22,7 @@ pub(crate) enum ServeError {
     Data {
         /// The folder.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The store cannot be opened.
@@ -46,7 +46,7 @@ pub(crate) enum ServeError {
     /// The cluster did not accept this member.
     #[error("cluster: {}{}", .0, cluster::join_hint(.0))]
     Join(#[from] ClusterJoinError),
-    /// The same, because a setting differs from that of the other members.
+    /// The cluster did not accept this member, because a setting differs from that of the other members.
     #[error(
         "cluster: {0}: {1}. All members need the same hosts and `keep`; to compare members, run `stentor check` \
          on each"
@@ -86,7 +86,7 @@ pub(crate) enum ServeError {
         setting: &'static str,
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The thread of HTTP did not start.
@@ -110,7 +110,7 @@ pub(crate) enum ServeError {
 }
 
 impl ServeError {
-    /// The kind, for programs.
+    /// The machine-readable kind of this error.
     pub(crate) fn kind(&self) -> ControlErrorKind {
         match self {
             Self::Control(ControlBindError::Running { .. }) => ControlErrorKind::Conflict,
@@ -139,7 +139,7 @@ impl ServeError {
     }
 }
 
-/// Something in the configuration that cannot be used.
+/// A file or setting of the configuration that cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {reason}")]
 pub(crate) struct UnusableFileError {

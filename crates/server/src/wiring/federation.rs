@@ -90,8 +90,8 @@ fn rules(federation: &FederationConfig, stored: Option<&HostRules>) -> PeerRules
     ];
     let named =
         lists.into_iter().flat_map(|(domains, rule)| domains.iter().map(move |domain| (domain, rule)));
-    let named =
-        named.chain(stored.into_iter().flat_map(|it| &it.blocked).map(|domain| (domain, PeerRule::Blocked)));
+    let named = named
+        .chain(stored.into_iter().flat_map(|rules| &rules.blocked).map(|domain| (domain, PeerRule::Blocked)));
     let domains: BTreeMap<_, _> = named.map(|(domain, rule)| (domain.as_str().into(), rule)).collect();
     PeerRules { others, domains }
 }
@@ -105,7 +105,7 @@ fn target(server: &str) -> S2sTarget {
     S2sTarget { host: host.trim_matches(['[', ']']).into(), port, is_direct: false }
 }
 
-/// This server's certificates, and the authorities for those of others.
+/// Builds the TLS configuration for federation: this server's certificates, and the CAs trusted for other servers.
 pub(crate) fn peer_tls(config: &Config, certificates: &TlsCertificates) -> Result<S2sTlsConfig, ServeError> {
     Ok(S2sTlsConfig::new(certificates, root_certificates(&config.federation)?, oldest_tls(config))?)
 }

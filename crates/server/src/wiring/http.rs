@@ -44,13 +44,13 @@ impl OpsHttpServer {
         Ok(Some(Self { server: server.map_err(ServeError::Http)?, handler }))
     }
 
-    /// From here on, clients are served.
+    /// Marks the server as serving clients.
     pub(crate) fn set_running(&self, ready_state: ReadyState) {
         // This is called once.
         let _ = self.handler.running.set(ready_state);
     }
 
-    /// Stops it.
+    /// Stops the HTTP server.
     pub(crate) async fn stop(&self) {
         self.server.stop().await;
     }
@@ -59,13 +59,13 @@ impl OpsHttpServer {
 /// The parts that exist once clients are served.
 pub(crate) struct ReadyState {
     pub(crate) context: AdminContext,
-    /// The account for which the store is asked, as at a login. It need not exist.
+    /// The account whose credentials the readiness check queries, as a login would. It need not exist.
     pub(crate) probe_account: BareJid,
 }
 
 impl ReadyState {
-    /// Checks that a load balancer may send clients here. It must not if the server stops. The same holds for a
-    /// member that serves no accounts, or may not send anything.
+    /// Checks that a load balancer may send clients here. It must not if the server is stopping, or if this member
+    /// serves no accounts or may not send anything.
     async fn check_ready(&self) -> Result<(), String> {
         let context = &self.context;
         if *context.phase.borrow() != ServerPhase::Running {
@@ -175,7 +175,7 @@ fn gauge(name: &'static str, help: &'static str, value: usize) -> Metric {
     Metric::gauge(name, help, value as f64)
 }
 
-/// Answers HTTP requests from the start of the process, with the data that exist so far.
+/// Responds to HTTP requests from the start of the process, with the data that exist so far.
 struct OpsHttpHandler {
     started: Instant,
     balancers: Vec<TrustedProxy>,

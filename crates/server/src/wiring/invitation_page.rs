@@ -51,7 +51,7 @@ impl InvitationBackend for InvitationPages {
     }
 }
 
-/// Puts the error that a client would get into words for a guest.
+/// Converts the stanza error that a client would get into a message for a guest.
 fn to_guest_error(error: StanzaError) -> AccountLinkError {
     let text = match error.condition {
         StanzaCondition::ItemNotFound => return AccountLinkError::Invalid,

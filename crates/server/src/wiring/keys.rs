@@ -1,5 +1,5 @@
-//! Tells TLS which certificate a domain shows: the stored one, or else that of its files. The files of listed hosts are
-//! read at the start and at each reload. Those of a stored domain are read when a handshake first needs them.
+//! Selects the TLS certificate of a domain: the stored one, or else that of its files. The files of configured hosts
+//! are read at the start and at each reload. Those of a stored domain are read when a handshake first needs them.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -20,7 +20,7 @@ use super::served::LiveDomainTable;
 use super::settings::{certificates, identity, oldest_tls};
 use crate::limits::{CERTIFICATE_CACHE_TTL, CERTIFICATE_ERROR_TTL};
 
-/// Reads the stored certificates, and the secrets for their keys. This waits as long as the store does not answer.
+/// Reads the stored certificates, and the secrets for their keys. This waits as long as the store does not respond.
 pub(crate) async fn read_keystore(
     config: &Config,
     store: &Store,
@@ -41,7 +41,7 @@ pub(crate) fn load_certificates(
     let keystore = Arc::clone(keystore);
     // The cluster reads this file too, and reports its errors.
     let shared = config.cluster.as_ref().and_then(|member| read_gossip_keys(&member.gossip_keys).ok());
-    let tickets = shared.and_then(|provider| provider.first().map(|key| TlsTicketSecret::new(key)));
+    let tickets = shared.and_then(|keys| keys.first().map(|key| TlsTicketSecret::new(key)));
     let source = CertificateProvider {
         table,
         keystore,
@@ -86,7 +86,7 @@ impl CertificateSource for CertificateProvider {
         }
         let hosts = self.table.hosts();
         let profile = hosts.domains.stored_host(host)?.profile_name()?;
-        let files = self.profiles.iter().find(|it| it.name == profile)?.certificate_files(host);
+        let files = self.profiles.iter().find(|candidate| candidate.name == profile)?.certificate_files(host);
         let before = self.cache.lock().get(&files).cloned();
         let now = Instant::now();
         if let Some(cache) = before.as_ref().filter(|cache| now < cache.expires) {

@@ -110,7 +110,8 @@ const CLUSTER_COUNTERS: &[CounterDefinition] = &[
 
 /// All metrics. The metrics of a cluster are included only if this is a member.
 pub(crate) fn metrics(runtime_handle: &RuntimeHandle, is_member: bool) -> Vec<Metric> {
-    let rows = COUNTERS.iter().chain(CLUSTER_COUNTERS.iter().filter(|_| is_member));
+    let cluster_counters: &[CounterDefinition] = if is_member { CLUSTER_COUNTERS } else { &[] };
+    let rows = COUNTERS.iter().chain(cluster_counters);
     let counter = |&(name, help, label, metrics): &CounterDefinition| {
         let sample = |&(value, metric): &(&str, RuntimeCounter)| {
             (label.map(|label| (label, value.to_owned())), runtime_handle.counter(metric) as f64)

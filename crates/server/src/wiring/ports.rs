@@ -20,7 +20,7 @@ pub(crate) struct BoundPort {
     pub(crate) port: ReservedPort,
 }
 
-/// Binds every port before anything else starts, since the most frequent mistake is that another process has one.
+/// Binds every port before anything else starts, since the most frequent error is that another process uses one.
 /// Clients are accepted only after the store is open.
 pub(crate) fn bind_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
     let ports = [
@@ -53,8 +53,11 @@ pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<BoundPort>, ServeEr
         ("federation.listen", &federation.listen, &usual.listen, TlsMode::StartTls),
         ("federation.listen_tls", &federation.listen_tls, &usual.listen_tls, TlsMode::Direct),
     ];
+    if !federation.enabled {
+        return Ok(Vec::new());
+    }
     let mut bound = Vec::new();
-    for (setting, addresses, usual, tls_mode) in ports.into_iter().filter(|_| federation.enabled) {
+    for (setting, addresses, usual, tls_mode) in ports {
         for &address in addresses {
             match ReservedPort::bind(address, tls_mode, config.listen.load_balancers_for(PublicPort::Servers))
             {
@@ -93,20 +96,23 @@ pub(crate) fn bind_http(
     addresses: &[SocketAddr],
 ) -> Result<Vec<TcpListener>, ServeError> {
     let failed = |address, source| ServeError::Listen { setting, address, source };
-    addresses.iter().map(|&it| stentor_net::listen(it, BACKLOG).map_err(|error| failed(it, error))).collect()
+    addresses
+        .iter()
+        .map(|&address| stentor_net::listen(address, BACKLOG).map_err(|error| failed(address, error)))
+        .collect()
 }
 
 /// The setting with the addresses of the proxy for file transfers.
 pub(crate) const PROXY_SETTING: &str = "bytestreams.listen";
 
-/// Lets that proxy accept connections.
+/// Accepts connections for the file transfer proxy.
 pub(crate) fn accept_transfers(ports: Vec<TcpListener>, proxy: &Arc<BytestreamProxy>) -> Vec<JoinHandle<()>> {
     log_listening(PROXY_SETTING, &ports);
     let listeners = ports.into_iter().flat_map(tokio::net::TcpListener::from_std);
     listeners.map(|listener| tokio::spawn(Arc::clone(proxy).accept(listener))).collect()
 }
 
-/// Logs the addresses of such a port.
+/// Logs the address of each listener.
 pub(super) fn log_listening(setting: &str, listeners: &[TcpListener]) {
     for address in listeners.iter().filter_map(|listener| listener.local_addr().ok()) {
         tracing::info!(%address, setting, "listening");

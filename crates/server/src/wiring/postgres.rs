@@ -19,7 +19,7 @@ pub(crate) fn database(config: &Config) -> Result<PostgresConfig, UnusableFileEr
         StoreTls::Off => "disable",
     };
     let url = store.url.as_deref().unwrap_or_default();
-    // The last mode counts.
+    // The last `sslmode` in the URL takes effect.
     let mut database =
         PostgresConfig::new(format!("{url}{}sslmode={mode}", if url.contains('?') { '&' } else { '?' }));
     database.readers = usize::try_from(store.readers).ok().filter(|readers| *readers > 0);
@@ -41,7 +41,7 @@ impl DatabaseConnector for PostgresConfig {
         Ok(DurabilitySettings::query(self)?.risks())
     }
 
-    /// The server starts nevertheless, because it opens most of them only under load.
+    /// Warns if the database allows too few connections. The server starts anyway: it opens most only under load.
     fn warn_of_connections(&self, member: Option<&str>) {
         match ConnectionBudget::query(self, member) {
             Ok(budget) if budget.is_sufficient() => {}

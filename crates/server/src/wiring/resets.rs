@@ -12,7 +12,10 @@ pub(super) struct ResetPages(pub(super) Arc<SessionServices>);
 impl PasswordResetBackend for ResetPages {
     fn check<'a>(&'a self, link: &'a PasswordResetRequest) -> AccountLinkFuture<'a, usize> {
         Box::pin(async move {
-            self.0.check_reset(&account(link)?, &link.token).await.map_err(|it| to_guest_error(it.into()))?;
+            self.0
+                .check_reset(&account(link)?, &link.token)
+                .await
+                .map_err(|error| to_guest_error(error.into()))?;
             Ok(self.0.administration.password_length_min(PasswordOrigin::Page))
         })
     }

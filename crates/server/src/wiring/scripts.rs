@@ -21,10 +21,10 @@ pub(super) fn queues(config: &Config) -> impl Iterator<Item = Webhook> {
     })
 }
 
-/// Says so if the scripts of the settings do not run yet.
+/// Warns if the configured scripts do not run yet because the format level is too low.
 pub(crate) fn warn_of_level(hosts: &Hosts) {
-    if let Some(error) =
-        hosts.level.require(FormatLevel::V3, "running scripts").err().filter(|_| !hosts.scripts.is_empty())
+    if !hosts.scripts.is_empty()
+        && let Err(error) = hosts.level.require(FormatLevel::V3, "running scripts")
     {
         tracing::warn!(%error, "no script runs yet");
     }
@@ -34,19 +34,22 @@ pub(crate) fn warn_of_level(hosts: &Hosts) {
 pub(super) fn metrics(hosts: &Hosts) -> Vec<Metric> {
     let scripts = ScriptEntry::all(hosts);
     let of = |name, help, count: fn(&ScriptEntry) -> u64| {
-        let samples =
-            scripts.iter().map(|it| (Some(("script", it.name.clone())), count(it) as f64)).collect();
+        let samples = scripts
+            .iter()
+            .map(|script| (Some(("script", script.name.clone())), count(script) as f64))
+            .collect();
         Metric { name, help, kind: MetricKind::Counter, samples }
     };
-    let own = scripts.iter().flat_map(|it| {
-        it.counters
+    let own = scripts.iter().flat_map(|script| {
+        script
+            .counters
             .iter()
-            .map(|(name, count)| (Some(("counter", format!("{}.{name}", it.name))), *count as f64))
+            .map(|(name, count)| (Some(("counter", format!("{}.{name}", script.name))), *count as f64))
     });
     let all = [
-        of("stentor_script_calls_total", "Calls of a script's hooks", |it| it.calls),
-        of("stentor_script_refusals_total", "Calls that refused", |it| it.refusals),
-        of("stentor_script_failures_total", "Calls and actions that failed", |it| it.failures),
+        of("stentor_script_calls_total", "Calls of a script's hooks", |script| script.calls),
+        of("stentor_script_refusals_total", "Calls that refused", |script| script.refusals),
+        of("stentor_script_failures_total", "Calls and actions that failed", |script| script.failures),
         Metric {
             name: "stentor_script_tallies_total",
             help: "The scripts' own counters",

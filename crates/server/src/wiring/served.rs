@@ -28,8 +28,13 @@ impl LiveDomainTable {
     /// The host of a domain that other servers can reach.
     pub(super) fn reachable_host(&self, domain: &str) -> Option<Box<str>> {
         let hosts = self.hosts();
-        let component =
-            || hosts.components.get(domain).filter(|it| it.is_federated).map(|it| it.host.clone());
+        let component = || {
+            hosts
+                .components
+                .get(domain)
+                .filter(|component| component.is_federated)
+                .map(|component| component.host.clone())
+        };
         hosts.domains.find(domain).map(|served| Box::from(&*served.host.domain)).or_else(component)
     }
 }
@@ -42,10 +47,10 @@ impl fmt::Debug for LiveDomainTable {
 
 impl LocalDomains for LiveDomainTable {
     fn contains(&self, domain: &str) -> bool {
-        // A closed domain still gets answers to what it sends, and refuses the rest by errors. The last step of a
-        // removal could not send these any more.
-        let is_away = |it: ServedDomain<'_>| {
-            matches!(it.host.state, DomainState::Adding | DomainState::Removing(RemovalStep::Services))
+        // A closed domain still gets responses to what it sends, and refuses the rest with errors. During the last step
+        // of a removal, it could not send these any more.
+        let is_away = |served: ServedDomain<'_>| {
+            matches!(served.host.state, DomainState::Adding | DomainState::Removing(RemovalStep::Services))
         };
         !self.hosts().domains.find(domain).is_some_and(is_away) && self.reachable_host(domain).is_some()
     }
@@ -59,7 +64,7 @@ impl SiteDomainSource for LiveDomainTable {
     fn find(&self, name: &str) -> Option<SiteDomain> {
         let hosts = self.hosts();
         let served = hosts.domains.host(&prepare_domainpart(name).ok()?)?;
-        web_domain(&hosts, served).filter(|_| served.host.state == DomainState::Open)
+        if served.host.state == DomainState::Open { web_domain(&hosts, served) } else { None }
     }
 
     fn first(&self) -> Option<SiteDomain> {
@@ -144,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    /// Without a share, each upload of a bridge would remove its earlier files.
+    /// Without a quota, each upload of a bridge would remove its earlier files.
     #[test]
     fn components_have_the_share_of_an_account() {
         let text = "[components]\nsecrets = { 'irc.example.org' = 's' }\n\

@@ -49,9 +49,9 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
     let entity_hosts = config.hosts.iter().map(entity_host);
     let started = stentor_files::unix_time().as_millis() as u64;
     let mut hosts = Hosts::new(entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
-    hosts
-        .domains
-        .set_profiles(config.profiles.iter().map(|it| (it.name.as_str().into(), profile(&it.settings))));
+    hosts.domains.set_profiles(
+        config.profiles.iter().map(|entry| (entry.name.as_str().into(), profile(&entry.settings))),
+    );
     hosts.is_clustered = config.cluster.is_some();
     hosts.injected_bugs = stentor_runtime::injected_bug();
     hosts.nodes = NodeLimits {
@@ -75,13 +75,14 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
         .map(super::webhooks::for_entities)
         .chain(super::scripts::queues(config))
         .collect();
-    let scripts = config.scripts.iter().map(|it| it.compile().map_err(|why| unusable_file(&it.file, why)));
+    let scripts =
+        config.scripts.iter().map(|script| script.compile().map_err(|why| unusable_file(&script.file, why)));
     hosts.scripts = scripts.collect::<Result<_, _>>()?;
-    let app = |it: &stentor_config::PushAppConfig| PushApp {
-        name: it.name.clone(),
-        service: it.calls.service.name(),
-        has_content: it.content,
-        domains: it.domains.clone(),
+    let app = |app: &stentor_config::PushAppConfig| PushApp {
+        name: app.name.clone(),
+        service: app.calls.service.name(),
+        has_content: app.content,
+        domains: app.domains.clone(),
     };
     hosts.push_apps = config.push_apps.iter().map(app).collect();
     hosts.has_proxy = !config.bytestreams.listen.is_empty();
@@ -208,9 +209,11 @@ pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream:
 /// A provider needs the password itself. SCRAM would need keys, which only stored passwords have.
 fn families(config: &Config, host: &HostConfig) -> Vec<MechanismFamily> {
     match host.login.provider {
-        LoginProviderKind::Local => {
-            host.effective_mechanisms(&config.auth).iter().filter_map(|it| family(*it, host)).collect()
-        }
+        LoginProviderKind::Local => host
+            .effective_mechanisms(&config.auth)
+            .iter()
+            .filter_map(|mechanism| family(*mechanism, host))
+            .collect(),
         LoginProviderKind::Jwt => vec![MechanismFamily::Plain, MechanismFamily::OAuthBearer],
         LoginProviderKind::Ldap | LoginProviderKind::Http => vec![MechanismFamily::Plain],
     }
@@ -245,7 +248,7 @@ pub(crate) fn derive(config: &Config) -> KeyDeriver {
     })
 }
 
-/// The certificates of all hosts, beginning with the first, and the authorities for their users' certificates.
+/// The certificates of all hosts, beginning with the first, and the CAs for their client certificates.
 pub(crate) fn certificates(config: &Config) -> Result<Vec<HostCertificate>, UnusableFileError> {
     config.hosts.iter().map(|host| certificate(config, host)).collect()
 }
@@ -273,7 +276,7 @@ fn certificate(config: &Config, host: &HostConfig) -> Result<HostCertificate, Un
     Ok(HostCertificate { domain, chain, key, client_cas, client_crls, client_common_names })
 }
 
-/// What a host without files shows until it has a stored certificate.
+/// Generates the self-signed certificate that a host without files presents until it has a stored one.
 fn self_signed(
     host: &HostConfig,
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), UnusableFileError> {

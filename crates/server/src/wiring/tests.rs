@@ -92,14 +92,14 @@ impl IssuingCa {
     }
 }
 
-/// `id-pe-authorityInfoAccess` with the address of the issuer's certificate, as public authorities write it.
+/// `id-pe-authorityInfoAccess` with the address of the issuer's certificate, as public CAs write it.
 fn authority_info_access() -> CustomExtension {
     let mut content = vec![0x30, 0x1a, 0x30, 0x18, 0x06, 0x08, 0x2b, 0x06, 1, 5, 5, 7, 0x30, 2, 0x86, 12];
     content.extend(b"http://a.b/c");
     CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 1], content)
 }
 
-/// The files of [`CONFIG`], without mistakes.
+/// The files of [`CONFIG`], all valid.
 fn clean() -> ConfigFiles {
     let [root, middle] = ["root", "middle"].map(IssuingCa::new);
     let key = KeyPair::generate().expect("a key");
@@ -126,7 +126,7 @@ fn clean() -> ConfigFiles {
     ]
 }
 
-/// The settings that the server gets from the files, with the warnings. If there are errors, the mistakes.
+/// Returns the settings that the server reads from the files, with the warnings, or else the errors.
 fn load(files: &ConfigFiles) -> Result<(String, Vec<String>), Vec<String>> {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, bytes) in files {

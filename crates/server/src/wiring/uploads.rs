@@ -59,14 +59,18 @@ fn removed_accounts(runtime_handle: RuntimeHandle) -> RemovedAccountLookup {
     }))
 }
 
-/// A slot may also be that of a component, which has no account. While the store is away, slots hold.
+/// Builds the check of upload slots. A slot may also belong to a component, which has no account. While the store
+/// is unavailable, slots stay valid.
 fn slot_check(runtime_handle: RuntimeHandle) -> UploadSlotCheck {
     UploadSlotCheck(Arc::new(move |account, given| {
         let runtime_handle = runtime_handle.clone();
         let account = BareJid::parse(account);
         Box::pin(async move {
             let Ok(account) = account else { return true };
-            runtime_handle.permits(&account).await.is_none_or(|it| !it.status.exists || it.is_valid(given))
+            runtime_handle
+                .permits(&account)
+                .await
+                .is_none_or(|permits| !permits.status.exists || permits.is_valid(given))
         })
     }))
 }

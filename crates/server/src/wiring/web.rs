@@ -96,7 +96,7 @@ fn limits(config: &WebConfig, streams: u64) -> (WebConnectionLimits, usize) {
     let connections =
         or(config.connections_max, (streams / STREAMS_PER_HTTP_CONNECTION).max(HTTP_CONNECTIONS_MIN));
     let sessions = or(config.bosh_sessions_max, (streams / 2).max(BOSH_SESSIONS_MIN));
-    // Each client has a request that waits. It counts at the member where it arrived, and at that of its session.
+    // Each client has one pending request. It counts at the member that received it, and at that of its session.
     let relayed = or(config.relayed_requests_max, 2 * sessions);
     (
         WebConnectionLimits { connections_max: count(connections), bosh_sessions_max: count(sessions) },

@@ -21,30 +21,38 @@ pub(super) fn for_entities(config: &WebhookConfig) -> Webhook {
 type WebhookMetricDefinition = (&'static str, &'static str, MetricKind, fn(&WebhookStats) -> u64);
 
 const METRICS: &[WebhookMetricDefinition] = &[
-    ("stentor_webhook_backlog_events", "Events that wait for a webhook", MetricKind::Gauge, |it| it.events),
-    ("stentor_webhook_backlog_bytes", "The size of the events that wait", MetricKind::Gauge, |it| it.bytes),
+    ("stentor_webhook_backlog_events", "Events that wait for a webhook", MetricKind::Gauge, |stats| {
+        stats.events
+    }),
+    ("stentor_webhook_backlog_bytes", "The size of the events that wait", MetricKind::Gauge, |stats| {
+        stats.bytes
+    }),
     (
         "stentor_webhook_backlog_age_seconds",
         "How long the oldest event has waited",
         MetricKind::Gauge,
-        |it| it.since.map_or(0, |since| AdminContext::now().saturating_sub(since) / 1_000),
+        |stats| stats.since.map_or(0, |since| AdminContext::now().saturating_sub(since) / 1_000),
     ),
-    ("stentor_webhook_delivered_total", "Events that a receiver accepted", MetricKind::Counter, |it| {
-        it.delivered
+    ("stentor_webhook_delivered_total", "Events that a receiver accepted", MetricKind::Counter, |stats| {
+        stats.delivered
     }),
-    ("stentor_webhook_failures_total", "Requests that it did not accept", MetricKind::Counter, |it| {
-        it.failures
+    ("stentor_webhook_failures_total", "Requests that it did not accept", MetricKind::Counter, |stats| {
+        stats.failures
     }),
-    ("stentor_webhook_dropped_total", "Events that a full backlog dropped", MetricKind::Counter, |it| {
-        it.dropped
+    ("stentor_webhook_dropped_total", "Events that a full backlog dropped", MetricKind::Counter, |stats| {
+        stats.dropped
     }),
 ];
 
 /// The metrics of the queues that this member sends. Without a webhook, there are none.
 pub(super) fn metrics(dispatcher: &WebhookDispatcher) -> Vec<Metric> {
     let counts = dispatcher.stats();
-    let metrics = METRICS.iter().filter(|_| !counts.is_empty()).map(|&(name, help, kind, value)| {
-        let samples = counts.iter().map(|(name, it)| (Some(("webhook", name.clone())), value(it) as f64));
+    if counts.is_empty() {
+        return Vec::new();
+    }
+    let metrics = METRICS.iter().map(|&(name, help, kind, value)| {
+        let samples =
+            counts.iter().map(|(name, stats)| (Some(("webhook", name.clone())), value(stats) as f64));
         Metric { name, help, kind, samples: samples.collect() }
     });
     metrics.collect()

@@ -66,7 +66,7 @@ fn user_manages_only_the_own_account() {
     assert_succeeds(server, &format!("admin grant {JULIET} --role administer"));
     assert!(AccountBrowser::log_in(&console, "juliet", "wrong").is_none());
     let [juliet, other] =
-        ["juliet", JULIET].map(|it| AccountBrowser::log_in(&console, it, PASSWORD).unwrap());
+        ["juliet", JULIET].map(|login_name| AccountBrowser::log_in(&console, login_name, PASSWORD).unwrap());
     let current = format!("current={}", encoded(PASSWORD));
     for (site, csrf_token) in
         [("Sec-Fetch-Site: cross-site\r\n", &juliet.csrf_token), ("", &other.csrf_token)]

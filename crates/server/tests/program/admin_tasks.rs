@@ -1,4 +1,4 @@
-//! The daily chores, as an operator types them.
+//! Everyday admin tasks, as an operator types them.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ fn online(server: &CheckedServer, name: &str) -> TestClient {
     TestClient::online(server, address("chores"), &format!("{name}@example.org/a"))
 }
 
-/// Everything that an account gets when it logs in.
+/// Logs in, and returns everything that the account receives, including its offline messages.
 fn waiting(server: &CheckedServer, account: &str, last: &str) -> String {
     let mut client = TestClient::bound(server, address("chores"), &format!("{account}/a"));
     client.send("<presence/>");
@@ -146,7 +146,7 @@ fn defaults_and_bans_survive_a_crash() {
 fn accounts_come_from_a_table_and_get_an_announcement() {
     let server = CheckedServer::start(&[]);
     let mut juliet = online(&server, "juliet");
-    // More than a page of a walk.
+    // More accounts than fit on one page.
     let rows: String = (0..105).map(|number| format!("U{number};{PASSWORD}\r\n")).collect();
     let bad = "a b;secret-1\r\nu0;secret-2\r\nu0;again\r\nx@far.example;secret-3\r\ny;\r\n";
     let table =
@@ -188,10 +188,10 @@ fn invitations_are_revoked_and_files_deleted() {
         .map(|more| run_json(&server, &format!("invite {more}")));
     let list = || run_json(&server, "invitation list").as_array().unwrap().clone();
     assert_eq!(
-        list().iter().map(|it| it["host"].as_str().unwrap()).collect::<Vec<_>>()[..2],
+        list().iter().map(|invitation| invitation["host"].as_str().unwrap()).collect::<Vec<_>>()[..2],
         ["example.net", "example.org"]
     );
-    let reserved = list().into_iter().find(|it| it["name"] == "romeo").unwrap();
+    let reserved = list().into_iter().find(|invitation| invitation["name"] == "romeo").unwrap();
     for named in [&reserved["id"], &made[1]["url"], &made[2]["uri"]] {
         let revoke = format!("invitation revoke {}", named.as_str().unwrap());
         assert_output(&server, &revoke, 0, "revoked invitations: 1");

@@ -1,4 +1,4 @@
-//! What needs attention, and the limits that a reload changes.
+//! The concerns that commands report to the operator, and the limits that a reload changes.
 
 use std::fs;
 
@@ -13,10 +13,10 @@ use crate::domains::{assert_succeeds, change_file, stop};
 
 const JULIET: &str = "juliet@example.org";
 
-/// The subjects and texts, as one text. The disk of the machine may be nearly full.
+/// Formats the subjects and texts of concerns. Omits those about the disk, which may be nearly full on this machine.
 fn named(concerns: &Value) -> String {
-    let concerns = concerns.as_array().unwrap().iter().filter(|it| it["subject"] != "disk");
-    concerns.map(|it| format!("{} {}\n", it["subject"], it["text"])).collect()
+    let concerns = concerns.as_array().unwrap().iter().filter(|concern| concern["subject"] != "disk");
+    concerns.map(|concern| format!("{} {}\n", concern["subject"], concern["text"])).collect()
 }
 
 #[test]

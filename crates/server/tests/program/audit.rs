@@ -1,4 +1,4 @@
-//! The log has a line for what an operator did.
+//! The log has a line for each operator command.
 
 use stentor_testkit::program::{ServerProcess, initialised, run};
 

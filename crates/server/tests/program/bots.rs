@@ -63,7 +63,7 @@ fn sendxmpp_delivers_with_the_settings_of_init() {
     juliet.read_until("The disk is full.");
 }
 
-/// SPADE's agents do that, and give up if they get no form.
+/// SPADE's agents request the registration form, and give up if they get none.
 #[test]
 fn agent_gets_the_form_but_no_account() {
     let folder = initialised();

@@ -30,9 +30,9 @@ fn unusable_bucket_is_reported() {
             command.env("STENTOR__S3__CREDENTIALS_FILE", file);
         }
         let output = command.output().expect("it runs");
-        let run_json = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{run_json}");
-        assert!(run_json.contains(expected) && !run_json.contains(key.secret.as_str()), "{run_json}");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert!(text.contains(expected) && !text.contains(key.secret.as_str()), "{text}");
     };
     check("files", Some("s3.credentials"), 0, "stentor.toml: fine");
     check(
@@ -60,7 +60,7 @@ fn unusable_bucket_is_reported() {
     gone.env("STENTOR__S3__CREDENTIALS_FILE", "s3.credentials");
     drop(s3);
     let output = gone.output().expect("it runs");
-    let run_json = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "a warning: {run_json}");
-    assert!(run_json.contains(&format!("cannot use the S3 server {endpoint}")), "{run_json}");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "a warning: {text}");
+    assert!(text.contains(&format!("cannot use the S3 server {endpoint}")), "{text}");
 }

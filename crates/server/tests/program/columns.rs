@@ -1,4 +1,4 @@
-//! What `user list` and `version` show.
+//! The output of `user list` and `version`.
 
 use std::path::Path;
 use std::process::Command;

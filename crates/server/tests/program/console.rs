@@ -22,7 +22,7 @@ pub(crate) struct ConsoleFixture {
     address: SocketAddr,
 }
 
-/// The cookie of a login, and the proof in its forms.
+/// The cookie of a login, and the CSRF token in its forms.
 #[derive(Default)]
 pub(crate) struct ConsoleLogin {
     cookie: String,
@@ -59,7 +59,7 @@ impl ConsoleFixture {
         Self { address: event["address"].as_str().unwrap().parse().unwrap(), server }
     }
 
-    /// Runs a command, and returns a text of its answer.
+    /// Runs a command, and returns the string at `key` in its JSON output.
     pub(crate) fn run(&self, command: &str, key: &str) -> String {
         self.server.run_json(&command.split(' ').collect::<Vec<_>>())[key]
             .as_str()
@@ -112,7 +112,7 @@ impl ConsoleFixture {
         self.get(login, "operations").status == 200
     }
 
-    /// The usual check of a server's resources knows nothing of the port's thread.
+    /// Stops the server without the usual resource check, which does not account for the admin port's thread.
     pub(crate) fn stop(mut self, secrets: &[&str]) {
         self.server.signal(Signal::TERM);
         assert_eq!(self.server.wait_for_exit(), Some(0));
@@ -132,7 +132,7 @@ pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: 
         "{request} HTTP/1.1\r\nConnection: close\r\nHost: example.org\r\n{headers}{kind}\r\nContent-Length: {}",
         form.len()
     );
-    // The server may answer and close before it has read everything.
+    // The server may respond and close before it has read everything.
     let _ = stream.write_all(format!("{head}\r\n\r\n{form}").as_bytes());
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response);
@@ -154,7 +154,7 @@ fn each_page_needs_a_login_and_its_role() {
     let console = ConsoleFixture::start();
     let wrong = ConsoleLogin { cookie: format!("stentor-login={}.0", u64::MAX), csrf_token: String::new() };
     let [reader, administrator, stranger] =
-        ["--role read", "", "--domain example.net"].map(|it| console.log_in_by_link(it));
+        ["--role read", "", "--domain example.net"].map(|options| console.log_in_by_link(options));
     // The status for a reader, and for the administrator of another domain.
     for (page, expected) in [
         ("", [200, 200]),
@@ -187,7 +187,7 @@ fn each_page_needs_a_login_and_its_role() {
         }
         let answers = [&reader, &stranger, &administrator].map(|login| console.get(login, page));
         assert_eq!(
-            answers.each_ref().map(|it| it.status),
+            answers.each_ref().map(|response| response.status),
             [expected[0], expected[1], 200],
             "{page}: {answers:?}"
         );
@@ -271,7 +271,7 @@ fn login_ends_with_its_token_or_role() {
         [(); 4]
             .map(|()| scope.spawn(move || console.log_in(link, "")))
             .into_iter()
-            .filter_map(|it| it.join().unwrap())
+            .filter_map(|thread| thread.join().unwrap())
             .collect()
     });
     assert_eq!(logins.len(), 1, "a link logs in once");
@@ -531,8 +531,9 @@ fn reset_link_sets_one_password() {
     );
     assert!(client.read_to_end().contains("the password was changed"));
     console.run(&format!("admin grant {JULIET} --role read"), "");
-    let logins = ["a new password", PASSWORD]
-        .map(|it| console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(it))));
+    let logins = ["a new password", PASSWORD].map(|password| {
+        console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(password)))
+    });
     assert_eq!(logins.map(|login| login.is_some()), [true, false]);
     console.stop(&[&good]);
 }

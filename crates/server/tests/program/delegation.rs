@@ -1,4 +1,4 @@
-//! A component answers requests in place of the server (XEP-0355). Another component sends them.
+//! A component responds to requests in place of the server (XEP-0355). Another component sends them.
 
 use std::fs;
 use std::io::{Read, Write};

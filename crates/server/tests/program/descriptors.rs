@@ -5,7 +5,7 @@ use std::process::Command;
 
 use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
-/// The program with these limits, in the words of the shell's `ulimit`.
+/// The command for a server with these limits, which are `ulimit` commands of the shell.
 fn limited(folder: &Path, limits: &str) -> Command {
     let serve = stentor(folder, &["serve"]);
     let mut limited = Command::new("sh");
@@ -30,7 +30,7 @@ fn default_number_of_streams_causes_no_warning() {
     assert!(about_streams.is_empty(), "{about_streams:?}");
 }
 
-/// With few file descriptors, the server refuses clients but still answers the operator.
+/// With few file descriptors, the server refuses clients but still responds to the operator.
 #[test]
 fn operator_is_served_despite_few_descriptors() {
     let folder = initialised();
@@ -42,8 +42,8 @@ fn operator_is_served_despite_few_descriptors() {
     let message = "too few file descriptors for limits.streams_max: raise the hard limit (LimitNOFILE= of systemd, ulimit \
                    -Hn), or lower the setting";
     let warning = server.wait_for(message);
-    let run_json = ["streams_max", "descriptors", "streams"].map(|field| warning[field].as_u64());
-    assert_eq!(run_json, [Some(100_000), Some(400), Some(200)], "the limit was raised");
+    let numbers = ["streams_max", "descriptors", "streams"].map(|field| warning[field].as_u64());
+    assert_eq!(numbers, [Some(100_000), Some(400), Some(200)], "the limit was raised");
     let listening = server.wait_for("listening");
     let address = listening["address"].as_str().expect("text");
     let clients: Vec<_> = (0..300).map(|_| std::net::TcpStream::connect(address)).collect();

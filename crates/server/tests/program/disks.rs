@@ -1,4 +1,4 @@
-//! What the program does for a disk that loses its power, or a bit.
+//! The program's handling of power loss and bit flips on the disk.
 
 use std::fs;
 use std::path::Path;
@@ -58,16 +58,16 @@ fn each_new_name_is_synced() {
 fn check_names_damage_and_backup_saves_the_rest() {
     let folder = initialised();
     let folder = folder.path();
-    let run_json = |arguments: &[&str]| {
+    let run_command = |arguments: &[&str]| {
         let output = run(folder, arguments);
         (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     };
     let server = ServerProcess::start(folder);
     for account in ["juliet@example.org", "romeo@example.org"] {
-        assert_eq!(run_json(&["user", "add", account, "--password", "secret"]).0, Some(0));
+        assert_eq!(run_command(&["user", "add", account, "--password", "secret"]).0, Some(0));
     }
-    assert_eq!(run_json(&["store", "check"]).0, Some(0));
-    run_json(&["stop"]);
+    assert_eq!(run_command(&["store", "check"]).0, Some(0));
+    run_command(&["stop"]);
     server.wait_for_exit();
 
     let journal = folder.join("data/store/rows/0.jnl");
@@ -76,13 +76,16 @@ fn check_names_damage_and_backup_saves_the_rest() {
     bytes[at] ^= 1;
     fs::write(journal, bytes).unwrap();
 
-    for is_running in [false, true] {
-        let _server = is_running.then(|| ServerProcess::start(folder));
-        let (code, text) = run_json(&["store", "check"]);
+    let assert_damage_is_reported = || {
+        let (code, text) = run_command(&["store", "check"]);
         assert!(code == Some(1) && text.contains("0.jnl was damaged"), "{text}");
-        let (code, text) = run_json(&["backup", "-"]);
+        let (code, text) = run_command(&["backup", "-"]);
         assert!(code == Some(0) && text.contains("0.jnl was damaged") && text.contains("romeo@"), "{text}");
-    }
+    };
+    assert_damage_is_reported();
+    let server = ServerProcess::start(folder);
+    assert_damage_is_reported();
+    drop(server);
     fs::remove_dir_all(folder.join("data/store/damaged")).unwrap();
-    assert_eq!(run_json(&["store", "check"]).0, Some(0));
+    assert_eq!(run_command(&["store", "check"]).0, Some(0));
 }

@@ -1,4 +1,4 @@
-//! Domains that are added, closed and removed while the server runs, and what tenants keep from each other.
+//! Domains that are added, closed and removed while the server runs, and the isolation of tenants.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -40,16 +40,16 @@ pub(crate) fn change_file(server: &CheckedServer, change: impl FnOnce(String) ->
 #[track_caller]
 pub(crate) fn assert_succeeds(server: &CheckedServer, command: &str) -> String {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
-    let run_json = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{command:.80}: {run_json}");
-    run_json
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{command:.80}: {stderr}");
+    stderr
 }
 
 #[track_caller]
 pub(crate) fn assert_fails(server: &CheckedServer, command: &str, expected: &str) {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
-    let run_json = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && run_json.contains(expected), "{command}: {run_json}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && stderr.contains(expected), "{command}: {stderr}");
 }
 
 /// Adds a domain with a certificate of its own.
@@ -74,7 +74,7 @@ fn send_chat(client: &mut TestClient, to: &str, text: &str) {
     client.send(&format!("<message to='{to}' type='chat' id='{text}'><body>{text}</body></message>"));
 }
 
-/// Sends a request, and returns what arrives up to the end of its answer.
+/// Sends a request, and returns everything received up to the end of its response.
 fn send_iq(client: &mut TestClient, kind: &str, to: &str, payload: &str) -> String {
     client.send(&format!("<iq type='{kind}' to='{to}' id='ask'>{payload}</iq>"));
     client.read_until("id='ask'") + &client.sync()
@@ -198,7 +198,7 @@ fn closed_domain_refuses_and_keeps_its_data() {
     let mut anna = online(&server, "anna@a.example");
     let mut juliet = online(&server, "juliet@example.org");
     enter_room(&mut juliet, "hall@rooms.a.example");
-    // The account answers this after it has stored the message.
+    // The account responds to this after it has stored the message.
     send_chat(&mut juliet, "away@a.example", "before");
     wait_for("it waits", || server.run_json(&["user", "show", "away@a.example"])["offline_messages"] == 1);
 
@@ -402,8 +402,8 @@ fn reload_adds_and_drops_hosts() {
     stop(server);
 }
 
-/// What the server does for an account at a stored domain: entities that it loads and write sets that it stores for
-/// a login, and entities for a reload. Also the length of an error that names an unknown domain.
+/// Measures the cost of an account at a stored domain: the entities loaded and the write sets stored for a login,
+/// and the entities loaded for a reload. Also returns the length of an error that names an unknown domain.
 pub(crate) fn costs(server: &CheckedServer, account: &str) -> [f64; 4] {
     let count = || {
         let metrics = values(server.http.unwrap());

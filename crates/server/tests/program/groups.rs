@@ -38,7 +38,7 @@ fn wait_for_members(server: &CheckedServer, group: &str) -> Vec<String> {
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| it["jid"].as_str().unwrap().to_owned())
+        .map(|member| member["jid"].as_str().unwrap().to_owned())
         .collect()
 }
 
@@ -46,7 +46,7 @@ fn contacts(server: &CheckedServer, account: &str) -> Value {
     run_json(server, &format!("user show {account}"))["contacts"].take()
 }
 
-/// The usual check of a server's resources knows nothing of groups and rooms.
+/// Stops the server without the usual resource check, which does not account for groups and rooms.
 fn stop(mut server: CheckedServer) {
     server.signal(Signal::TERM);
     assert_eq!(server.wait_for_exit(), Some(0));
@@ -172,7 +172,7 @@ fn import(server: &CheckedServer, sources: &[&Path]) -> Value {
     server.run_json(&[&["import"], &sources[..]].concat())
 }
 
-/// Imports so many accounts from Prosody, with this groups file.
+/// Imports these accounts from Prosody, with this groups file.
 fn import_prosody(server: &CheckedServer, accounts: &[String], groups: &str) -> Value {
     let folder = server.folder().join("prosody");
     let file = server.folder().join("groups.txt");
@@ -237,5 +237,6 @@ fn groups_are_imported_and_exported() {
         run_json(&other, &format!("room show {ROOM}"))["people"],
         json!([{ "jid": ANNA, "affiliation": "member" }])
     );
-    [one, other].into_iter().for_each(stop);
+    stop(one);
+    stop(other);
 }

@@ -33,7 +33,8 @@ fn item(key: &str, second: usize, attributes: &str, more: &str) -> String {
     )
 }
 
-/// Writes the folder. Juliet's archive has so many messages from Romeo, of which the last still waits.
+/// Writes Prosody's data folder. Juliet's archive has `messages` messages from Romeo. The last is also an offline
+/// message.
 fn prosody(server: &CheckedServer, messages: usize) -> PathBuf {
     let received = r#"from = "romeo@example.org/a""#;
     let sent = r#"from = "romeo@example.org/a"; to = "juliet@example.org""#;
@@ -127,7 +128,7 @@ fn users_find_their_data_after_an_import() {
     romeo.read_until("<success");
     assert!(server.run_json(&["user", "show", "tybalt@example.org"])["disabled"].is_object());
 
-    // After a restart, too, only the waiting message is delivered, and nothing that Romeo has sent.
+    // After a restart, too, only the offline message is delivered, and nothing that Romeo has sent.
     let server = server.kill_and_restart();
     let mut juliet = TestClient::bound(&server, address("moving"), "juliet@example.org/a");
     juliet.send("<presence/>");
@@ -159,7 +160,7 @@ fn users_find_their_data_after_an_import() {
     );
 }
 
-/// Brings the first portion of Juliet's account to the server, as an import does before it breaks.
+/// Sends the first batch of Juliet's account to the server, like an import that is then interrupted.
 fn begin_import(server: &CheckedServer, source: &Path) {
     let sources = vec![ImportSource::Path(source.to_owned())];
     let (spool, _) = stentor_import::read(sources, &ImportOptions::default(), None, &|_| {}).unwrap();
@@ -210,7 +211,7 @@ fn archived(server: &CheckedServer) -> Vec<String> {
 
 #[test]
 fn broken_import_continues_without_doubles() {
-    // With another number, the source has changed since the break, so the account starts again.
+    // With another number, the source has changed since the interruption, so the account starts again.
     for messages in [600, 300] {
         let server = CheckedServer::start(&[]);
         begin_import(&server, &prosody(&server, 600));

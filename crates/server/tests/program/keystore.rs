@@ -1,5 +1,5 @@
-//! Certificates in the store of a single server, and the secret of their keys. The cluster tests have their orders by
-//! a real authority.
+//! Certificates in the store of a single server, and the secret of their keys. The cluster tests cover orders at a
+//! real CA.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -49,7 +49,7 @@ fn add(server: &CheckedServer, name: &str) {
     assert_succeeds(server, &format!("certificate add {name} new/{name}.crt new/{name}.key"));
 }
 
-/// True if a domain shows the certificate in this file, with STARTTLS and with TLS from the first byte.
+/// True if a domain presents the certificate in this file, both with STARTTLS and with direct TLS.
 fn serves_certificate(server: &CheckedServer, domain: &str, file: &str) -> bool {
     let direct = TestClient::connect_tls(server, address("keystore"), &TestTlsConfig::new(domain)).unwrap();
     is_certificate_served(server, TestClient::starttls(server, address("keystore"), domain).0, file)
@@ -62,8 +62,9 @@ fn entry(server: &CheckedServer, domain: &str) -> Value {
 
 fn sources(server: &CheckedServer) -> String {
     let list = server.run_json(&["certificate", "list"]);
-    let source =
-        |it: &Value| format!("{} {}", it["domain"].as_str().unwrap(), it["source"].as_str().unwrap());
+    let source = |entry: &Value| {
+        format!("{} {}", entry["domain"].as_str().unwrap(), entry["source"].as_str().unwrap())
+    };
     list.as_array().unwrap().iter().map(source).collect::<Vec<_>>().join(", ")
 }
 
@@ -196,7 +197,7 @@ fn secret_changes_and_can_be_given_up() {
     stop(server);
 }
 
-/// Restarts the server with orders for all stored domains. The authority's port accepts connections, and is silent.
+/// Restarts the server with ACME orders for all stored domains. The CA's port accepts connections, and is silent.
 fn with_ca(server: CheckedServer) -> (CheckedServer, TcpListener) {
     write_certificate(server.folder(), "127.0.0.1");
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -231,7 +232,8 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
             None => {
                 rows += copies - 1;
                 text.extend(
-                    (0..copies).map(|it| line.replace("d0.example", &format!("d{it}.example")) + "\n"),
+                    (0..copies)
+                        .map(|number| line.replace("d0.example", &format!("d{number}.example")) + "\n"),
                 );
             }
         }
@@ -250,7 +252,7 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
     stop(server);
 }
 
-/// The authority refuses the first request, and asks to wait for a day.
+/// The CA refuses the first request, and asks to wait for a day.
 #[test]
 fn limit_of_the_authority_outlasts_a_restart() {
     let server = start();

@@ -8,18 +8,18 @@ fn check_lists_the_ports_of_a_private_server() {
     let text = "[[host]]\ndomain = 'example.org'\n[listen]\nc2s = ['127.0.0.1:5222']\nc2s_tls = ['127.0.0.1:5270']\n";
     std::fs::write(folder.path().join("stentor.toml"), text).expect("written");
     let checked = stentor(folder.path(), &["check"]).env_clear().output().expect("it runs");
-    let run_json = String::from_utf8_lossy(&checked.stdout);
-    let ports: Vec<_> = run_json.lines().filter(|line| line.starts_with("port for")).collect();
+    let stdout = String::from_utf8_lossy(&checked.stdout);
+    let ports: Vec<_> = stdout.lines().filter(|line| line.starts_with("port for")).collect();
     let expected = [
         "port for clients: 127.0.0.1:5222, only for this machine (listen.c2s)",
         "port for clients: 127.0.0.1:5270, only for this machine (listen.c2s_tls)",
         "port for browsers and uploads: 127.0.0.1:5443, only for this machine (web.listen)",
         "port for other servers: 127.0.0.1:5269, only for this machine (federation.listen)",
     ];
-    assert_eq!(ports, expected, "{run_json}");
+    assert_eq!(ports, expected, "{stdout}");
     assert!(
-        run_json.contains("federation.listen_tls: is off, because listen.c2s_tls has its default port"),
-        "{run_json}"
+        stdout.contains("federation.listen_tls: is off, because listen.c2s_tls has its default port"),
+        "{stdout}"
     );
     assert!(checked.status.success());
 }

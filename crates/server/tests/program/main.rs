@@ -70,10 +70,10 @@ fn server_starts_reloads_and_stops() {
     }
 
     let check = run(folder, &["check"]);
-    let run_json = String::from_utf8_lossy(&check.stdout);
+    let stdout = String::from_utf8_lossy(&check.stdout);
     let warning =
         "environment STENTOR__LISTEN__C2S_TLS: warning: listen: has no address: no client can connect";
-    assert!(run_json.contains(warning), "{run_json}");
+    assert!(stdout.contains(warning), "{stdout}");
 
     let mut server = ServerProcess::start(folder);
     let status = run(folder, &["status", "--json"]);
@@ -109,12 +109,12 @@ fn server_starts_reloads_and_stops() {
     for arguments in [&["status"][..], &["session", "list"], &["reload"], &["stop"]] {
         let output = run(folder, arguments);
         let code = if arguments == ["reload"] { 1 } else { 0 };
-        let run_json = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {run_json}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {stderr}");
         for expected in
             ["stentor.toml:1:1: oops: is no setting", "asking the running server at ", "data/control.sock"]
         {
-            assert!(run_json.contains(expected), "{arguments:?}: {run_json}");
+            assert!(stderr.contains(expected), "{arguments:?}: {stderr}");
         }
     }
     assert_eq!(server.wait_for_exit(), Some(0));
@@ -158,8 +158,8 @@ fn log_explains_why_the_start_fails() {
     std::fs::remove_dir_all(folder.path().join("data")).ok();
     std::fs::write(folder.path().join("data"), "no folder").expect("written");
     let checked = run(folder.path(), &["check"]);
-    let run_json = String::from_utf8_lossy(&checked.stderr);
-    assert!(checked.status.code() == Some(3) && run_json.contains("data cannot be written to"), "{run_json}");
+    let stderr = String::from_utf8_lossy(&checked.stderr);
+    assert!(checked.status.code() == Some(3) && stderr.contains("data cannot be written to"), "{stderr}");
     let mut server = ServerProcess::spawn(&mut stentor(folder.path(), &["serve"]));
     let why = server.wait_for("the server has to stop");
     assert_eq!(why["level"], "ERROR");
@@ -174,26 +174,26 @@ fn init_writes_to_the_named_file() {
     let folder = folder.path();
     let elsewhere = run(folder, &["--config", "etc/own.toml", "init", "--folder", "other"]);
     assert_eq!(elsewhere.status.code(), Some(2));
-    let run_json = String::from_utf8_lossy(&elsewhere.stderr);
-    assert!(run_json.contains("etc/own.toml is not in other"), "{run_json}");
+    let stderr = String::from_utf8_lossy(&elsewhere.stderr);
+    assert!(stderr.contains("etc/own.toml is not in other"), "{stderr}");
     assert_eq!(std::fs::read_dir(folder).expect("it is there").count(), 0, "nothing is written");
 
-    let run_json = run(folder, &["--config", "etc/own.toml", "init", "example.org"]);
-    let run_json = String::from_utf8_lossy(&run_json.stdout);
-    assert!(run_json.contains("stentor --config etc/own.toml serve"), "{run_json}");
+    let output = run(folder, &["--config", "etc/own.toml", "init", "example.org"]);
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(stdout.contains("stentor --config etc/own.toml serve"), "{stdout}");
     assert!(
         folder.join("etc/certificates/example.org.key").exists() && !folder.join("stentor.toml").exists()
     );
     assert!(run(folder, &["--config", "etc/own.toml", "check"]).status.success());
-    let run_json = run(folder, &["--config", "a b/s.toml", "init", "example.org"]);
-    let run_json = String::from_utf8_lossy(&run_json.stdout);
-    assert!(run_json.contains("stentor --config 'a b/s.toml' serve"), "{run_json}");
+    let output = run(folder, &["--config", "a b/s.toml", "init", "example.org"]);
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(stdout.contains("stentor --config 'a b/s.toml' serve"), "{stdout}");
     let long = "d".repeat(100);
-    let run_json = run(folder, &["init", "--folder", &long]);
-    assert_eq!(run_json.status.code(), Some(1));
+    let output = run(folder, &["init", "--folder", &long]);
+    assert_eq!(output.status.code(), Some(1));
     assert!(
-        String::from_utf8_lossy(&run_json.stderr).contains("Name a folder with a shorter path"),
-        "{run_json:?}"
+        String::from_utf8_lossy(&output.stderr).contains("Name a folder with a shorter path"),
+        "{output:?}"
     );
     assert!(!folder.join(&long).exists());
     for (file, arguments) in [("bare.toml", &["init"][..]), ("x/s.toml", &["init", "--folder", "./x"])] {
@@ -210,10 +210,10 @@ fn variable_names_the_configuration_file() {
     let folder = initialised();
     let check = |file: &str, arguments: &[&str], code: i32, expected: &str| {
         let output = stentor(folder.path(), arguments).env("STENTOR_CONFIG", file).output().expect("it runs");
-        let run_json = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
         assert!(
-            output.status.code() == Some(code) && run_json.contains(expected),
-            "{file} {arguments:?}: {run_json}"
+            output.status.code() == Some(code) && text.contains(expected),
+            "{file} {arguments:?}: {text}"
         );
     };
     check("stentor.toml", &["check"], 0, "stentor.toml: fine");
@@ -251,7 +251,7 @@ fn server_starts_again_after_a_kill() {
     assert_eq!(server.wait_for_exit(), Some(0));
 }
 
-/// Runs at a terminal that `script` creates. The question ends without Enter, and the terminal shows typed text
+/// Runs at a terminal that `script` creates. The prompt ends without Enter, and the terminal echoes typed text
 /// again.
 #[test]
 #[ignore = "needs script"]
@@ -372,8 +372,8 @@ fn single_server_refuses_cluster_commands() {
     for command in commands {
         let refused = run(folder, &[&["cluster"], command].concat());
         assert_eq!(refused.status.code(), Some(1), "{command:?}");
-        let run_json = String::from_utf8_lossy(&refused.stderr);
-        assert!(run_json.contains("this server is not a member of a cluster"), "{command:?}: {run_json}");
+        let stderr = String::from_utf8_lossy(&refused.stderr);
+        assert!(stderr.contains("this server is not a member of a cluster"), "{command:?}: {stderr}");
     }
     assert!(run(folder, &["stop"]).status.success(), "it still runs");
     assert_eq!(server.wait_for_exit(), Some(0));
@@ -404,8 +404,8 @@ fn a_backup_is_restored_into_an_empty_store() {
     assert_eq!(code(&["backup", "kept.jsonl"]), Some(0));
     let again = run(folder, &["backup", "kept.jsonl"]);
     assert_eq!(again.status.code(), Some(1));
-    let run_json = String::from_utf8_lossy(&again.stderr);
-    assert!(run_json.contains("kept.jsonl: the file already exists"), "{run_json}");
+    let stderr = String::from_utf8_lossy(&again.stderr);
+    assert!(stderr.contains("kept.jsonl: the file already exists"), "{stderr}");
     assert_eq!(code(&["backup", "nowhere/kept.jsonl"]), Some(1));
     assert_eq!(code(&["restore", "kept.jsonl"]), Some(1), "a server runs");
     assert!(run(folder, &["stop"]).status.success());
@@ -418,8 +418,8 @@ fn a_backup_is_restored_into_an_empty_store() {
     ] {
         let refused = run(folder, &["restore", file]);
         assert_eq!(refused.status.code(), Some(1), "there is a store");
-        let run_json = String::from_utf8_lossy(&refused.stderr);
-        assert!(run_json.contains(expected), "{run_json}");
+        let stderr = String::from_utf8_lossy(&refused.stderr);
+        assert!(stderr.contains(expected), "{stderr}");
     }
     std::fs::remove_dir_all(folder.join("data/store")).expect("removed");
     let refused = run(folder, &["restore", "stentor.toml"]);

@@ -15,7 +15,7 @@ fn entities(server: &CheckedServer) -> f64 {
     values(server.http.unwrap())["stentor_entities"]
 }
 
-/// The names of the metrics in an answer.
+/// The names of the metrics in a response.
 fn named(metrics: &str) -> BTreeSet<String> {
     let heads = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     heads.filter_map(|head| head.split(' ').next()).map(str::to_owned).collect()
@@ -146,7 +146,7 @@ fn metrics_do_not_name_users() {
     assert!(TcpStream::connect(http).is_err());
 }
 
-/// S020: stanzas to names without an account are answered. These names do not stay in memory.
+/// S020: stanzas to names without an account get a response. These names do not stay in memory.
 #[test]
 fn missing_accounts_do_not_stay_loaded() {
     let server = CheckedServer::start(&[]);
@@ -220,7 +220,7 @@ fn health_check_may_begin_with_a_proxy_header() {
             response.starts_with("HTTP/1.1 200")
         };
         assert!(is_ready(""));
-        // A header that comes after a pause is not looked for, so a busy machine may need another attempt.
+        // The server does not wait for a delayed header, so a busy machine may need another attempt.
         assert_eq!((0..5).any(|_| is_ready("\r\n\r\n\0\r\nQUIT\n\x20\0\0\0")), is_named);
     }
 }

@@ -1,4 +1,4 @@
-//! Every entrance to an account, against every way of stopping it.
+//! Tests every way of accessing an account against every way of revoking that access.
 
 use crate::console::{ConsoleFixture, JULIET, encoded};
 use crate::domains;

@@ -44,7 +44,7 @@ fn waiting(folder: &Path) -> Command {
     command
 }
 
-/// The member answers its operator, accepts no clients, and can be stopped.
+/// The member responds to its operator, accepts no clients, and can be stopped.
 #[test]
 fn member_reports_that_it_waits_for_the_store() {
     let folder = with_certificates();
@@ -56,12 +56,12 @@ fn member_reports_that_it_waits_for_the_store() {
     let mut server = ServerProcess::spawn(waiting(folder.path()).env("STENTOR__LISTEN__C2S", listen));
     server.wait_for("opening the store");
     for command in [&["status"][..], &["cluster", "status"], &["cluster", "drain"], &["user", "list"]] {
-        let run_json = run(folder.path(), command);
-        assert_eq!(run_json.status.code(), Some(1), "{command:?}");
-        let run_json = String::from_utf8_lossy(&run_json.stderr);
+        let output = run(folder.path(), command);
+        assert_eq!(output.status.code(), Some(1), "{command:?}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
-            run_json.contains("the server is starting: it waits for its database"),
-            "{command:?}: {run_json}"
+            stderr.contains("the server is starting: it waits for its database"),
+            "{command:?}: {stderr}"
         );
     }
     assert!(TcpStream::connect(address).is_err(), "nobody could be served");
@@ -282,12 +282,11 @@ fn too_few_connections_are_reported() {
     let mut server = ServerProcess::spawn(&mut run_with(&["serve"], "40", "a"));
     let log = format!("{:?}", server.events_until("ready"));
     assert!(log.contains("Raise max_connections by at least 12"), "{log}");
-    let (code, run_json) = check("14", "b");
-    assert_eq!(code, Some(1), "{run_json}");
+    let (code, text) = check("14", "b");
+    assert_eq!(code, Some(1), "{text}");
     assert!(
-        run_json
-            .contains("2 members open up to 60 connections to the database, 30 each, but it allows only 57"),
-        "{run_json}"
+        text.contains("2 members open up to 60 connections to the database, 30 each, but it allows only 57"),
+        "{text}"
     );
     assert!(run(folder.path(), &["stop"]).status.success());
     assert_eq!(server.wait_for_exit(), Some(0));

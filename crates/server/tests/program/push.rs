@@ -56,7 +56,7 @@ fn with_fcm() -> (CheckedServer, MockService) {
     (server, google)
 }
 
-/// Accepts the login, and gives each notification this answer.
+/// Accepts the login, and responds to each notification with this status and error code.
 fn respond_with(google: &MockService, status: u16, code: &str) {
     let error = json!({ "error": { "details": [{ "errorCode": code }] } }).to_string();
     google.respond_with(move |request| match request.starts_with("POST /auth ") {
@@ -66,9 +66,11 @@ fn respond_with(google: &MockService, status: u16, code: &str) {
 }
 
 fn notifications(google: &MockService) -> Vec<Value> {
-    let all = google.requests().into_iter().filter(|it| it.starts_with("POST /v1/projects/p/messages:send "));
-    all.inspect(|request| assert!(request.contains("authorization: Bearer bearer-1"), "{request}"))
+    let requests = google.requests().into_iter();
+    requests
+        .filter(|request| request.starts_with("POST /v1/projects/p/messages:send "))
         .map(|request| {
+            assert!(request.contains("authorization: Bearer bearer-1"), "{request}");
             serde_json::from_str::<Value>(request.split_once("\n\n").unwrap().1).unwrap()["message"].take()
         })
         .collect()
@@ -102,11 +104,11 @@ fn notification_is_repeated_after_a_kill() {
     respond_with(&google, 503, "UNAVAILABLE");
     romeo_writes(&server, "Hello");
     wait_for("the first call", || !notifications(&google).is_empty());
-    let send_chat = |command: &[&str]| String::from_utf8(server.command(command).stdout).unwrap();
+    let stdout_of = |command: &[&str]| String::from_utf8(server.command(command).stdout).unwrap();
     wait_for("the answer in the trace", || {
-        send_chat(&["trace", JULIET, "romeo@example.org"]).contains("UNAVAILABLE")
+        stdout_of(&["trace", JULIET, "romeo@example.org"]).contains("UNAVAILABLE")
     });
-    assert!(send_chat(&["push", "list"]).contains("UNAVAILABLE"));
+    assert!(stdout_of(&["push", "list"]).contains("UNAVAILABLE"));
 
     respond_with(&google, 200, "");
     let before = notifications(&google).len();

@@ -27,7 +27,7 @@ fn assert_contains(text: &str, expected: &[&str]) {
     }
 }
 
-/// Sends a request. Returns all that arrives up to the end of its answer.
+/// Sends a request. Returns everything received up to the end of its response.
 fn send_iq(client: &mut TestClient, kind: &str, to: &str, payload: &str) -> String {
     client.send(&format!("<iq type='{kind}' id='old' to='{to}'>{payload}</iq>"));
     client.read_until("id='old'") + &client.sync()
@@ -64,7 +64,7 @@ pub(crate) fn on_data_of_level_2() -> (CheckedServer, MockService) {
     (server.kill_and_unpack(&golden("f7c30a5/fjall.tar.gz")), receiver)
 }
 
-/// Besides the data of `uses`, this store has that of administration, and events for a webhook.
+/// Besides the data that `check_golden_data` checks, this store has that of administration, and events for a webhook.
 #[test]
 fn data_of_format_level_2_is_used() {
     let (server, receiver) = on_data_of_level_2();

@@ -55,8 +55,8 @@ fn restore_names_accounts_without_a_host() {
     assert!(run(folder, &["init", "example.net", "--folder", "other"]).status.success());
     let restored = run(&other, &["restore", "../kept"]);
     assert!(restored.status.success());
-    let run_json = String::from_utf8(restored.stderr).expect("text");
-    assert!(run_json.starts_with("stentor: the backup has accounts of example.org (1)"), "{run_json}");
+    let stderr = String::from_utf8(restored.stderr).expect("text");
+    assert!(stderr.starts_with("stentor: the backup has accounts of example.org (1)"), "{stderr}");
 }
 
 #[test]

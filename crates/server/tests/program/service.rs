@@ -7,7 +7,7 @@ use rustix::process::Signal;
 
 use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
-/// Only a limit against hanging.
+/// A generous timeout, which only keeps the test from hanging.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
@@ -17,28 +17,28 @@ fn service_manager_is_notified_of_each_state() {
     let socket = folder.join("notify.sock");
     let manager = UnixDatagram::bind(&socket).expect("bound");
     manager.set_read_timeout(Some(TIMEOUT)).expect("set");
-    let run_json = || {
+    let next_notification = || {
         let mut bytes = [0; 1_024];
         let length = manager.recv(&mut bytes).expect("the server tells something");
         String::from_utf8_lossy(&bytes[..length]).into_owned()
     };
 
     let mut server = ServerProcess::spawn(stentor(folder, &["serve"]).env("NOTIFY_SOCKET", &socket));
-    assert_eq!(run_json(), "STATUS=the server is starting: it opens its store");
-    assert_eq!(run_json(), "READY=1\nSTATUS=serves example.org");
+    assert_eq!(next_notification(), "STATUS=the server is starting: it opens its store");
+    assert_eq!(next_notification(), "READY=1\nSTATUS=serves example.org");
     server.wait_for("ready");
 
     assert!(run(folder, &["reload"]).status.success());
-    assert!(run_json().starts_with("RELOADING=1\nMONOTONIC_USEC="));
-    assert_eq!(run_json(), "READY=1");
+    assert!(next_notification().starts_with("RELOADING=1\nMONOTONIC_USEC="));
+    assert_eq!(next_notification(), "READY=1");
     // The server continues with the old configuration.
     std::fs::write(folder.join("stentor.toml"), "nonsense").expect("written");
     server.signal(Signal::HUP);
-    assert!(run_json().starts_with("RELOADING=1\n"));
-    assert_eq!(run_json(), "READY=1");
+    assert!(next_notification().starts_with("RELOADING=1\n"));
+    assert_eq!(next_notification(), "READY=1");
 
     server.signal(Signal::TERM);
-    assert_eq!(run_json(), "STOPPING=1\nSTATUS=the server ends");
+    assert_eq!(next_notification(), "STOPPING=1\nSTATUS=the server ends");
     assert_eq!(server.wait_for_exit(), Some(0));
 }
 

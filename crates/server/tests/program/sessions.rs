@@ -32,8 +32,8 @@ fn moved_host_redirects_new_streams() {
                  </see-other-host></stream:error></stream:stream>";
     let mut direct = TestClient::connect_tls(&server, from, &TestTlsConfig::new("example.org")).unwrap();
     direct.open_stream();
-    let run_json = direct.read_to_end();
-    assert!(run_json.ends_with(error) && run_json.contains("<stream:stream "), "{run_json}");
+    let received = direct.read_to_end();
+    assert!(received.ends_with(error) && received.contains("<stream:stream "), "{received}");
     // Without TLS, an attacker on the network could send this error.
     let mut clear = TestClient::connect_plain(&server, from);
     clear.open_stream();

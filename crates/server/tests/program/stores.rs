@@ -28,7 +28,7 @@ fn expect_messages(client: &mut TestClient, bodies: std::ops::Range<u32>) {
 }
 
 /// The disk is full. The server acknowledges nothing more, and ends with an explanation. After a restart, it has
-/// everything that it acknowledged, and tells the client the count.
+/// everything that it acknowledged, and reports the count to the client.
 #[test]
 fn full_disk_loses_no_acknowledged_message() {
     let mut server = CheckedServer::start(&[]);
@@ -90,8 +90,8 @@ fn database_outage_loses_no_acknowledged_message() {
     assert!(server.command(&["backup", after.to_str().unwrap()]).status.success());
     assert_eq!(accounts(&before), accounts(&after));
     let running = server.command(&["restore", before.to_str().unwrap()]);
-    let run_json = String::from_utf8_lossy(&running.stderr);
-    assert!(!running.status.success() && run_json.contains("the server is running"), "{run_json}");
+    let stderr = String::from_utf8_lossy(&running.stderr);
+    assert!(!running.status.success() && stderr.contains("the server is running"), "{stderr}");
 
     let mut client = TestClient::online(&server, from, "writer@example.org/a");
     client.enable_sm();

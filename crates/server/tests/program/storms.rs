@@ -127,7 +127,7 @@ fn storm_is_admitted_with_few_statements() {
     stop(server);
 }
 
-/// Sends messages to the partner, and reads those of the partner. Answers the server's pings.
+/// Sends messages to the partner, and reads those of the partner. Responds to the server's pings.
 fn chat(mut client: TestClient, n: usize, messages: usize, may_begin: &AtomicBool) {
     let begun = Instant::now();
     while !may_begin.load(Ordering::Relaxed) {

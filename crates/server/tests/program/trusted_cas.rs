@@ -4,7 +4,7 @@ use std::fs;
 
 use stentor_testkit::program::{initialised, stentor};
 
-/// A server must not stop to start because its system has lost its list. So this is only a warning.
+/// A server must still start if its system has lost its list of CAs, so that case is only a warning.
 #[test]
 fn check_finds_missing_authorities() {
     const SETTING: &str = "STENTOR__FEDERATION__AUTHORITIES";
@@ -22,8 +22,8 @@ fn check_finds_missing_authorities() {
             .env(variable, value)
             .output();
         let output = output.expect("it runs");
-        let run_json = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-        assert_eq!(output.status.code(), Some(code), "{value}: {run_json}");
-        assert!(run_json.contains(expected), "{value}: {run_json}");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert_eq!(output.status.code(), Some(code), "{value}: {text}");
+        assert!(text.contains(expected), "{value}: {text}");
     }
 }

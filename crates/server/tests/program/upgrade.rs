@@ -16,7 +16,7 @@ const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
 const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
 
-/// Checks the level in each place that has it. Returns a backup.
+/// Checks the format level everywhere that it is reported or stored. Returns a backup.
 #[track_caller]
 fn has_level(server: &CheckedServer, level: u8) -> String {
     let status = server.run_json(&STATUS);
@@ -42,10 +42,10 @@ fn existing_store_waits_for_finish() {
     assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
 
     let refused = server.command(&ADD_DOMAIN);
-    let run_json = String::from_utf8_lossy(&refused.stderr);
+    let stderr = String::from_utf8_lossy(&refused.stderr);
     assert!(
-        refused.status.code() == Some(1) && run_json.contains("`stentor cluster upgrade finish`"),
-        "{run_json}"
+        refused.status.code() == Some(1) && stderr.contains("`stentor cluster upgrade finish`"),
+        "{stderr}"
     );
     server.ensure_account("new@example.org");
     assert!(server.command(&["reload"]).status.success());

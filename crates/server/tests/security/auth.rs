@@ -186,7 +186,7 @@ fn channel_binding(server: &CheckedServer) {
     let (mut client, features) = open(&TestTlsConfig { versions: TLS12, ..setup });
     assert!(!features.contains("-PLUS<") && !features.contains("urn:xmpp:sasl-cb:0"), "{features}");
     client.authenticate("SCRAM-SHA-256", "s056", PASSWORD, &ClientChannelBinding::Unused).unwrap();
-    // The same over STARTTLS, on the second host.
+    // Channel binding also works over STARTTLS, on the second host.
     server.ensure_account("s056@example.net");
     let (mut client, _) = TestClient::starttls(server, address("S056"), "example.net");
     let bound = ClientChannelBinding::end_point(&mut client);
@@ -307,7 +307,7 @@ fn brute_force(server: &CheckedServer) {
     let failure = attempt(crowd, "s060-other", PASSWORD).unwrap_err();
     assert_postponed(&failure);
     attempt(user, "s060-other", PASSWORD).unwrap();
-    // Exchanges that began before the limit was reached are no further guesses.
+    // Exchanges that began before the limit was reached give no additional guesses.
     let begin = |_| {
         let (mut client, _) = TestClient::starttls(server, address("S060 many"), "example.org");
         let challenge =
@@ -323,7 +323,7 @@ fn brute_force(server: &CheckedServer) {
     }
 }
 
-/// The refusal is no SASL failure, at which apps ask for another password or disable the account.
+/// Checks that the refusal is not a SASL failure, which makes apps ask for another password or disable the account.
 fn assert_postponed(response: &str) {
     assert!(response.contains("<policy-violation") && !response.contains("<failure"), "{response}");
 }

@@ -67,7 +67,7 @@ fn s042_client_that_does_not_read_can_resume() {
     let from = address("S042");
     let before = server.resident_bytes();
 
-    // The client sends requests and does not read the answers. The server stops reading from it.
+    // The client sends requests and does not read the responses. The server stops reading from it.
     let mut asking = TestClient::online(&server, from, "talker@example.org/asking");
     asking.socket().set_write_timeout(Some(Duration::from_secs(2))).unwrap();
     let query =
@@ -108,7 +108,7 @@ fn s042_client_that_does_not_read_can_resume() {
 }
 
 /// S042: a client that closes its sending side has ended the connection. This holds in each stage, and also if the
-/// client does not read the answers to its requests.
+/// client does not read the responses to its requests.
 #[test]
 fn s042_half_closed_connection_ends() {
     let server = CheckedServer::start(&[
@@ -218,7 +218,7 @@ fn s113_message_beyond_the_quota_is_refused() {
     }
 }
 
-/// S113: more messages wait for a client than it may leave unread or unacknowledged. It gets all of them in order.
+/// S113: a client has more offline messages than it may leave unread or unacknowledged. It gets all of them in order.
 #[test]
 fn s113_long_backlog_arrives_in_order() {
     let server = CheckedServer::start(&[]);
@@ -244,7 +244,7 @@ fn s113_long_backlog_arrives_in_order() {
             }
         }
     };
-    // At login, 2 MB of messages wait. One client uses stream management, and one does not.
+    // At login, there are 2 MB of offline messages. One client uses stream management, and one does not.
     write(0, 100);
     let mut managed = TestClient::bound(&server, from, "reader@example.org/a");
     managed.enable_sm();

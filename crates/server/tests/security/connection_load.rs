@@ -10,7 +10,7 @@ use stentor_testkit::scram;
 
 pub(crate) const ROWS: &[SecurityCase] = &[("S020 connections that come and go", come_and_go)];
 
-/// Opens connections and ends them, each in another stage.
+/// Opens connections and closes them, each at a different stage.
 fn come_and_go(server: &CheckedServer) {
     const STAGES: usize = 8;
     server.ensure_account("s020@example.org");
@@ -56,22 +56,23 @@ fn come_and_go(server: &CheckedServer) {
     let count = scaled_count(100, 3_125) * STAGES;
     let mut round = || {
         let before = server.resident_bytes();
-        (0..count).for_each(&mut stage);
+        for n in 0..count {
+            stage(n);
+        }
         wait_for("descriptors are closed", || server.descriptors() <= base);
         server.resident_bytes().saturating_sub(before)
     };
     let first = round();
     let later = [round(), round(), round()];
     println!("S020: {first} bytes for {count} connections, and then {later:?} for as many");
-    // The limit allows a few pages, and fewer bytes for each connection than the smallest object that could be
-    // forgotten.
+    // The limit allows a few pages, and fewer bytes for each connection than the smallest object that could leak.
     let least = later.into_iter().min().unwrap_or_default();
     assert!(least < 32 * 1_024 + 40 * count as u64, "{later:?} bytes for {count} connections that are gone");
 }
 
-/// S022: each connection may hold its unfinished stanza and little more. The memory of the first group is used again
-/// for later ones, although the allocator does not return all of it to the system. What is not free at the right place
-/// differs from group to group. So one of the later groups must add almost nothing.
+/// S022: each connection may hold its partial stanza and little more. The memory of the first group is reused for later
+/// ones, although the allocator does not return all of it to the system. Fragmentation differs from group to group. So
+/// one of the later groups must add almost nothing.
 ///
 /// The test has its own server, because the memory that it leaves free would hide the leaks of later rows.
 #[test]
@@ -106,7 +107,8 @@ fn s022_partial_stanzas_need_bounded_memory() {
             held.push(client);
         }
         let now = server.resident_bytes();
-        let grown = now.saturating_sub(std::mem::replace(&mut before, now));
+        let grown = now.saturating_sub(before);
+        before = now;
         drop(held);
         wait_for("descriptors are closed", || server.descriptors() <= base);
         grown

@@ -19,7 +19,7 @@ fn assert_too_high(end: &str, h: u32, sent: u32) {
     assert!(end.ends_with("</stream:stream>"), "{end}");
 }
 
-/// A client with stream management that has got one stanza since.
+/// Returns a client that has enabled stream management and received one stanza since, and its resumption id.
 fn managed(server: &CheckedServer) -> (TestClient, String) {
     server.ensure_account("s112@example.org");
     let mut client = TestClient::online(server, address("S112"), "s112@example.org/a");
@@ -64,7 +64,7 @@ fn storm(server: &CheckedServer) {
         for _ in 0..count {
             client.send(&burst);
         }
-        // The answer raises the number of stanzas sent. The next round still repeats the old count.
+        // The response raises the number of stanzas sent. The next round still repeats the old count.
         client.send(&format!("<r {SM}/>"));
         client.read_until("<a ");
         client.read_until(">");

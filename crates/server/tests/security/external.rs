@@ -45,11 +45,10 @@ fn certificates_of_clients(server: &CheckedServer) {
     };
     check(named("s061@example.org"), "example.org", "s061@example.org", false);
     check(named("x,OU=CN=s061@example.org,"), "example.org", "s061@example.org", false);
-    // The account is on another host, for which this authority may not issue certificates.
+    // The account is on another host, for which this CA may not issue certificates.
     check(by.issue_user(&["s061@example.net"], |_| {}), "example.org", "", false);
     check(by.issue_user(&["s061@example.net"], |_| {}), "example.net", "s061@example.net", false);
-    // Certificates that have expired, that are not valid yet, that are for servers, or that another authority has
-    // issued.
+    // Certificates that have expired, that are not valid yet, that are for servers, or that another CA has issued.
     let ymd = rcgen::date_time_ymd;
     check(by.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1)), "example.org", "", false);
     check(by.issue_user(&["s061@example.org"], |p| p.not_before = ymd(2090, 1, 1)), "example.org", "", false);
@@ -71,7 +70,7 @@ fn certificates_of_clients(server: &CheckedServer) {
     }
 }
 
-/// The authority's list of revoked certificates counts, as it was at the last reload.
+/// The CA's certificate revocation list applies, as it was at the last reload.
 fn revoked_certificates(server: &CheckedServer) {
     server.ensure_account("s062@example.org");
     let by = server.ca();
@@ -100,8 +99,8 @@ fn revoked_certificates(server: &CheckedServer) {
     assert!(server.command(&["reload"]).status.success());
     check(&one, false);
     check(&other, true);
-    // A list from another authority does not cover these certificates, so both are refused. If the file contains no
-    // list, the reload fails and the last one stays in force.
+    // A list from another CA does not cover these certificates, so both are refused. If the file contains no list, the
+    // reload fails and the last one stays in force.
     stentor_testkit::certificates::TestCa::generate().write_crl(&list, &[4_712], 2090);
     assert!(server.command(&["reload"]).status.success());
     check(&one, false);

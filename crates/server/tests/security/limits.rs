@@ -14,7 +14,7 @@ fn ended(mut client: TestClient, begun: Instant) -> (Duration, String) {
     (begun.elapsed(), said)
 }
 
-/// S040. The times are only lower bounds, and limits against hanging.
+/// S040. The times are only lower bounds, and timeouts against hanging.
 #[test]
 fn s040_each_stage_has_a_time_limit() {
     let server = CheckedServer::start(&[
@@ -96,7 +96,7 @@ fn trickle(mut stages: Vec<(&'static str, TestClient, Vec<u8>)>) {
     }
 }
 
-/// A client that does not answer a check is disconnected. It can resume its stream.
+/// A client that does not respond to a liveness check is disconnected. It can resume its stream.
 #[test]
 fn silent_client_is_disconnected_and_can_resume() {
     let server = CheckedServer::start(&[
@@ -110,12 +110,12 @@ fn silent_client_is_disconnected_and_can_resume() {
     let id = managed.enable_sm();
     let mut plain = TestClient::online(&server, from, "silent@example.org/plain");
     let mut alive = TestClient::online(&server, from, "silent@example.org/alive");
-    // The client that answers stays connected.
+    // The client that responds stays connected.
     let asked = alive.read_until("urn:xmpp:ping");
     let ping = asked.rsplit("<iq").next().unwrap().split(" id='").nth(1).unwrap();
     let ping = ping.split('\'').next().unwrap().to_owned();
     alive.send(&format!("<iq type='result' id='{ping}'/>"));
-    // S102: an answer counts only on the stream that was asked. It does not help the client to which it is addressed.
+    // S102: a response counts only on the stream that got the request. It does not help the client that it addresses.
     alive.send(&format!("<iq type='result' id='{ping}' to='silent@example.org/plain'/>"));
     let end = managed.read_to_end();
     assert!(end.contains("<r "), "{end}");
@@ -194,7 +194,7 @@ fn configured_limits_take_effect() {
     let _ = refused.send_bytes(header("example.org").as_bytes());
     assert_eq!(refused.read_to_end(), "");
     for client in held.iter_mut() {
-        drop(client.sync());
+        client.sync();
     }
     held.pop();
     wait_for("room for a stream", || {

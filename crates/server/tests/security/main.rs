@@ -1,9 +1,9 @@
 //! Rows of `docs/security.md` that need a process and sockets. Clients can send anything. Most rows share one server. A
 //! row has its own server if it needs other settings, a signal or `kill -9`.
 //!
-//! The number of a row stands with its test. The test kit checks each server after each row. Times are only lower
-//! bounds, or limits against hanging. With `STENTOR_FULL=1`, the tests use many more connections and stanzas (S020:
-//! 100,000, S022: 1,000, S043: a million).
+//! Each test is labelled with the number of its row. The test kit checks each server after each row. Times are only
+//! lower bounds, or timeouts against hanging. With `STENTOR_FULL=1`, the tests use many more connections and stanzas
+//! (S020: 100,000, S022: 1,000, S043: a million).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod accounts;

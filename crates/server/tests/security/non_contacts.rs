@@ -1,5 +1,5 @@
-//! S109: a stranger gets the same answers for a user who is online, for one who is away, and for a name without an
-//! account.
+//! S109: a non-contact gets the same responses for a user who is online, for one who is offline, and for a name without
+//! an account.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use stentor_testkit::client::TestClient;
 
 pub(crate) const ROWS: &[SecurityCase] = &[("S109 what a stranger learns", non_contact_learns_nothing)];
 
-/// A user who is online, one who is away, and a name without an account.
+/// A user who is online, one who is offline, and a name without an account.
 const TARGETS: [&str; 3] = ["s109", "away109", "nobody109"];
 
 const PROBES: &[&str] = &[
@@ -30,10 +30,10 @@ const PROBES: &[&str] = &[
     "<iq type='set' id='10' to='TO'><x xmlns='urn:x'/></iq>",
 ];
 
-/// Sends a stanza, and returns the answers without the recipient's name.
+/// Sends a stanza, and returns the responses without the recipient's name.
 fn probe(non_contact: &mut TestClient, local: &str, to: &str, text: &str) -> String {
     non_contact.send(&text.replace("TO", &to.replace("NAME", local)));
-    // The same user answers this request later, except for answers that come from the store.
+    // The same user responds to this request after the probe, unless the probe's response comes from the store.
     let behind = format!("<iq type='get' id='behind' to='{local}@example.org'><x xmlns='urn:x'/></iq>");
     non_contact.send(&behind);
     let mut got = non_contact.read_until("id='behind'") + &non_contact.read_until("</iq>");
@@ -71,7 +71,7 @@ fn non_contact_learns_nothing(server: &CheckedServer) {
     }
     let seen = online.sync();
     assert!(!seen.contains("<iq type='get'") && !seen.contains("<iq type='set'"), "{seen}");
-    // The user shows presence to the stranger and then takes it back. After that, the answers are the same as before.
+    // The user sends presence to the non-contact and then withdraws it. After that, the responses are as before.
     online.send("<presence to='stranger@example.org/a'/>");
     non_contact.read_until("from='s109@example.org/a'");
     online.send("<presence to='stranger@example.org/a' type='unavailable'/>");
@@ -88,7 +88,7 @@ fn non_contact_learns_nothing(server: &CheckedServer) {
         begun.elapsed() / 100
     });
     println!("S109: {TARGETS:?} answer, all in all, within {times:?}");
-    // This comes last, because a subscription request makes the stranger known to the user.
+    // This comes last, because a subscription request makes the non-contact known to the user.
     assert_same_responses(&mut non_contact, "<presence type='subscribe' to='TO'/>");
     online.read_until("type='subscribe'");
     for text in PROBES.iter() {

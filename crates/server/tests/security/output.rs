@@ -30,7 +30,7 @@ fn header() -> String {
     HEADER.replace(" to='a'", " to='example.org' version='1.0'")
 }
 
-/// A client with a resource, and everything that it got since its stream was opened again.
+/// Returns a client with a bound resource, and everything that it has received since the stream restart.
 fn bound(server: &CheckedServer, local: &str) -> (TestClient, String) {
     let (mut client, _) = TestClient::starttls(server, address("S010"), "example.org");
     scram::run(&mut client, "SCRAM-SHA-256", local, PASSWORD, &ClientChannelBinding::None).unwrap();
@@ -106,7 +106,7 @@ fn check_forwarded(server: &CheckedServer, parsers: &[&str]) {
                 sent.push((seed.to_string(), text));
             }
         }
-        // Answers, a push and a broadcast, in which the server itself writes such text.
+        // Responses, a push and a broadcast, in which the server itself writes such text.
         for own in [
             format!("<iq type='get' id='{ODD}' to='example.org'><x xmlns='urn:x' y='{ODD}'>{ODD}</x></iq>"),
             format!("<iq type='get' id='{ODD}' to='s010@example.org/{ODD}'><x xmlns='urn:x'/></iq>"),

@@ -11,8 +11,8 @@ use stentor_testkit::checked::peer::{DOMAIN, ROMEO, authenticated_stream, messag
 use stentor_testkit::checked::{CheckedServer, address};
 use stentor_testkit::client::{TestClient, TestTlsConfig};
 
-/// Starts a server that trusts one certificate of [`DOMAIN`], and that cannot connect to that domain. The file has
-/// the certificate of the authority.
+/// Starts a server that trusts one certificate of [`DOMAIN`], and that cannot connect to that domain. The returned
+/// file holds the CA certificate.
 fn start(settings: &[(&'static str, &str)]) -> (CheckedServer, TestTlsConfig, TempPath) {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new([DOMAIN.to_owned()]).expect("a name");
@@ -36,7 +36,7 @@ fn start(settings: &[(&'static str, &str)]) -> (CheckedServer, TestTlsConfig, Te
     (server, setup, authority.into_temp_path())
 }
 
-/// Answers the server's ping, so that its messages count as delivered.
+/// Responds to the server's ping, so that its messages count as delivered.
 fn respond_to_ping(peer: &mut TestClient) {
     let ping = peer.read_until("<ping");
     let id =
@@ -95,8 +95,8 @@ fn messages_outlive_the_streams_by_which_they_go() {
     }
 }
 
-/// Some servers close a stream if their request for an acknowledgement gets no answer. So the server answers at once,
-/// with the stanzas handled so far, even if the store does not respond.
+/// Some servers close a stream if their request for an acknowledgement gets no response. So the server responds at
+/// once, with the stanzas handled so far, even if the store does not respond.
 #[test]
 fn acknowledgements_do_not_wait_for_the_store() {
     let (mut server, setup, _authority) = start(&[]);
@@ -107,7 +107,7 @@ fn acknowledgements_do_not_wait_for_the_store() {
     while !peer.read_until("/>").contains("h='1'") {}
     server.signal(rustix::process::Signal::STOP);
     // All of this has arrived when the process continues. So the server reads the request before the store can have
-    // answered.
+    // responded.
     peer.send(&(message("not yet") + "<r xmlns='urn:xmpp:sm:3'/>"));
     server.signal(rustix::process::Signal::CONT);
     let first = peer.read_until("/>");
@@ -136,7 +136,7 @@ fn renewed_certificates_are_shown_to_other_servers() {
 }
 
 /// The settings block a domain that is connected in both directions. Nothing more is accepted from it or sent to it,
-/// and waiting messages are refused.
+/// and pending messages are refused.
 #[test]
 fn blocking_a_domain_ends_its_connections() {
     let (server, setup, _authority) = start(&[]);

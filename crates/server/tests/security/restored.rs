@@ -36,7 +36,7 @@ fn s003_restored_xml_is_read_strictly() {
     );
     writer.read_until("<a ");
     writer.read_until(&format!("h='{}'", HOSTILE.len() + 1));
-    // The outbox is empty, because all messages are confirmed. They are now in the log of the recipient, who is away.
+    // The outbox is empty, because all messages are confirmed. They are now in the log of the offline recipient.
     let path = server.folder().join("export");
     assert!(server.command(&["backup", path.to_str().unwrap()]).status.success());
     let mut export = std::fs::read_to_string(&path).unwrap();

@@ -1,4 +1,4 @@
-//! Things that people in a room must not be able to do or to learn.
+//! Actions and information that a room must deny to its occupants and to outsiders.
 
 use crate::SecurityCase;
 use stentor_testkit::checked::{CheckedServer, address};
@@ -41,7 +41,7 @@ fn user(server: &CheckedServer, part: &str, room: &str) -> TestClient {
     TestClient::online(server, address(name), &format!("{account}/a"))
 }
 
-/// Enters the room. Returns everything up to the subject, which ends each entry (XEP-0045 7.1).
+/// Joins the room. Returns everything up to the subject, which ends each join (XEP-0045 7.1).
 fn enter(client: &mut TestClient, room: &str, nickname: &str) -> String {
     client.send(&format!("<presence to='{room}/{nickname}'><x xmlns='{MUC}'/></presence>"));
     client.read_until("<subject")

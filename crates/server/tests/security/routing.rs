@@ -158,7 +158,7 @@ fn names_are_not_kept(server: &CheckedServer) {
     round(4_000, 16_000);
     let grown = server.resident_bytes().saturating_sub(before);
     println!("S095: {grown} bytes for 16,000 of each name");
-    // 80,000 names of some 50 bytes need 4 MB, and with a table over them twice that.
+    // 80,000 names of some 50 bytes need 4 MB, and twice that with a table that indexes them.
     assert!(grown < 3 * 1024 * 1024, "{grown} bytes");
 }
 
@@ -226,18 +226,7 @@ fn roster_of_another(server: &CheckedServer) {
     owner.read_until("</iq>");
     let mut mallory = TestClient::online(server, from, "mallory@example.org/a");
     let push = "<query xmlns='jabber:iq:roster'><item jid='evil@example.org' subscription='both'/></query>";
-    // First the sender is a stranger. Then it is a contact, who sees the owner's presence and can send requests to
-    // its clients.
-    for is_contact in [false, true] {
-        if is_contact {
-            let befriend = ["user", "befriend", "s101@example.org", "mallory@example.org"];
-            assert!(server.command(&befriend).status.success());
-            owner.read_until("mallory@example.org");
-            owner.sync();
-            mallory.send("<iq type='get' id='other' to='s101@example.org/a'><x xmlns='urn:x'/></iq>");
-            owner.read_until("id='other'");
-            owner.read_until("</iq>");
-        }
+    let assert_refused = |mallory: &mut TestClient, owner: &mut TestClient| {
         for (kind, to) in [("set", ""), ("get", ""), ("set", "/a"), ("get", "/a")] {
             mallory.send(&format!("<iq type='{kind}' id='x' to='s101@example.org{to}'>{push}</iq>"));
             let response = mallory.read_until("id='x'") + &mallory.read_until(">");
@@ -245,7 +234,18 @@ fn roster_of_another(server: &CheckedServer) {
             let got = owner.sync();
             assert!(!got.contains("evil"), "{to} {kind}: {got}");
         }
-    }
+    };
+    // First the sender is a non-contact.
+    assert_refused(&mut mallory, &mut owner);
+    // Then it is a contact, who sees the owner's presence and can send requests to its clients.
+    let befriend = ["user", "befriend", "s101@example.org", "mallory@example.org"];
+    assert!(server.command(&befriend).status.success());
+    owner.read_until("mallory@example.org");
+    owner.sync();
+    mallory.send("<iq type='get' id='other' to='s101@example.org/a'><x xmlns='urn:x'/></iq>");
+    owner.read_until("id='other'");
+    owner.read_until("</iq>");
+    assert_refused(&mut mallory, &mut owner);
     owner.send("<iq type='get' id='r2'><query xmlns='jabber:iq:roster'/></iq>");
     let roster = owner.read_until("r2") + &owner.read_until(">");
     assert!(!roster.contains("evil"), "{roster}");

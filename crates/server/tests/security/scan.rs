@@ -59,7 +59,7 @@ pub(crate) fn scan(server: &CheckedServer) {
     // RFC 9266 4.2: channel binding with TLS 1.2 needs the extended master secret.
     let without = RawClientHello { has_extended_master_secret: false, ..hello(&all) };
     assert_eq!(offer(server, from, &without), None);
-    // The same hello is accepted with it. So the refusals have no other cause.
+    // With that extension, the same hello is accepted. So the refusals have no other cause.
     assert!(offer(server, from, &hello(&all)).is_some());
     // A hello in the format of SSL 2.0, which had no TLS records.
     let mut old = vec![0x80, 0x2e, 0x01, 0x00, 0x02, 0x00, 0x15, 0x00, 0x00, 0x00, 0x10];
@@ -79,7 +79,7 @@ fn offer(server: &CheckedServer, from: IpAddr, hello: &RawClientHello<'_>) -> Op
 fn response(server: &CheckedServer, from: IpAddr, sent: &[u8]) -> Option<u16> {
     let mut socket = connect(server.direct_tls_address, from);
     socket.write_all(sent).unwrap();
-    // The client sends nothing more. A server that accepts the hello answers before it notices that.
+    // The client sends nothing more. A server that accepts the hello responds before it notices that.
     socket.shutdown(std::net::Shutdown::Write).unwrap();
     let mut said = Vec::new();
     let _ = socket.read_to_end(&mut said);
@@ -126,7 +126,7 @@ impl RawClientHello<'_> {
     }
 }
 
-/// The bytes, after their length in `N` bytes.
+/// Prefixes the bytes with their length, encoded in `N` bytes.
 fn sized<const N: usize>(bytes: &[u8]) -> Vec<u8> {
     let count = bytes.len().to_be_bytes();
     [&count[count.len() - N..], bytes].concat()

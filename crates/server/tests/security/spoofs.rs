@@ -1,4 +1,4 @@
-//! Stanzas with forged senders, and answers without a request.
+//! Stanzas with forged senders, and responses without a request.
 
 use crate::SecurityCase;
 use stentor_testkit::checked::{CheckedServer, address};
@@ -11,8 +11,8 @@ pub(crate) const ROWS: &[SecurityCase] = &[
     ("S118 whose own requests they are", own_requests),
 ];
 
-/// The server itself sends two kinds of request, pushes and pings. Their answers change nothing: a push is complete
-/// when it is sent, and the answer to a ping counts only on the stream that was asked. `process.rs` tests the latter.
+/// The server itself sends two kinds of request, pushes and pings. Their responses change nothing: a push is complete
+/// when it is sent, and a ping response counts only on the stream that was pinged. `process.rs` tests the latter.
 fn unsolicited_responses(server: &CheckedServer) {
     let from = address("S102");
     server.ensure_account("s102@example.org");
@@ -23,12 +23,12 @@ fn unsolicited_responses(server: &CheckedServer) {
     let mut mallory = TestClient::online(server, from, "mallory102@example.org/a");
     let items = "<query xmlns='jabber:iq:roster'><item jid='evil@example.org'/></query>";
     for kind in ["result", "error"] {
-        // RFC 6121 8.5.2.1.3, 8.5.1: an answer to an account or to the server is dropped.
+        // RFC 6121 8.5.2.1.3, 8.5.1: a response to an account or to the server is dropped.
         for to in ["s102@example.org", "example.org", "nobody102@example.org"] {
             mallory.send(&format!("<iq type='{kind}' id='r' to='{to}'>{items}</iq>"));
         }
-        // 8.5.3.1: an answer to a client is passed on with its sender's address. By that, the client sees that it did
-        // not ask there.
+        // 8.5.3.1: a response to a client is forwarded with its sender's address. So the client can see that it sent
+        // no request there.
         mallory.send(&format!("<iq type='{kind}' id='r' to='s102@example.org/a'>{items}</iq>"));
         let got = victim.read_until("</iq>");
         assert!(got.contains("from='mallory102@example.org/a'"), "{got}");
@@ -42,7 +42,7 @@ fn unsolicited_responses(server: &CheckedServer) {
     victim.send("<iq type='get' id='r2'><query xmlns='jabber:iq:roster'/></iq>");
     let roster = victim.read_until("id='r2'") + &victim.read_until(">");
     assert!(!roster.contains("evil"), "{roster}");
-    // Answers from the client itself, without any request. The server ignores them, and the stream continues.
+    // Responses from the client itself, without any request. The server ignores them, and the stream continues.
     for to in ["", " to='s102@example.org'", " to='example.org'"] {
         victim.send(&format!("<iq type='result' id='guess'{to}>{items}</iq>"));
         victim.send(&format!("<iq type='error' id='guess'{to}>{items}</iq>"));
@@ -51,7 +51,7 @@ fn unsolicited_responses(server: &CheckedServer) {
     assert!(!rest.contains("guess") && !rest.contains("evil"), "{rest}");
 }
 
-/// Some clients compare only the id of an answer. So the ids of the server's pushes must not be guessable by another
+/// Some clients compare only the id of a response. So the ids of the server's pushes must not be guessable by another
 /// account.
 fn unguessable_push_ids(server: &CheckedServer) {
     let from = address("S102 ids");
@@ -139,7 +139,7 @@ fn forged_carbons(server: &CheckedServer) {
     let got = back.read_until("<body>late</body>");
     let outer = got.rsplit("<message").nth(1).unwrap().split('>').next().unwrap();
     assert!(outer.contains("from='mallory103@example.org/a'"), "{got}");
-    // The same holds for a client with carbons enabled.
+    // A client with carbons enabled also sees the real sender.
     back.send("<iq type='set' id='on'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
     back.read_until("id='on'");
     mallory.send(&format!(
@@ -193,8 +193,8 @@ fn own_requests(server: &CheckedServer) {
         for (sender, full) in [(&mut mallory, "mallory118@example.org/a"), (&mut other, "s118@example.org/b")]
         {
             sender.send(&format!("<iq type='set' id='p' to='s118@example.org/a'>{privileged}</iq>"));
-            // The request is refused, or passed on with its sender's full address. The account may be on another
-            // arbiter, and has handled it once it answers the next one.
+            // The request is refused, or forwarded with its sender's full address. The account may be on another
+            // arbiter, and has handled it once it responds to the next one.
             sender.send("<iq type='get' id='next' to='s118@example.org'><x xmlns='urn:example'/></iq>");
             sender.read_until("id='next'");
             sender.sync();

@@ -40,7 +40,7 @@ fn acknowledged(server: &CheckedServer) {
     burst += &format!("<r xmlns='{SM}'/>");
     client.send(&burst);
     client.read_until("h='100'");
-    // An `<r/>` that arrives while another one is being answered gets an answer too.
+    // An `<r/>` that arrives while another one is being handled gets a response too.
     for n in 101..=120 {
         let text = message("ack@example.org/nowhere", "x");
         client.send(&format!("<r xmlns='{SM}'/>{text}<r xmlns='{SM}'/>"));
@@ -48,8 +48,8 @@ fn acknowledged(server: &CheckedServer) {
     }
 }
 
-/// The server asks for an acknowledgement together with the message. So a client that leaves at once can acknowledge
-/// it, and does not get it again.
+/// The server requests an acknowledgement together with the message. So a client that disconnects at once can
+/// acknowledge it, and does not get it again.
 fn asked_along_with_a_message(server: &CheckedServer) {
     let from = address("asked");
     server.ensure_account("asked@example.org");
@@ -159,7 +159,7 @@ fn more_than_is_written_at_once(server: &CheckedServer) {
     }
 }
 
-/// A client sends many small stanzas, and does not read the answers. The server stops reading from it, and needs
+/// A client sends many small stanzas, and does not read the responses. The server stops reading from it, and needs
 /// little memory. Then the client reads.
 fn tiny_stanzas(server: &CheckedServer) {
     let count = scaled_count(100_000, 1_000_000);
@@ -196,7 +196,7 @@ fn tiny_stanzas(server: &CheckedServer) {
             let whole = read.rfind("</body>").map_or(0, |at| at + "</body>".len());
             for message in read.get(..whole).unwrap().split_terminator("</body>") {
                 assert!(message.ends_with(&format!("<body>{received}")), "{received}: {message}");
-                received = received + 1;
+                received += 1;
                 heard = Instant::now();
             }
             read.drain(..whole);

@@ -20,7 +20,7 @@ fn characters(server: &CheckedServer) {
     let control: Vec<char> = (0..0x20_u8).map(char::from).filter(|c| !"\t\n\r".contains(*c)).collect();
     assert_eq!(control.len(), 29);
     for c in control {
-        // The recipient is away, so valid messages are stored.
+        // The recipient is offline, so valid messages are stored.
         for content in [format!("<body>a{c}b</body>"), format!("<x xmlns='urn:x' a='{c}'/><body>x</body>")] {
             let mut user = TestClient::bound(server, from, "xml@example.org/a");
             let message = format!("<message to='away6@example.org' type='chat'>{content}</message>");
@@ -64,7 +64,7 @@ fn quoting(server: &CheckedServer) {
         assert_eq!(x.attribute("a"), sent.root_element().attribute("a"), "{message}");
     };
     is_as_sent(&message);
-    // The same for a stored message and for a roster.
+    // Offline messages and rosters keep such characters too.
     server.ensure_account("away24@example.org");
     client.send(&format!(
         "<message to='away24@example.org' type='chat'>{payload}<body>&lt;&amp;&quot;&#10;</body></message>"
@@ -82,7 +82,7 @@ fn quoting(server: &CheckedServer) {
     let item = roster.descendants().find(|node| node.has_tag_name(("jabber:iq:roster", "item"))).unwrap();
     assert_eq!(item.attribute("name"), Some("\"'<>&\n"));
     assert_eq!(item.text_storage_all(), "\"'<>&\n");
-    // The same where the server writes such text itself: an address in an error, and an id.
+    // The server also escapes text that it writes itself: an address in an error, and an id.
     client.send("<iq type='get' id='&quot;&apos;&lt;&gt;&amp;&#10;' to='s024@example.org/a&quot;&amp;&apos;'><x xmlns='urn:x'/></iq>");
     let response = client.read_until("</iq>");
     let read = roxmltree::Document::parse(response.trim()).unwrap();

@@ -48,7 +48,7 @@ fn starttls_injection(server: &CheckedServer) {
     let first = client.read_until("</stream:features>");
     assert_eq!(first.matches("<stream:stream").count(), 1, "{first}");
     assert!(first.contains("<mechanisms"), "{first}");
-    // The injected bytes are not answered later either.
+    // The injected bytes get no response later either.
     client.authenticate("SCRAM-SHA-256", "s030", PASSWORD, &ClientChannelBinding::None).unwrap();
 }
 
@@ -85,7 +85,7 @@ fn state_is_forgotten(server: &CheckedServer) {
     client.send("<x:a/>");
     let end = client.read_to_end();
     assert!(end.contains("<bad-namespace-prefix"), "{end}");
-    // The same holds for the stream before SASL.
+    // The stream after SASL does not inherit the language or the prefixes of the stream before it.
     let of_before =
         header("example.org").replace("<stream:stream ", "<stream:stream xml:lang='tlh' xmlns:x='urn:x' ");
     let mut client = TestClient::connect_tls(server, from, &TestTlsConfig::new("example.org")).unwrap();
@@ -244,7 +244,7 @@ fn hosts(server: &CheckedServer) {
         ("example.org", "example.org", true),
         ("example.net", "example.net", true),
         ("EXAMPLE.net", "example.net", true),
-        // For an unknown name, the server presents the certificate of its first host. The client has to judge that.
+        // For an unknown name, the server presents the certificate of its first host. The client has to verify it.
         ("elsewhere.example", "example.net", true),
         ("example.org", "example.net", false),
         ("example.net", "example.org", false),
@@ -315,7 +315,7 @@ fn connections_of_one_address(server: &CheckedServer) {
     let mut elsewhere = TestClient::online(server, other, "s041@example.org/elsewhere");
     elsewhere.sync();
     for client in inside.iter_mut() {
-        drop(client.sync());
+        client.sync();
     }
     // Thirty people behind one router log in at once.
     let mut class: Vec<TestClient> =
@@ -333,7 +333,12 @@ fn connections_of_one_address(server: &CheckedServer) {
     let flood = address("S041 flood");
     let mut client = TestClient::online(server, flood, "s041@example.org/flood");
     // A connection counts when the server has closed it. A hundred may be open at a time, so more are accepted.
-    let served = (0..600).filter(|_| comes(flood)).count();
+    let mut served = 0;
+    for _ in 0..600 {
+        if comes(flood) {
+            served += 1;
+        }
+    }
     assert!((250..=400).contains(&served), "{served}");
     client.sync();
     assert!(comes(other));
@@ -349,7 +354,7 @@ fn another_host(server: &CheckedServer) {
     let end = client.read_to_end();
     assert!(end.contains("<not-authorized"), "{end}");
     assert!(!end.contains("<bind"), "{end}");
-    // The same between STARTTLS and SASL.
+    // The host cannot change between STARTTLS and SASL either.
     let mut client = TestClient::connect_plain(server, from);
     client.open_stream();
     client.read_until("</stream:features>");
@@ -386,7 +391,7 @@ fn certificates_are_replaced(server: &CheckedServer) {
     assert!(!server.command(&["reload"]).status.success());
     assert_eq!(shown(server), new);
     std::fs::write(&crt, kept).unwrap();
-    // The same by a signal.
+    // A signal also reloads the certificates.
     write_certificate(server.folder(), "example.net");
     let newest = certificate(server.folder(), "example.net");
     server.signal(Signal::HUP);

@@ -28,7 +28,7 @@ fn authenticate(mechanism: &str, response: &[u8], agent: &str, more: &str) -> St
     )
 }
 
-/// Logs in on a new connection, and returns the answer.
+/// Logs in on a new connection, and returns the response.
 fn log_in(
     server: &CheckedServer,
     mechanism: &str,
@@ -131,7 +131,7 @@ fn token_is_valid_after_a_move_to_a_database_and_back() {
     token_survives_restores(&[Some(&postgres), None]);
 }
 
-/// Restores a backup into each place in turn: a database, or an empty data folder. The backup is all that moves.
+/// Restores a backup into each destination in turn: a database, or an empty data folder. Only the backup is moved.
 fn token_survives_restores(places: &[Option<&TestDatabase>]) {
     let mut server = CheckedServer::start(&[]);
     server.ensure_account("s065@example.org");

@@ -22,8 +22,8 @@ fn compression(server: &CheckedServer) {
     server.ensure_account("s023@example.org");
     let compress = "<compress xmlns='http://jabber.org/protocol/compress'><method>zlib</method></compress>";
     let from = address("S023");
-    // `nothing_before_tls` tests this without TLS. Here the client asks before authentication, after it, and with a
-    // resource.
+    // `nothing_before_tls` tests this without TLS. Here the client requests it before authentication, after it, and
+    // with a resource.
     let (stranger, features) = TestClient::starttls(server, from, "example.org");
     assert_absent(&features);
     let authenticated = TestClient::authenticated(server, from, "s023@example.org");

@@ -16,7 +16,7 @@ fn uploads() {
     check_uploads(&start());
 }
 
-/// The same with a bucket of an S3 server.
+/// The checks for uploads also pass if the files are stored in a bucket of an S3 server.
 #[test]
 #[ignore = "needs Garage"]
 fn uploads_to_a_bucket() {
@@ -95,7 +95,7 @@ fn smuggled_requests() {
     assert!(response.is_empty() || status(&response).starts_with('4'), "{response}");
 }
 
-/// S032: the page of an invitation has the rules of a client's registration, and logs neither password nor token.
+/// S032: the invitation page applies the rules of a client's registration, and logs neither password nor token.
 #[test]
 fn invitation_page_creates_one_account() {
     let server = start();
@@ -213,7 +213,7 @@ fn bosh_sessions() {
     assert!(after.contains("item-not-found"), "{after}");
 }
 
-/// Idle BOSH clients have their own places. They do not take those of files and pages.
+/// Idle BOSH clients have their own connection permits. They do not take those for files and pages.
 #[test]
 fn connections_are_counted_by_purpose() {
     let server = CheckedServer::start(&[
@@ -287,7 +287,7 @@ fn files_go_with_their_account() {
     let mut romeo = online(&server, "romeo");
     let [by_command, by_client, kept] =
         [&mut tybalt, &mut paris, &mut romeo].map(|client| upload(&server, client));
-    // Links keep a file's time, with which it is put back below.
+    // A hard link keeps the file's time, so that it can be restored with that time below.
     let name = by_command.split('/').nth(2).expect("a name");
     let folder = server.folder().join("data/uploads");
     let paths = [format!("owners/tybalt@example.org/{name}"), format!("files/{}/{name}", &name[..2])];

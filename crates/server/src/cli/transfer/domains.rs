@@ -21,14 +21,14 @@ pub(super) struct SourceDomain {
     pub facts: DomainImportSettings,
     /// True if the server has the domain, in the same role.
     pub is_served: bool,
-    /// The settings for rehearsals.
+    /// The host settings for dry runs.
     pub hosts: Arc<Hosts>,
     /// The hash functions for which some account has no keys.
     missing_hashes: Mutex<BTreeSet<&'static str>>,
 }
 
 impl SourceDomain {
-    /// Takes note of an account's password. A clear one gets keys for all hash functions.
+    /// Records which hash functions an account has no keys for. A plaintext password gets keys for all of them.
     pub(super) fn record_credentials(&self, credentials: &TransferCredentials) {
         if credentials.password.is_none() && !credentials.keys.is_empty() {
             self.missing_hashes
@@ -37,7 +37,7 @@ impl SourceDomain {
         }
     }
 
-    /// The setting without which some clients cannot log in, if the domain lacks it.
+    /// Returns the `mechanisms` setting that the domain needs so that all clients can log in, if it lacks it.
     fn mechanisms(&self) -> Option<String> {
         let missing_hashes = self.missing_hashes.lock();
         let is_needed = self.facts.hashes.iter().any(|offered| missing_hashes.contains(offered.as_str()));
@@ -93,9 +93,9 @@ impl SourceDomains {
         Ok(())
     }
 
-    /// The settings that make the server have all domains.
+    /// Returns the settings that the server needs in order to serve all domains.
     pub(super) fn unserved(&self) -> Vec<String> {
-        // A host has one service of each kind. One that is served keeps its place.
+        // A host has one service of each kind. A service that is already served takes precedence.
         let served = self.0.iter().filter(|(_, domain)| domain.is_served);
         let mut taken: BTreeSet<_> = served.map(|((role, name), _)| (*role, self.host_of(name))).collect();
         let mut settings = Vec::new();
@@ -115,7 +115,7 @@ impl SourceDomains {
         settings
     }
 
-    /// The nearest domain of accounts above a service.
+    /// Returns the nearest parent domain of a service that has accounts.
     fn host_of<'a>(&self, service: &'a str) -> Option<&'a str> {
         let mut parents = service.match_indices('.').filter_map(|(at, _)| service.get(at + 1..));
         parents.find(|parent| self.0.contains_key(&("accounts", (*parent).to_owned())))
@@ -132,7 +132,7 @@ impl SourceDomains {
         self.unserved().into_iter().chain(logins).collect()
     }
 
-    /// Facts about the settings that may differ from what users were promised.
+    /// Returns notes on settings that may differ from what users were promised.
     pub(super) fn notes(&self, has_files: bool) -> Vec<String> {
         let mut notes = Vec::new();
         for ((_, name), SourceDomain { facts, .. }) in
@@ -143,7 +143,7 @@ impl SourceDomains {
                     "{name} keeps archives forever. If the old server deleted them, set archive_days."
                 ));
             }
-            if let Some(days) = facts.file_days.filter(|_| has_files) {
+            if has_files && let Some(days) = facts.file_days {
                 notes.push(format!(
                     "{name} deletes files {days} days after the import, as upload.keep_days says."
                 ));

@@ -58,16 +58,16 @@ impl ExportFormat {
     }
 }
 
-/// An export under way.
+/// The state of a running export.
 struct ExportRun<'a> {
     terminal: &'a mut CliSession,
     folder: &'a Path,
     spool: ImportSpool,
     ticker: ProgressTicker,
     has_files: bool,
-    /// True if another server is to load it. None loads files, so their content is not read.
+    /// True if the export is for another server. No such server loads files, so their content is not read.
     is_for_peer: bool,
-    /// The exported address, until the audit log has it.
+    /// The exported address, until it is recorded in the audit log.
     unaudited_address: Option<String>,
     summary: TransferSummary,
 }
@@ -75,9 +75,11 @@ struct ExportRun<'a> {
 pub(in crate::cli) fn run(arguments: &ExportArguments, cli_session: &mut CliSession) -> Result<(), CliError> {
     let folder = arguments.folder.clone().unwrap_or_else(|| arguments.address.to_string().into());
     DirBuilder::new().mode(0o700).create(&folder).map_err(|error| failure(&folder, &error))?;
-    // A part of an export could be taken for the whole.
-    let summary =
-        export(arguments, &folder, cli_session).inspect_err(|_| drop(std::fs::remove_dir_all(&folder)));
+    let summary = export(arguments, &folder, cli_session);
+    if summary.is_err() {
+        // A partial export could be mistaken for a complete one.
+        let _ = std::fs::remove_dir_all(&folder);
+    }
     let summary = summary.map_err(|TransferAbortError(cli_error)| cli_error)?;
     cli_session.output.print(&summary, |summary| summary.lines(&format!("Exported to {}:", folder.display())))
 }
@@ -152,14 +154,18 @@ impl ExportRun<'_> {
         {
             self.export_owner(&TransferOwner::Group(entry.group))?;
         }
-        for is_nodes in [false, true] {
-            let mut listed = transfer::ListOwners { domain: domain.clone(), is_nodes, after: None };
-            while let owners = call_json::<Vec<TransferOwner>>(self.terminal, &listed)?
-                && let Some(TransferOwner::Room(last) | TransferOwner::Node { name: last, .. }) =
-                    owners.last()
-            {
-                listed.after = Some(last.clone());
-                owners.iter().try_for_each(|owner| self.export_owner(owner))?;
+        self.export_listed(transfer::ListOwners { domain: domain.clone(), is_nodes: false, after: None })?;
+        self.export_listed(transfer::ListOwners { domain: domain.clone(), is_nodes: true, after: None })
+    }
+
+    /// Exports all rooms or nodes that `request` lists, page by page.
+    fn export_listed(&mut self, mut request: transfer::ListOwners) -> Result<(), TransferAbortError> {
+        while let owners = call_json::<Vec<TransferOwner>>(self.terminal, &request)?
+            && let Some(TransferOwner::Room(last) | TransferOwner::Node { name: last, .. }) = owners.last()
+        {
+            request.after = Some(last.clone());
+            for owner in &owners {
+                self.export_owner(owner)?;
             }
         }
         Ok(())
@@ -173,10 +179,14 @@ impl ExportRun<'_> {
                 begins: self.unaudited_address.take(),
             };
             let page: ExportPage = call_json(self.terminal, &request)?;
-            for place in page.unreadable {
-                self.summary.report.record_omitted(format!("{owner} {place}"), "the stored value is damaged");
+            for location in page.unreadable {
+                self.summary
+                    .report
+                    .record_omitted(format!("{owner} {location}"), "the stored value is damaged");
             }
-            page.pieces.into_iter().try_for_each(|(position, piece)| self.add(owner, position, piece))?;
+            for (position, piece) in page.pieces {
+                self.add(owner, position, piece)?;
+            }
             next = page.next;
         }
         self.summary.report.count_owner(owner);
@@ -190,7 +200,9 @@ impl ExportRun<'_> {
             };
             slots.sort();
             slots.dedup();
-            slots.into_iter().try_for_each(|slot| self.export_file(owner, slot))?;
+            for slot in slots {
+                self.export_file(owner, slot)?;
+            }
         }
         Ok(())
     }
@@ -218,7 +230,7 @@ impl ExportRun<'_> {
         loop {
             let part = match request_file(self.terminal, &FileRequest::Read { slot: slot.clone(), offset })? {
                 FileResponse::Part(part) => STANDARD.decode(part).map_err(|_| unexpected())?,
-                // It has expired meanwhile, or its upload has never ended.
+                // The file has expired in the meantime, or its upload never finished.
                 _ => {
                     self.summary
                         .report

@@ -1,4 +1,4 @@
-//! `stentor import`: it reads the sources, checks their domains, and keeps several owners under way.
+//! `stentor import`: reads the sources, checks their domains, and imports several owners concurrently.
 
 use parking_lot::Mutex;
 use std::mem::discriminant;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliSession};
-use stentor_admin::inputs::DomainInput as DomainName;
+use stentor_admin::inputs::DomainInput;
 use stentor_admin::limits::CONTROL_CONNECTIONS_MAX;
 use stentor_admin::operations::upgrade;
 use stentor_engine::FormatLevel;
@@ -22,7 +22,8 @@ use super::renewal::ServerImportHistory;
 use super::server::{ProgressTicker, TransferAbortError, call};
 use super::summary::TransferSummary;
 
-/// Owners that are under way at once. Each has a thread and a connection. Some connections stay for other commands.
+/// The number of owners imported concurrently. Each has a thread and a connection. Some connections remain free for
+/// other commands.
 const OWNERS_MAX: usize = CONTROL_CONNECTIONS_MAX - 4;
 
 /// `stentor import`
@@ -37,7 +38,7 @@ pub struct ImportArguments {
     uploads: Option<PathBuf>,
     /// The domain of the accounts, if ejabberd's database does not store it
     #[arg(long)]
-    domain: Option<DomainName>,
+    domain: Option<DomainInput>,
     /// Leave out this domain of accounts, rooms or nodes. Repeat the option for each
     #[arg(long, value_name = "DOMAIN")]
     skip: Vec<String>,
@@ -121,7 +122,7 @@ fn import(
     Ok(TransferSummary { settings: domains.missing_settings(), notes, ..summary })
 }
 
-/// The domains of all owners that are imported. The other owners are noted.
+/// Returns the domains of all owners that are imported. Omitted owners are recorded in the report.
 fn domains(
     spool: &ImportSpool,
     arguments: &ImportArguments,
@@ -134,7 +135,7 @@ fn domains(
         if arguments.skip.iter().any(|domain| domain == owner.domain()) {
             summary.report.record_omitted(&owner, "everything of it: --skip names its domain");
         } else if owner_key(&owner).is_none()
-            || domains.for_owner(&owner).is_none() && owner.domain().parse::<DomainName>().is_err()
+            || domains.for_owner(&owner).is_none() && owner.domain().parse::<DomainInput>().is_err()
         {
             summary.report.record_omitted(&owner, "everything of it: its address is invalid");
         } else {

@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 
 /// The time limit for connecting and logging in.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The silence after which the system checks whether the server still exists.
+/// The idle time after which TCP keepalive probes the server.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// The readers quote names with `"`. The server must also wait while this process is busy with other sources or rows.
@@ -33,7 +33,8 @@ pub(super) struct MySqlSource {
 /// Reads a URL without its scheme. The parameters and the rule for TLS are those of PostgreSQL. No error quotes the URL.
 fn options(url: &str) -> Result<Opts, &'static str> {
     let (address, query) = url.split_once('?').unwrap_or((url, ""));
-    let given = Opts::from_url(&format!("mysql://{address}")).ok().filter(|it| it.db_name().is_some());
+    let given =
+        Opts::from_url(&format!("mysql://{address}")).ok().filter(|options| options.db_name().is_some());
     let given = given.ok_or("the URL must have the form mysql://USER@HOST:PORT/DATABASE")?;
     let mut is_tls = None;
     let mut authorities = None;
@@ -51,8 +52,13 @@ fn options(url: &str) -> Result<Opts, &'static str> {
     let host = given.ip_or_hostname().trim_matches(['[', ']']).to_owned();
     let is_here = socket.is_some() || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
     let tls = is_tls.unwrap_or(!is_here).then(|| {
-        let system =
-            || rustls_native_certs::load_native_certs().certs.iter().map(|it| it.to_vec().into()).collect();
+        let system = || {
+            rustls_native_certs::load_native_certs()
+                .certs
+                .iter()
+                .map(|certificate| certificate.to_vec().into())
+                .collect()
+        };
         let roots = authorities.map_or_else(system, |file| vec![file.into()]);
         SslOpts::default().with_disable_built_in_roots(true).with_root_certs(roots)
     });
@@ -92,7 +98,7 @@ impl SourceDatabase for MySqlSource {
         "SELECT table_name AS name FROM information_schema.tables WHERE table_schema = DATABASE()"
     }
 
-    /// The usual collations take `jurgen` and `jürgen` for the same.
+    /// Compares as bytes, because the usual collations treat `jurgen` and `jürgen` as equal.
     fn binary_expression(&self, column: &str) -> String {
         format!("CAST(CONVERT(\"{column}\" USING utf8mb4) AS BINARY)")
     }
@@ -104,7 +110,8 @@ impl SourceDatabase for MySqlSource {
     ) -> Result<(), MigrationError> {
         let failed = |error| MigrationError::unreadable(&self.display_name, error);
         let mut rows = self.runtime.block_on(self.connection.query_iter(statement)).map_err(failed)?;
-        let columns: Vec<String> = rows.columns_ref().iter().map(|it| it.name_str().into_owned()).collect();
+        let columns: Vec<String> =
+            rows.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
         while let Some(row) = self.runtime.block_on(rows.next()).map_err(failed)? {
             // A statement that was not prepared returns each value as text.
             let text = |at| match row.as_ref(at)? {
@@ -134,7 +141,7 @@ mod tests {
             ("a@db.example.org/c?verify_ca=false", None),
             ("a@127.0.0.1", None),
         ] {
-            assert_eq!(options(url).ok().map(|it| it.ssl_opts().is_some()), is_tls, "{url}");
+            assert_eq!(options(url).ok().map(|options| options.ssl_opts().is_some()), is_tls, "{url}");
         }
     }
 }

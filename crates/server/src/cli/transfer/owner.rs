@@ -1,5 +1,5 @@
-//! The import of one owner. A portion is rehearsed in this process, unless the server has taken it without any remark.
-//! That finds what the server leaves out. So a dry run, an import and its continuation all report the same.
+//! The import of one owner. Each batch also gets a dry run in this process, unless the server accepted it without
+//! warnings. That reveals what the server omits, so a dry run, an import and a resumed import give the same report.
 
 use parking_lot::Mutex;
 use std::fs::File;
@@ -27,12 +27,12 @@ use super::server::{ProgressTicker, TransferAbortError, call_json, progress, req
 use super::summary::TransferSummary;
 use crate::cli::files::failure;
 
-/// An import under way. Its threads share it.
+/// The state of a running import, shared by its threads.
 pub(super) struct ImportRun<'a> {
     terminal: &'a CliSession,
     spool: &'a Mutex<ImportSpool>,
     is_dry_run: bool,
-    /// True if the server can keep what a second run needs.
+    /// True if the server can store the data that a second run needs.
     is_renewable: bool,
     is_audited: AtomicBool,
     summary: Mutex<TransferSummary>,
@@ -40,7 +40,7 @@ pub(super) struct ImportRun<'a> {
     upload_lock: Mutex<()>,
     ticker: ProgressTicker,
     started: Instant,
-    /// The pieces that are finished, and all.
+    /// The number of finished records, out of `total`.
     done: AtomicU64,
     total: u64,
 }
@@ -49,7 +49,8 @@ fn concurrent_change_failure(owner: &TransferOwner) -> CliError {
     CliError::new(ControlErrorKind::Conflict, format!("another import has changed {owner} meanwhile"))
 }
 
-/// The contents that the server has after this run. Without an archive it lacks the messages, so the next run reads all again.
+/// Returns the manifest of what the server has after this run. Without an archive the server lacks the messages, so
+/// the next run reads everything again.
 fn imported_contents(plan: &OwnerImportPlan<'_>, domain: &SourceDomain) -> ImportManifest {
     let mut manifest = plan.contents.clone();
     let lacks_archive =
@@ -91,13 +92,13 @@ impl<'a> ImportRun<'a> {
         summary
     }
 
-    /// Counts finished pieces, and shows the progress.
+    /// Counts finished records, and shows the progress.
     fn advance(&self, pieces: u64) {
         let done = self.done.fetch_add(pieces, Relaxed) + pieces;
         self.ticker.tick(|| progress(done, self.total, self.started.elapsed()));
     }
 
-    /// Imports or renews an owner.
+    /// Imports an owner, or updates it after an earlier run.
     pub(super) fn import_owner(
         &self,
         owner: &TransferOwner,
@@ -151,7 +152,7 @@ impl<'a> ImportRun<'a> {
         Ok(())
     }
 
-    /// Sends the portions of a plan. Returns false if the server has refused the owner.
+    /// Sends the batches of a plan. Returns false if the server has refused the owner.
     fn send_batches(
         &self,
         plan: &mut OwnerImportPlan<'_>,
@@ -164,8 +165,9 @@ impl<'a> ImportRun<'a> {
         let Some(mut dry_run) = DryRun::new(owner, &domain.hosts) else { return Ok(false) };
         let mut rehearsed = 0;
         let mut is_plain = false;
-        // Otherwise the server has to look into a portion before its entity does.
-        let has_password = plan.credentials.as_ref().is_some_and(|it| it.password.is_some());
+        // In the other cases, the server has to inspect a batch before passing it to its entity.
+        let has_password =
+            plan.credentials.as_ref().is_some_and(|credentials| credentials.password.is_some());
         let is_ready = import.is_none() && !matches!(owner, TransferOwner::Group(_));
         while let Some(mut written) = plan.next_batch()? {
             advance(written.size());
@@ -189,9 +191,8 @@ impl<'a> ImportRun<'a> {
                     .record_omitted(owner, if import.is_some() { USED } else { exists });
                 return Ok(false);
             }
-            // Later remarks can depend on any piece but an archived message.
-            let is_archived =
-                |record: &TransferRecord| matches!(record, TransferRecord::Message(it) if !it.is_waiting);
+            // Later warnings can depend on any record but an archived message.
+            let is_archived = |record: &TransferRecord| matches!(record, TransferRecord::Message(message) if !message.is_waiting);
             if is_plain && (is_last || written.batch.pieces.iter().all(is_archived)) {
                 written.count_archived(owner, &mut self.summary.lock().report);
                 self.record_batch(owner, &written.batch, Vec::new());
@@ -201,9 +202,10 @@ impl<'a> ImportRun<'a> {
             let mut batch = written.batch;
             batch.from = rehearsed;
             rehearsed = rehearsed + batch.pieces.len() as u64;
-            // The end of a rehearsal looks at the password, which a renewal may not have.
+            // The end of a dry run checks the password, which an incremental import may not have.
             let has_password = matches!(batch.pieces.last(), Some(TransferRecord::Credentials(_)));
-            batch.is_last &= batch.renewal.take().is_none() || has_password;
+            let is_incremental = batch.renewal.take().is_some();
+            batch.is_last &= !is_incremental || has_password;
             self.record_batch(owner, &batch, dry_run.import_batch(AdminContext::now(), &batch));
         }
         if !self.is_dry_run && matches!(progress, ImportProgress::Stored(_)) {
@@ -234,9 +236,9 @@ impl<'a> ImportRun<'a> {
         Ok(true)
     }
 
-    /// Brings a portion to the server, unless `progress` shows that it is there. A dry run only asks for the progress.
-    /// `written` is the whole portion, if the server can pass it on as it is.
-    /// The flag is true if the server has taken the portion without any remark.
+    /// Sends a batch to the server, unless `progress` shows that it is stored. A dry run only queries the progress.
+    /// `written` is the serialized batch, if the server can forward it unchanged.
+    /// The returned flag is true if the server has accepted the batch without warnings.
     fn send_batch(
         &self,
         owner: &TransferOwner,
@@ -246,7 +248,7 @@ impl<'a> ImportRun<'a> {
         let query = ImportBatch { source: batch.source.clone(), from: u64::MAX, ..ImportBatch::default() };
         let (sent, written) = match progress {
             _ if self.is_dry_run && batch.from == 0 => (&query, None),
-            // All pieces of this portion of a renewal are here already.
+            // The server already has all records of this batch of an incremental import.
             _ if batch.pieces.is_empty() && written.is_none() && !batch.is_last => {
                 return Ok((progress, false));
             }
@@ -263,11 +265,11 @@ impl<'a> ImportRun<'a> {
             {
                 Err(concurrent_change_failure(owner))
             }
-            answer => Ok(answer),
+            response => Ok(response),
         }
     }
 
-    /// Counts the pieces that come, and names the others.
+    /// Counts the imported records, and reports those that were omitted or changed.
     fn record_batch(&self, owner: &TransferOwner, batch: &ImportBatch, remarks: Vec<ImportWarning>) {
         let report = &mut self.summary.lock().report;
         let mut left_out = Vec::new();
@@ -316,7 +318,7 @@ impl<'a> ImportRun<'a> {
         Ok(())
     }
 
-    /// Brings a file to the server, unless an earlier run has. Returns its size. A dry run only opens it.
+    /// Sends a file to the server, unless an earlier run has. Returns its size. A dry run only opens it.
     fn import_file(&self, plan: &OwnerImportPlan<'_>, slot: String, path: &Path) -> Result<u64, CliError> {
         let failed = |error: std::io::Error| failure(path, &error);
         let mut file = match File::open(path) {

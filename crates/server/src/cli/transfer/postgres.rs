@@ -3,7 +3,7 @@
 use stentor_import::{MigrationError, SourceDatabase, SqlRow};
 use stentor_store::postgres::{ExternalDatabase, PostgresConfig, PostgresOpenError};
 
-/// See the module.
+/// A connection to the old server's PostgreSQL database.
 pub(super) struct PostgresSource(ExternalDatabase);
 
 fn failed(error: PostgresOpenError) -> MigrationError {
@@ -39,7 +39,9 @@ impl SourceDatabase for PostgresSource {
             if rows.is_empty() {
                 return Ok(());
             }
-            rows.iter().try_for_each(|values| take(SqlRow { columns: &columns, values }))?;
+            for values in &rows {
+                take(SqlRow { columns: &columns, values })?;
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A second run: how an owner differs from what an earlier run has brought, and the portions that bring the difference.
+//! Incremental import: how an owner differs from what an earlier run imported, and the batches with the difference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use stentor_transfer::{
 
 use super::server::call_json;
 
-/// The reason for an owner that no import changes any more.
+/// The reason reported for an owner that imports no longer change.
 pub(super) const USED: &str = "any changes: it was used here since an earlier run, so it stays as it is";
 /// The reason for an account that seems to have been removed and registered again. It must not inherit the archive.
 const OTHER_USER: &str = "accounts: another person may have its name now, so it is disabled, and nothing new has come. \
@@ -22,7 +22,7 @@ const OTHER_USER: &str = "accounts: another person may have its name now, so it 
 /// The digest of the ban of an account that the old server has removed.
 const REMOVED: u64 = 1;
 
-/// The running server, as a second run asks it.
+/// Queries the running server for the data of earlier import runs.
 pub(super) struct ServerImportHistory<'a>(pub &'a CliSession);
 
 impl ServerImportHistory<'_> {
@@ -57,9 +57,9 @@ pub(super) enum OwnerDiff {
     Unchanged,
     /// These kinds have changed.
     Changed(BTreeSet<TransferRecordKind>),
-    /// The sources no longer have the owner. The portion disables or ends it, and the text reports that.
+    /// The sources no longer have the owner. The batch disables or removes it, and the text is for the report.
     Removed(Box<ImportBatch>, &'static str),
-    /// An earlier run has done that.
+    /// An earlier run has already disabled or removed the owner.
     AlreadyRemoved,
     /// The owner stays as it is, for this reason.
     Rejected(&'static str),
@@ -106,7 +106,7 @@ impl OwnerDiff {
     }
 }
 
-/// The portion that disables an account, or ends any other owner.
+/// Builds the batch that disables an account, or removes any other owner.
 fn removal(plan: &OwnerImportPlan<'_>, imported_owner: &ImportedOwner, is_account: bool) -> Box<ImportBatch> {
     let reimport_delta = ReimportDelta {
         after: imported_owner.revision.clone(),
@@ -130,14 +130,14 @@ fn removal(plan: &OwnerImportPlan<'_>, imported_owner: &ImportedOwner, is_accoun
     Box::new(batch)
 }
 
-/// Turns the portions of a plan into those of a renewal.
+/// Turns the batches of a plan into those of an incremental import.
 pub(super) struct IncrementalImport<'a> {
     server: ServerImportHistory<'a>,
-    /// The changed kinds that no portion has replaced yet.
+    /// The changed kinds that no batch has replaced yet.
     kinds: BTreeSet<TransferRecordKind>,
-    /// The messages that wait here, and have not been seen waiting in the source yet. By alias, with their entries.
+    /// The server's offline messages that have not been seen as offline messages in the source yet. Maps alias to entry.
     waiting: BTreeMap<String, u64>,
-    /// The number of pieces in the portions so far.
+    /// The number of records in the batches so far.
     pieces: u64,
     /// True if the account is no longer disabled in the source.
     pub lifts_ban: bool,
@@ -167,7 +167,7 @@ impl<'a> IncrementalImport<'a> {
         Ok(Self { server, kinds, waiting, pieces: 0, lifts_ban })
     }
 
-    /// Removes the messages that the server has from a portion, and adds what the server has to delete.
+    /// Removes the messages that the server already has from a batch, and adds what the server has to delete.
     pub(super) fn reduce(
         &mut self,
         plan: &OwnerImportPlan<'_>,
@@ -176,7 +176,7 @@ impl<'a> IncrementalImport<'a> {
         let after = plan.known.as_ref().map(|known| known.revision.clone()).unwrap_or_default();
         let mut reimport_delta = ReimportDelta { after, ..ReimportDelta::default() };
         let id_of = |record: &TransferRecord| {
-            if let TransferRecord::Message(it) = record { it.id.clone() } else { None }
+            if let TransferRecord::Message(message) = record { message.id.clone() } else { None }
         };
         let ids: Vec<String> = batch.pieces.iter().filter_map(id_of).collect();
         let archived: Vec<(String, u64)> = match ids.is_empty() {
@@ -189,7 +189,7 @@ impl<'a> IncrementalImport<'a> {
                 self.classify_message(message, &archived, &mut reimport_delta)
             }
             _ => {
-                // A kind is deleted as late as possible, so that a break does not leave a ban or a block list missing.
+                // A kind is deleted as late as possible, so that an interruption does not lose a ban or a block list.
                 reimport_delta.replaced.extend(self.kinds.take(&plan.kind(record)));
                 true
             }
@@ -204,8 +204,8 @@ impl<'a> IncrementalImport<'a> {
         Ok(())
     }
 
-    /// Notes whether a message still waits, and returns true if the server needs it.
-    /// `archived` has the entries of those that its archive has.
+    /// Records whether a message is still an offline message, and returns true if the server needs it.
+    /// `archived` has the entries of the messages that are in the server's archive.
     fn classify_message(
         &mut self,
         message: &TransferMessage,
@@ -214,7 +214,7 @@ impl<'a> IncrementalImport<'a> {
     ) -> bool {
         let id = message.id.as_deref().unwrap_or_default();
         match archived.get(id) {
-            // A copy that only waits here counts as delivered, so this one takes its place.
+            // A copy that the server has only as an offline message counts as delivered, so this one replaces it.
             None if message.is_archived || !message.is_waiting => true,
             _ if !message.is_waiting || self.waiting.remove(&*alias_of(id)).is_some() => false,
             entry => {

@@ -1,4 +1,4 @@
-//! The running server, as both commands use it.
+//! Requests to the running server, for `stentor import` and `stentor export`.
 
 use parking_lot::Mutex;
 use std::cell::Cell;
@@ -18,11 +18,11 @@ const ATTEMPTS_MAX: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 thread_local! {
-    /// The connection of this thread's last request. If the server has closed it since, the next one is repeated.
+    /// The connection of this thread's last request. If the server has closed it since, the next request is retried.
     static CONNECTION: Cell<Option<ControlClient>> = const { Cell::new(None) };
 }
 
-/// Why a command ends. `Failure` and the readers' error are of other crates, so this joins them.
+/// The error that ends a transfer. `CliError` and `MigrationError` belong to other crates, so this type joins them.
 pub(super) struct TransferAbortError(pub CliError);
 
 impl From<CliError> for TransferAbortError {
@@ -42,10 +42,10 @@ impl From<stentor_import::MigrationError> for TransferAbortError {
     }
 }
 
-/// Calls an operation, and repeats it while its outcome is unknown. All steps of a transfer are safe to repeat.
+/// Calls an operation, and retries while its outcome is unknown. All steps of a transfer are safe to retry.
 #[expect(clippy::disallowed_methods, reason = "a command has nothing else to do, and is no arbiter")]
 pub(super) fn call<O: Operation>(cli_session: &CliSession, operation: &O) -> Result<O::Output, CliError> {
-    // `CliSession::call` would need the terminal for itself, and several threads share it.
+    // `CliSession::call` needs exclusive access to the session, but several threads share it.
     let attempt = || -> Result<O::Output, CliError> {
         let mut client = CONNECTION.take().map_or_else(|| cli_session.connect(), Ok)?;
         let output =
@@ -61,13 +61,13 @@ pub(super) fn call<O: Operation>(cli_session: &CliSession, operation: &O) -> Res
             }) => {
                 std::thread::sleep(RETRY_DELAY);
             }
-            answer => return answer,
+            result => return result,
         }
     }
     attempt()
 }
 
-/// The same for an operation whose answer is the JSON of a type.
+/// Calls an operation with retries, and deserializes its JSON response into `T`.
 pub(super) fn call_json<T: DeserializeOwned>(
     cli_session: &CliSession,
     operation: &impl Operation<Output = serde_json::Value>,
@@ -75,7 +75,7 @@ pub(super) fn call_json<T: DeserializeOwned>(
     serde_json::from_value(call(cli_session, operation)?).map_err(|_| unexpected())
 }
 
-/// Asks the place of uploaded files.
+/// Sends a request to the storage of uploaded files.
 pub(super) fn request_file(
     cli_session: &CliSession,
     request: &FileRequest,
@@ -83,12 +83,12 @@ pub(super) fn request_file(
     call_json(cli_session, &transfer::File { json: json!(request).to_string(), is_continued: true })
 }
 
-/// The failure for an answer that does not fit the request.
+/// The error for a response that does not match the request.
 pub(super) fn unexpected() -> CliError {
     CliError::new(ControlErrorKind::Fault, "the server's version does not fit this command")
 }
 
-/// Prints the progress now and then.
+/// Prints the progress at most once per `PROGRESS_INTERVAL`.
 pub(super) struct ProgressTicker(CliOutput, Mutex<Instant>);
 
 impl ProgressTicker {
@@ -105,7 +105,7 @@ impl ProgressTicker {
     }
 }
 
-/// How far a work is that has taken `elapsed` so far, and the time that is left at this pace.
+/// Formats the progress of work that has taken `elapsed` so far, and the time remaining at this rate.
 pub(super) fn progress(done: u64, total: u64, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64() * total.saturating_sub(done) as f64 / done.max(1) as f64;
     let left = match seconds.ceil() as u64 {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use stentor_import::{MigrationFinding, MigrationReport};
 
-/// Names that people see for one reason. The JSON has up to a thousand.
+/// The number of names printed as text for one reason. The JSON has up to a thousand.
 const NAMES_DISPLAYED_MAX: usize = 10;
 
-/// See the module.
+/// The outcome of an import or an export.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct TransferSummary {
     #[serde(flatten)]
@@ -16,7 +16,7 @@ pub(super) struct TransferSummary {
     /// The number of accounts, rooms, nodes and groups that were imported before, and have not changed. The counts
     /// include them.
     pub imported_before: u64,
-    /// The same for those that have changed since.
+    /// The number of accounts, rooms, nodes and groups that were imported before, and have changed since.
     pub renewed: u64,
     /// The settings that the server lacks.
     pub settings: Vec<String>,
@@ -24,7 +24,7 @@ pub(super) struct TransferSummary {
 }
 
 impl TransferSummary {
-    /// `title` stands above the counts.
+    /// Formats the summary as text. `title` is the heading of the counts.
     pub(super) fn lines(&self, title: &str) -> Vec<String> {
         let MigrationReport { sources, counts, left_out, changed, .. } = &self.report;
         let mut counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count:>9}  {kind}")).collect();

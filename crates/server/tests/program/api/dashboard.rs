@@ -1,4 +1,4 @@
-//! The server at a glance: its settings, its warnings, its active people, and the filters of the audit log.
+//! The dashboard's data: settings, warnings, active users, and the filters of the audit log.
 
 use serde_json::json;
 use stentor_testkit::checked::wait_for;

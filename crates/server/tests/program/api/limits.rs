@@ -6,7 +6,7 @@ use stentor_testkit::client::TestClient;
 
 use super::{ApiFixture, JULIET, request};
 
-/// The answer comes although the body is never sent.
+/// The response is received although the body is never sent.
 #[test]
 fn oversized_request_is_refused_before_its_body() {
     let api = ApiFixture::start(&[]);

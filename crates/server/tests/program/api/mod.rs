@@ -55,7 +55,7 @@ impl ApiFixture {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// The status and the body of the answer to this request.
+    /// Sends a raw request, and returns the status and the body of the response.
     fn send_raw(&self, request: &str) -> (u16, Value) {
         exchange(connect(self.address), request)
     }
@@ -81,7 +81,7 @@ impl ApiFixture {
         Self { address: port(&server).expect("it listens"), server, token: self.token }
     }
 
-    /// The usual check of a server's resources knows nothing of the port's thread.
+    /// Stops the server without the usual resource check, which does not account for the admin port's thread.
     fn stop(mut self) {
         self.server.signal(Signal::TERM);
         assert_eq!(self.server.wait_for_exit(), Some(0));
@@ -103,7 +103,7 @@ fn connect(address: SocketAddr) -> TcpStream {
     stream
 }
 
-/// An empty token is left out.
+/// Builds an HTTP request. If the token is empty, it has no `Authorization` header.
 fn request(token: &str, operation: &str, headers: &str, body: &str) -> String {
     let bearer = if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
     let head =
@@ -111,7 +111,7 @@ fn request(token: &str, operation: &str, headers: &str, body: &str) -> String {
     format!("{head}Content-Length: {}\r\n\r\n{body}", body.len())
 }
 
-/// The status is zero if the answer is no HTTP.
+/// Sends a request, and returns the status and the body. The status is zero if the response is not HTTP.
 fn exchange(mut stream: impl Read + Write, request: &str) -> (u16, Value) {
     stream.write_all(request.as_bytes()).unwrap();
     let mut stream = BufReader::new(stream);

@@ -19,7 +19,7 @@ fn node_lives_without_a_client() {
     api.call("node.create", create("notification_type=normal"));
     assert_eq!([status("node.create", JULIET), status("node.subscribe", ROMEO)], [409, 200]);
     api.call("node.publish", json!({ "from": JULIET, "node": "news", "xml": "<a xmlns='urn:example'/>" }));
-    // The option has made the notification wait.
+    // Because of the option, the notification was stored as an offline message.
     let mut romeo = TestClient::bound(&api.server, address("api"), &format!("{ROMEO}/a"));
     romeo.send("<presence/>");
     romeo.read_until("urn:example");

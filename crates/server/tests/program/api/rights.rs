@@ -1,4 +1,4 @@
-//! Who may call what. The tests loop over the table of operations, so they cover each new one.
+//! Authorization of API calls. The tests loop over the table of operations, so they cover each new one.
 
 use std::collections::BTreeSet;
 
@@ -30,10 +30,10 @@ fn input(entry: &OperationEntry, is_full: bool) -> Value {
     entry.fields().iter().filter_map(value).collect::<Map<_, _>>().into()
 }
 
-/// The addresses of `example.org` in an input or an answer.
+/// The addresses of `example.org` in an input or a response.
 fn other_tenant_addresses(value: &Value) -> BTreeSet<String> {
     let text = value.to_string().replace("\\n", " ");
-    let words = text.split(|it: char| !it.is_alphanumeric() && !"@.".contains(it));
+    let words = text.split(|character: char| !character.is_alphanumeric() && !"@.".contains(character));
     words.filter(|word| word.contains("example.org")).map(str::to_owned).collect()
 }
 
@@ -65,7 +65,7 @@ fn every_route_needs_a_right_token() {
     let (status, description) = get("/api/v1/openapi.json");
     assert_eq!(status, 200);
     let described: BTreeSet<_> =
-        description["paths"].as_object().unwrap().keys().map(|it| it.replace(".page", "")).collect();
+        description["paths"].as_object().unwrap().keys().map(|path| path.replace(".page", "")).collect();
     let offered = OPERATIONS.iter().filter(|entry| !entry.metadata.is_local);
     assert_eq!(described, offered.map(|entry| format!("/api/v1/{}", entry.metadata.name)).collect());
     api.stop();
@@ -112,17 +112,19 @@ fn token_of_another_domain_reaches_nothing() {
         let input = input(entry, is_full);
         let (status, response) = api.call_with_token(&token, name, &input);
         match status {
-            403 => drop(forbidden.insert(name)),
-            // It needs an input that its schema does not describe, and has not begun.
+            403 => {
+                forbidden.insert(name);
+            }
+            // The operation needs an input that its schema does not describe, and has not started.
             400 => {}
-            // Its own refused calls are in the log of its domain, with the addresses that it has named.
+            // The token's own refused calls are in the log of its domain, with the addresses that they named.
             _ if name == "audit" => {
                 let entries = response["entries"].as_array().into_iter().flatten();
                 let mut others = entries.filter(|entry| !entry["by"].to_string().contains(&token[8..20]));
                 assert!(others.all(|entry| other_tenant_addresses(entry).is_empty()), "{response}");
             }
-            // It has limited itself to the token's own domain. With a field for that, its other addresses may be of
-            // any domain, such as that of a spammer. Answers can repeat those, but name nothing else.
+            // The operation has limited itself to the token's own domain. With a field for that, its other addresses may
+            // be of any domain, such as that of a spammer. Responses can echo those, but name nothing else.
             _ => {
                 let is_within_host = !is_full && entry.fields().iter().any(|field| field.name == "host");
                 let addresses = other_tenant_addresses(&input);

@@ -38,7 +38,7 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
     let send = |api: &ApiFixture, operation: &str, input: &Value| {
         api.send_raw(&request(&api.token, operation, "Idempotency-Key: k\r\n", &input.to_string()))
     };
-    // Several at the same time are one, too.
+    // Concurrent duplicates also take effect only once.
     let first = requests.each_ref().map(|(operation, input)| {
         let token = &api.token;
         let address = api.address;
@@ -48,8 +48,9 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
                 &request(token, operation, "Idempotency-Key: k\r\n", &input.to_string()),
             )
         };
-        let answers =
-            std::thread::scope(|scope| [(); 4].map(|()| scope.spawn(one)).map(|it| it.join().unwrap()));
+        let answers = std::thread::scope(|scope| {
+            [(); 4].map(|()| scope.spawn(one)).map(|thread| thread.join().unwrap())
+        });
         assert!(answers.iter().all(|(status, _)| matches!(status, 200 | 409)), "{answers:?}");
         let new: Vec<_> = answers.iter().filter(|(_, response)| response["is_repeat"] == false).collect();
         assert_eq!(new.len(), 1, "{answers:?}");

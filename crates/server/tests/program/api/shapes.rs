@@ -1,4 +1,4 @@
-//! What generated clients need: types for the settings of rooms, and one shape for all lists.
+//! Requirements of generated clients: types for the settings of rooms, and one shape for all lists.
 
 use serde_json::{Value, json};
 

@@ -63,7 +63,10 @@ fn tenant_learns_nothing_of_others() {
     for operation in ["user.ban", "user.unban"] {
         let response = |jid| format!("{:?}", call(operation, json!({ "jid": jid }))).replace(jid, "");
         let answers = [JULIET, ROMEO, "nobody@example.org"].map(response);
-        assert!(answers.iter().all(|it| *it == answers[0] && it.starts_with("(200")), "{answers:?}");
+        assert!(
+            answers.iter().all(|response| *response == answers[0] && response.starts_with("(200")),
+            "{answers:?}"
+        );
         assert!(!api.call("user.show", json!({ "jid": JULIET }))["disabled"].is_string());
     }
     let mut guesses = (0..1_000).map(|_| call("check.login", json!({ "jid": ANN, "password": "guess" })));

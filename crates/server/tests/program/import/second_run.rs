@@ -1,4 +1,4 @@
-//! A second run of `stentor import` brings what has changed at the old server.
+//! A second run of `stentor import` imports the changes at the old server.
 
 use super::*;
 use crate::released::on_data_of_level_2;
@@ -14,7 +14,7 @@ fn archive(numbers: impl Iterator<Item = usize>) -> String {
     lines(numbers.map(|number| item(&format!("old-{number}"), number / 10 * 60, RECEIVED, "")))
 }
 
-/// The archived message with this number, as it waits.
+/// The archived message with this number, as an offline message.
 fn waiting(number: usize) -> String {
     let id = format!(
         r#"{{ name = "stanza-id"; attr = {{ xmlns = "urn:xmpp:sid:0"; by = "juliet@example.org"; id = "old-{number}" }} }};"#
@@ -46,12 +46,12 @@ fn messages_come_once_and_in_order() {
         ];
         run(server, "import", options, &folder_with(server, &files))
     };
-    // Message 206 had come to the queue, but not yet to the archive. Two messages have the same text, and no id.
+    // Message 206 had reached the offline queue, but not yet the archive. Two messages have the same text, and no id.
     let [gone, twin] = ["gone", "twin"].map(|text| item(text, 1, RECEIVED, ""));
     import(&server, 205, &[gone, twin.clone(), waiting(3), waiting(4), waiting(206)], &[]);
     let server = server.kill_and_restart();
 
-    // Messages 7 and 204 had gone to a client that never acknowledged them.
+    // Messages 7 and 204 had been sent to a client that never acknowledged them.
     let offline = [twin.clone(), twin, waiting(4), waiting(7), waiting(204), waiting(206), waiting(600)];
     let planned = import(&server, 600, &offline, &["--dry-run"]);
     assert_eq!(import(&server, 600, &offline, &[]), planned);
@@ -67,14 +67,15 @@ fn messages_come_once_and_in_order() {
     let mut juliet = TestClient::bound(&server, address("moving"), "juliet@example.org/a");
     juliet.send("<presence/>");
     let got = juliet.read_until("text of old-600.") + &juliet.sync();
-    let mut texts: Vec<_> = got.split("text of ").skip(1).map(|it| it.split('.').next().unwrap()).collect();
+    let mut texts: Vec<_> =
+        got.split("text of ").skip(1).map(|part| part.split('.').next().unwrap()).collect();
     texts.sort_unstable();
     assert_eq!(texts, ["old-204", "old-206", "old-4", "old-600", "old-7", "twin", "twin"]);
     assert!(got.contains("id='old-7'"), "{got}");
     assert!(after(&mut juliet, "juliet@example.org", "old-205").contains("<first>old-206</first>"));
 }
 
-/// The export of the domain, once it has so many rooms and nodes.
+/// Exports the domain, once it has these numbers of rooms and nodes.
 fn exported(server: &CheckedServer, rooms: u64, nodes: u64) -> String {
     let folder = server.folder().join("export");
     wait_for("the directories", || {
@@ -193,7 +194,7 @@ fn used_owners_stay_as_they_are() {
     juliet.read_until("<subject");
     let subscribe = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><subscribe node='news' jid='juliet@example.org'/></pubsub>";
     assert!(send_iq(&mut juliet, "pubsub.example.org", "set", subscribe).contains("type='result'"));
-    // An operator's change is no use. It stays, since the old server has not changed that kind of data.
+    // An operator's change does not count as use. It stays, since the old server has not changed that kind of data.
     server.run_json(&["user", "disable", "romeo@example.org"]);
     let server = server.kill_and_restart();
 
@@ -219,14 +220,17 @@ fn used_owners_stay_as_they_are() {
     assert!(is_disabled(&server, "romeo"));
     assert!(exchange(&server, &request("GET", "/file_share/secondrandom/a.txt", "", "")).ends_with("new"));
 
-    // The entity refuses too, if the use comes while the command runs.
+    // The entity refuses too, if the owner is used while the command runs.
     let owner = json!({ "account": "juliet@example.org" });
-    let revision =
-        known(&server).into_iter().find(|it| it["contents"]["owner"] == owner).unwrap()["revision"].take();
+    let revision = known(&server)
+        .into_iter()
+        .find(|imported| imported["contents"]["owner"] == owner)
+        .unwrap()["revision"]
+        .take();
     assert_eq!(send(&server, &json!([owner, clearing(&revision)])), "exists");
 }
 
-/// The first portion of a renewal, which deletes the contacts.
+/// The first batch of an incremental import, which deletes the contacts.
 fn clearing(revision: &Value) -> Value {
     let renewal = json!({ "after": revision, "replaced": ["contacts"], "records": [], "delivered": [], "waiting": {},
         "is_removed": false });

@@ -15,7 +15,7 @@ const BY_SECRET: &str = "provider = 'jwt'\njwt.secret_file = 'login.secret'\n";
 pub(crate) fn token(mut claims: Value) -> String {
     claims["exp"] = json!(32_503_680_000_u64);
     let [header, claims] =
-        [json!({ "alg": "HS256" }), claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string()));
+        [json!({ "alg": "HS256" }), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
     let message = format!("{header}.{claims}");
     format!("{message}.{}", URL_SAFE_NO_PAD.encode(mac(SECRET.as_bytes(), message.as_bytes())))
 }

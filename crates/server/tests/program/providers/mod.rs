@@ -32,7 +32,7 @@ pub(crate) fn configure(server: &CheckedServer, login: &str, more: &str) {
     run(server, "reload").unwrap();
 }
 
-/// All that a command prints, as the error if it fails.
+/// Runs a command, and returns all that it prints: as `Ok` if it succeeds, else as `Err`.
 pub(crate) fn run(server: &CheckedServer, command: &str) -> Result<String, String> {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -67,8 +67,8 @@ pub(crate) fn plain(server: &CheckedServer, jid: &str, password: &str) -> (TestC
     let (name, domain) = jid.split_once('@').unwrap();
     let mut client = connect(server, domain);
     auth(&mut client, "PLAIN", &format!("\0{name}\0{password}"));
-    let answer = response(&mut client);
-    (client, answer)
+    let reply = response(&mut client);
+    (client, reply)
 }
 
 #[track_caller]
@@ -82,7 +82,7 @@ pub(crate) fn online(server: &CheckedServer, jid: &str, password: &str) -> TestC
     client
 }
 
-/// Logs in by SASL2, and returns the answer.
+/// Logs in by SASL2, and returns the response.
 fn sasl2(server: &CheckedServer, domain: &str, mechanism: &str, message: &[u8], more: &str) -> String {
     let mut client = connect(server, domain);
     client.send(&format!(
@@ -109,14 +109,14 @@ fn metric(server: &CheckedServer, name: &str) -> f64 {
     values(server.http.unwrap())[&format!("stentor_provider_{name}")]
 }
 
-/// Waits for a round that begins after this call, and has this outcome.
+/// Waits for a recheck round that begins after this call, and has this outcome.
 fn wait_for_recheck(server: &CheckedServer, outcome: &str) {
     let name = format!("rechecks_total{{outcome=\"{outcome}\"}}");
     let before = metric(server, &name);
     wait_for("two rounds", || metric(server, &name) >= before + 2.0);
 }
 
-/// The usual check of a server's resources knows nothing of accounts that logins create.
+/// Stops the server without the usual resource check, which does not cover accounts that logins create.
 fn stop(mut server: CheckedServer) {
     server.signal(Signal::TERM);
     assert_eq!(server.wait_for_exit(), Some(0));

@@ -18,9 +18,9 @@ fn start(settings: &str, limits: &str) -> (CheckedServer, MockService) {
 
 fn knows_all_but(service: &MockService, disabled: &'static [&str]) {
     service.respond_with(move |request| {
-        let asked: Value = serde_json::from_str(request.split_once("\n\n")?.1).ok()?;
-        let is_right = asked["action"] == "status" || asked["password"] == PASSWORD;
-        let allow = is_right && !disabled.iter().any(|name| asked["user"] == *name);
+        let body: Value = serde_json::from_str(request.split_once("\n\n")?.1).ok()?;
+        let is_right = body["action"] == "status" || body["password"] == PASSWORD;
+        let allow = is_right && !disabled.iter().any(|name| body["user"] == *name);
         Some((200, json!({ "allow": allow }).to_string()))
     });
 }
@@ -50,7 +50,7 @@ fn disabled_person_loses_sessions_and_tokens() {
     assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
-    // She has no session now, so no round asks about her.
+    // She has no session now, so no recheck round queries her.
     knows_all_but(&service, &["juliet"]);
     assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     drop((juliet, romeo));
@@ -85,7 +85,7 @@ fn service_without_data_disables_nobody() {
     let mut clients: Vec<_> =
         (0..10).map(|n| online(&server, &format!("u{n}@example.net"), PASSWORD)).collect();
     service.respond_always(200, r#"{"allow":false}"#);
-    // A reload begins a round, and no earlier one is under way then.
+    // A reload begins a recheck round, and no earlier one is in flight then.
     run(&server, "reload").unwrap();
     wait_for("the round", || server.log().concat().contains("knows none of 10 people"));
     for client in clients.iter_mut() {
@@ -112,10 +112,10 @@ fn outage_is_no_wrong_password() {
     assert_eq!(metric(&server, "logins_total{outcome=\"unavailable\"}"), 12.0);
 
     let mut client = connect(&server, "example.net");
-    let asked = service.requests().len();
+    let request_count = service.requests().len();
     auth(&mut client, "PLAIN", "\0juliet\0");
     assert_contains(&response(&mut client), "<failure");
-    assert_eq!(service.requests().len(), asked, "an empty password is not passed on");
+    assert_eq!(service.requests().len(), request_count, "an empty password is not passed on");
     drop(client);
     stop(server);
 }
@@ -132,11 +132,16 @@ fn hanging_service_holds_up_nobody_else() {
         auth(&mut client, "PLAIN", &format!("\0{name}\0{PASSWORD}"));
         client
     });
-    let calls =
-        || service.requests().iter().filter(|it| it.contains("\"login\"") && !it.contains("juliet")).count();
+    let calls = || {
+        service
+            .requests()
+            .iter()
+            .filter(|request| request.contains("\"login\"") && !request.contains("juliet"))
+            .count()
+    };
     wait_for("both wait", || metric(&server, "calls") >= 2.0);
 
-    // He has the same address, whose places they have taken.
+    // Romeo connects from the same address, whose permits the two waiting clients have taken.
     let mut romeo = TestClient::online(&server, address("providers"), "romeo@example.org/a");
     romeo.send(&format!("<message to='{JULIET}' type='chat'><body>through</body></message>"));
     juliet.read_until("<body>through</body>");

@@ -30,7 +30,7 @@ fn certified(fixture: &ReloadFixture) -> TestTlsConfig {
     }
 }
 
-/// The features that a certified server is offered, if it gets any.
+/// The features that a server with a valid certificate is offered, if it gets any.
 fn offer(fixture: &ReloadFixture) -> Option<String> {
     let mut peer = TestClient::connect_as_peer(&fixture.server, address("peer"), &certified(fixture));
     peer.send(&header(DOMAIN));

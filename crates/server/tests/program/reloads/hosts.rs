@@ -57,7 +57,7 @@ fn knows_common_name(fixture: &ReloadFixture) -> bool {
         fixture
             .server
             .ca()
-            .issue_user(&[], |it| it.distinguished_name.push(rcgen::DnType::CommonName, "juliet")),
+            .issue_user(&[], |params| params.distinguished_name.push(rcgen::DnType::CommonName, "juliet")),
     )
 }
 
@@ -167,7 +167,7 @@ fn refuses_tls_1_2(fixture: &ReloadFixture) -> bool {
     TestClient::connect_tls(&fixture.server, address("live TLS"), &setup).is_err()
 }
 
-/// The number of rounds that the server tells a client.
+/// Sets a new password, and returns the SCRAM iteration count that the server then sends to a client.
 fn iterations_of_new_password(fixture: &ReloadFixture) -> String {
     let changed = fixture.server.command(&["user", "passwd", "away@example.org", "--password", PASSWORD]);
     assert!(changed.status.success());

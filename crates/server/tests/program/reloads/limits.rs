@@ -36,7 +36,7 @@ pub(super) const ROWS: &[ReloadCase] = &[
     ("stream_management.unacknowledged_bytes_max", "16_384", messages_wait_for_acknowledgements),
 ];
 
-/// An element with as many attributes, whose names begin in this way.
+/// An element with `count` attributes, whose names begin with `name`.
 fn many(count: u32, name: &str) -> String {
     let attributes = (0..count).map(|number| format!(" {name}{number}='urn:{number}'"));
     format!("<a{}/>", attributes.collect::<String>())
@@ -71,7 +71,7 @@ fn second_stream_is_refused(fixture: &ReloadFixture) -> bool {
     is_refused(fixture, "second stream")
 }
 
-/// True if the server closes a new connection from this place without an answer.
+/// True if the server closes a new connection from this source address without a response.
 fn is_refused(fixture: &ReloadFixture, source: &str) -> bool {
     let mut client = TestClient::connect_plain(&fixture.server, address(&format!("live {source}")));
     client.send_bytes(header("example.org").as_bytes()).is_err() || !client.gets_features()
@@ -158,7 +158,7 @@ fn announced_time(mut client: TestClient) -> String {
     attribute(&enabled, "max").unwrap()
 }
 
-/// A client acknowledges nothing. The server sends it only so many messages, and keeps the others in its store.
+/// A client acknowledges nothing. The server sends it a limited number of messages, and keeps the others in its store.
 fn messages_wait_for_acknowledgements(fixture: &ReloadFixture) -> bool {
     // A new account has no messages of an earlier call.
     fixture.server.command(&["user", "remove", "slow@example.org"]);

@@ -23,7 +23,7 @@ type ReloadCase = (&'static str, &'static str, fn(&ReloadFixture) -> bool);
 
 const TABLES: &[&[ReloadCase]] = &[hosts::ROWS, limits::ROWS, federation::ROWS];
 
-/// Live settings without a row, with the reason and the place of their test.
+/// Live settings without a row, with the reason and the location of their test.
 const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.domain", "it adds and drops a host: domains.rs"),
     ("profile.name", "it needs a stored domain: domains.rs"),
@@ -106,7 +106,7 @@ impl ReloadFixture {
         fixture
     }
 
-    /// Puts a configuration in force. Returns the names of the settings that changed.
+    /// Writes and reloads a configuration. Returns the names of the settings that changed.
     fn reload(&self, text: &str) -> Vec<String> {
         let [closed, other] = [0, 1].map(|index| self.closed[index].1.to_string());
         let text = text.replace("CLOSED", &closed).replace("OTHER", &other);
@@ -142,7 +142,7 @@ impl ReloadFixture {
         })
     }
 
-    /// A connection with TLS from this place, and the features that it is offered.
+    /// Opens a TLS connection from this source address. Also returns the features that it is offered.
     fn connect_unauthenticated(&self, source: &str) -> (TestClient, String) {
         TestClient::starttls(&self.server, address(&format!("live {source}")), "example.org")
     }
@@ -194,11 +194,11 @@ fn each_live_setting_has_a_test() {
     let settings = Config::settings().into_iter().filter(|setting| setting.reload == ReloadMode::Live);
     // A reload replaces a provider, a script, a list and an app as a whole. Their own tests change them.
     let is_whole = |name: &str| {
-        ["host.login.", "script.", "block_list.", "push_app."].iter().any(|it| name.starts_with(it))
+        ["host.login.", "script.", "block_list.", "push_app."].iter().any(|prefix| name.starts_with(prefix))
     };
     let names = settings.map(|setting| setting.name);
-    let mut fixture: Vec<_> = names.filter(|name| !is_whole(name)).collect();
+    let mut live_settings: Vec<_> = names.filter(|name| !is_whole(name)).collect();
     tested.sort_unstable();
-    fixture.sort_unstable();
-    assert_eq!(tested, fixture);
+    live_settings.sort_unstable();
+    assert_eq!(tested, live_settings);
 }

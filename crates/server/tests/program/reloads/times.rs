@@ -1,4 +1,4 @@
-//! Limits of time. They are changed together, because each needs some seconds to show its effect.
+//! Timeouts. They are changed together, because each needs some seconds to show its effect.
 
 use stentor_testkit::checked::address;
 use stentor_testkit::client::TestClient;
@@ -54,7 +54,7 @@ fn reload_changes_limits_of_time() {
     let [mut handshake, mut login, mut idle] = waiting(&fixture, "new");
     assert_eq!(handshake.read_to_end(), "", "limits.handshake_seconds_max");
     assert!(login.read_to_end().contains("<connection-timeout"), "limits.login_seconds_max");
-    // The client does not answer the server's ping.
+    // The client does not respond to the server's ping.
     assert!(idle.read_to_end().contains("urn:xmpp:ping"), "limits.idle_seconds, limits.answer_seconds_max");
     old.read_until("id='unreachable'");
     let error = old.read_until("</message>");

@@ -218,7 +218,8 @@ fn reminder_survives_a_crash() {
     assert_contains(&send_iq(&mut juliet, "", "set", &remind("2")), "id='1'");
     let server = with_queues(server.kill_and_restart());
     // The timer may also have run out before the crash.
-    let has_message = || server.command(&["backup", "-"]).stdout.windows(9).any(|it| it == b"Reminder:");
+    let has_message =
+        || server.command(&["backup", "-"]).stdout.windows(9).any(|window| window == b"Reminder:");
     wait_for("the timer runs out without a login", has_message);
     let mut juliet = TestClient::bound(&server, address("scripts"), &format!("{JULIET}/a"));
     juliet.send("<presence/>");

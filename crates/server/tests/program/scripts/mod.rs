@@ -60,7 +60,7 @@ fn online(server: &CheckedServer, jid: &str) -> TestClient {
 }
 
 fn chat(to: &str, text: &str) -> String {
-    let id = text.replace(|it: char| !it.is_alphanumeric(), "");
+    let id = text.replace(|character: char| !character.is_alphanumeric(), "");
     format!(
         "<message to='{to}' type='chat' id='{id}'><body>{text}</body><origin-id xmlns='urn:xmpp:sid:0' id='{id}'/></message>"
     )
@@ -92,7 +92,7 @@ fn refusal_is_one_error_that_the_trace_names() {
     let mut juliet = online(&server, JULIET);
     let mut romeo = online(&server, ROMEO);
     juliet.enable_sm();
-    // The second one is a repeat.
+    // The second message is a duplicate.
     juliet.send(&[chat(ROMEO, "no"), chat(ROMEO, "no"), chat(ROMEO, "yes")].concat());
     assert!(!romeo.read_until("<body>yes").contains("<body>no"));
     let got = juliet.sync();
@@ -168,11 +168,12 @@ fn trial_prints_the_verdict_and_the_effects() {
         "asks s: 0\nwaits for the answer; give one with --answer\n"
     );
     let command = r#"script try rule sent hello --answer {"word":"you"} --values {"n":4}"#;
-    let run_json = run(&server, command).unwrap();
-    for it in ["\nallows\n", "<body>hello you 5</body>", "keeps n = 5", "sends to juliet@example.org: Noted."]
-        .iter()
+    let output = run(&server, command).unwrap();
+    for expected in
+        ["\nallows\n", "<body>hello you 5</body>", "keeps n = 5", "sends to juliet@example.org: Noted."]
+            .iter()
     {
-        assert_contains(&run_json, it);
+        assert_contains(&output, expected);
     }
     assert_contains(
         &run(&server, &format!(r#"{command} --with {{"is_contact":true}}"#)).unwrap_err(),

@@ -1,4 +1,4 @@
-//! Scripts that ask a web service.
+//! Scripts that send requests to a web service.
 
 use serde_json::json;
 use stentor_testkit::mock_service::MockService;
@@ -6,7 +6,7 @@ use stentor_testkit::mock_service::MockService;
 use super::examples::example;
 use super::*;
 
-/// It never answers about a text with `hang`.
+/// A mock moderation service. It never responds to a request that contains `hang`.
 fn service() -> MockService {
     let service = MockService::start();
     service.respond_with(|request| {
@@ -61,7 +61,7 @@ fn only_the_sender_waits_and_nothing_is_acknowledged() {
     assert_contains(&juliet.read_until(">"), "h='1'");
     juliet.send(&(chat(ROMEO, "again") + &chat(ROMEO, "last") + "</stream:stream>"));
     assert_eq!(bodies(&romeo.read_until("<body>last<")), ["first", "again", "last"]);
-    // The open question keeps the account loaded.
+    // The pending request keeps the account loaded.
     server.allow_loaded("juliet");
 }
 

@@ -130,7 +130,11 @@ fn each_kind_of_event_arrives_signed() {
         assert_succeeds(&server, &format!("user {command}"));
     }
     let arrived = || {
-        receiver.events().iter().map(|it| it["type"].as_str().unwrap().to_owned()).collect::<BTreeSet<_>>()
+        receiver
+            .events()
+            .iter()
+            .map(|event| event["type"].as_str().unwrap().to_owned())
+            .collect::<BTreeSet<_>>()
     };
     wait_for("an event of each kind", || arrived() == kinds);
     for request in receiver.requests() {
@@ -181,7 +185,7 @@ fn backlog_survives_kill_and_restore() {
     let mut juliet = juliet(&server);
     send_messages(&mut juliet, 0..1);
     wait_for("a request", || !receiver.requests().is_empty());
-    // The request hangs meanwhile, and the last messages may be on their way to Romeo at the kill.
+    // The request hangs meanwhile, and the last messages may still be in flight to Romeo at the kill.
     send_messages(&mut juliet, 1..300);
     let server = with_queues(server.kill_and_restart());
     wait_for("all events", || listed(&server)["backlog_events"].as_u64() >= Some(300));
@@ -225,7 +229,7 @@ fn dead_receiver_has_a_bounded_backlog() {
     );
     wait_for("the metrics", || {
         [metric(&server, "dropped_total"), metric(&server, "backlog_events")]
-            == [dropped, 200 - dropped].map(|it| it as f64)
+            == [dropped, 200 - dropped].map(|number| number as f64)
             && metric(&server, "failures_total") > 0.0
             && metric(&server, "backlog_age_seconds") > 0.0
     });

@@ -1,4 +1,4 @@
-//! A receiver of webhooks on loopback, which answers as a test tells it.
+//! A mock receiver of webhooks on loopback, whose responses a test controls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -18,11 +18,11 @@ use stentor_testkit::checked::wait_for;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReceiverBehavior {
     Accepts,
-    /// It answers with this status, and the headers behind it.
+    /// Responds with this status line, which headers may follow.
     Rejects(&'static str),
-    /// It closes the connection without an answer.
+    /// Closes the connection without a response.
     Closes,
-    /// It keeps the connection, and never answers.
+    /// Keeps the connection open, and never responds.
     Hangs,
 }
 
@@ -86,7 +86,7 @@ impl MockWebhookReceiver {
         self.shared.lock().unwrap().1.clone()
     }
 
-    /// The accepted events in the order of their first arrival. A repeat must equal the first.
+    /// The accepted events in the order of their first arrival. A duplicate must equal the first.
     pub(super) fn events(&self) -> Vec<Value> {
         let accepted =
             self.requests().into_iter().filter(|request| request.behavior == ReceiverBehavior::Accepts);

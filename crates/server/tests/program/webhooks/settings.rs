@@ -1,10 +1,10 @@
-//! A reload puts each setting of a webhook in force, and `stentor webhook test` shows the effect.
+//! A reload applies each setting of a webhook, and `stentor webhook test` shows the effect.
 
 use std::sync::Arc;
 
 use super::*;
 
-/// Sends the test event. The error is what the command says.
+/// Sends the test event. The error is the command's standard error output.
 fn send_test_event(server: &CheckedServer, name: &str) -> Result<(), String> {
     let output = server.command(&["webhook", "test", name]);
     if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
@@ -52,11 +52,8 @@ fn secrets_change_without_a_gap() {
 
     write_secrets(&server, "secret", &[b"short"]);
     let refused = server.command(&["reload"]);
-    let run_json = String::from_utf8_lossy(&refused.stderr);
-    assert!(
-        run_json.contains("webhook.0.secret_file") && run_json.contains("5 bytes in line 1"),
-        "{run_json}"
-    );
+    let stderr = String::from_utf8_lossy(&refused.stderr);
+    assert!(stderr.contains("webhook.0.secret_file") && stderr.contains("5 bytes in line 1"), "{stderr}");
     assert_eq!(signers("backend"), [true, true]);
 
     write_secrets(&server, "other", &[new]);
