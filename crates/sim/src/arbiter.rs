@@ -68,14 +68,14 @@ impl SimArbiter {
 }
 
 impl SimDriver<'_> {
-    pub(crate) fn handle(&mut self, what: MemberEvent) {
-        match what {
-            MemberEvent::Arbiter(_, what) => self.decide().handle(what),
+    pub(crate) fn handle(&mut self, event: MemberEvent) {
+        match event {
+            MemberEvent::Arbiter(_, message) => self.decide().handle(message),
             MemberEvent::Event(key, event) => self.decide().dispatch(EventSource::Member, key, event),
-            MemberEvent::Peer(key, epoch, news) => {
-                self.decide().deliver_own(&key, epoch, EntityEvent::Peer(news))
+            MemberEvent::Peer(key, epoch, event) => {
+                self.decide().deliver_own(&key, epoch, EntityEvent::Peer(event))
             }
-            MemberEvent::Mail(key, number, mail) => self.handle_mail(&key, number, mail),
+            MemberEvent::Mail(key, number, message) => self.handle_mail(&key, number, message),
             MemberEvent::Offer(table, offer) => {
                 if let Some(epoch) = self.decide().epoch_for_offer(&offer.recipient, table) {
                     self.post(&offer.recipient, epoch, SupervisorMessage::Offer(Arc::clone(&offer)));
@@ -86,8 +86,8 @@ impl SimDriver<'_> {
             }
             MemberEvent::Timer(_, timer) => self.decide().on_timer(timer),
             MemberEvent::Session(serial, message) => self.deliver_to_session(serial, message),
-            MemberEvent::Wire(serial, what) => {
-                self.with_session(serial, |session, sim| session.read(what, sim))
+            MemberEvent::Wire(serial, input) => {
+                self.with_session(serial, |session, sim| session.read(input, sim))
             }
             MemberEvent::Flushed(serial, n) => {
                 self.with_session(serial, |session, sim| session.on_flushed(n, sim))
@@ -106,7 +106,7 @@ impl SimDriver<'_> {
         }
     }
 
-    /// A message to another member found no room on the link.
+    /// Handles a message to another member that did not fit on the link.
     pub(crate) fn on_send_failed(&mut self, item: ToMember) {
         self.sim.trace(|| format!("not sent: {item:?}"));
         if let ToMember::Event { event: EntityEvent::Relay(stanza), .. } = &item {
@@ -135,7 +135,7 @@ impl SimDriver<'_> {
         }
     }
 
-    /// Sends a session's events on.
+    /// Dispatches the events that a session has produced.
     fn dispatch_session_events(&mut self, serial: u64) {
         for (key, event) in std::mem::take(&mut self.sim.session_events) {
             self.decide().dispatch(EventSource::Member, key, event);

@@ -28,7 +28,7 @@ struct ClientBehavior {
     resumes: bool,
     /// True if the client sends available presence before it enables stream management.
     has_early_presence: bool,
-    /// How many requests for acknowledgement it answers, per mille.
+    /// How many requests for acknowledgement it responds to, per mille.
     ack_rate: u64,
     /// The longest time until it reads its input.
     read_delay_max: u64,
@@ -82,12 +82,12 @@ pub(crate) struct SimClient {
     is_available: bool,
     /// Identifies its presence to others while it is available.
     presence_period: Option<PresencePeriod>,
-    /// Counts the periods in which it accepts messages. `is_ready` tells whether it does, as the server has
+    /// Counts the periods in which it accepts messages. `is_ready` says whether it does, as the server has
     /// confirmed.
     period: u64,
     is_ready: bool,
-    /// Its presence stanzas that the server has not confirmed yet. `takes_messages` tells whether it accepts messages
-    /// by the last one.
+    /// Its presence stanzas that the server has not confirmed yet. `accepts_messages` says whether it accepts messages
+    /// according to the last one.
     unconfirmed_presence: u32,
     accepts_messages: bool,
     /// True if the server has sent the client its own presence.
@@ -95,7 +95,7 @@ pub(crate) struct SimClient {
     silent_until: u64,
     /// Input that it has not read.
     inbox: VecDeque<FromServer>,
-    /// The available contacts as reported on this stream. `gone` has those that were reported as unavailable.
+    /// The available contacts as reported on this stream. `unavailable` has those that were reported as unavailable.
     view: BTreeMap<Box<str>, PresencePeriod>,
     unavailable: BTreeSet<Box<str>>,
     roster: BTreeMap<Box<str>, Box<str>>,
@@ -184,7 +184,7 @@ impl SimClient {
 
     /// Its address, if it is available.
     pub(crate) fn available(&self) -> Option<&FullJid> {
-        self.jid.as_ref().filter(|_| self.is_available)
+        if self.is_available { self.jid.as_ref() } else { None }
     }
 
     /// The contacts that it sees as available.
@@ -197,7 +197,7 @@ impl SimClient {
         &self.roster
     }
 
-    /// Why it is not at rest. `None` if it is.
+    /// The reason why the client is not idle. `None` if it is.
     pub(crate) fn busy_reason(&self) -> Option<&'static str> {
         match (&self.connection, &self.stream) {
             (Some((_, ConnectionPhase::Bound)), Some(stream)) => {
@@ -211,11 +211,11 @@ impl SimClient {
         }
     }
 
-    fn write(&self, what: FromClient, sim: &mut SimContext) {
+    fn write(&self, input: FromClient, sim: &mut SimContext) {
         if let Some((connection, _)) = self.connection {
             sim.coverage.client_inputs += 1;
-            sim.trace(|| format!("client {} writes {what:?}", self.index));
-            sim.send_from_client(self.process_id, connection, what);
+            sim.trace(|| format!("client {} writes {input:?}", self.index));
+            sim.send_from_client(self.process_id, connection, input);
         }
     }
 
@@ -244,7 +244,8 @@ impl SimClient {
         }
         self.resume_reading(sim);
         if sim.is_ending {
-            return self.wind_down(sim);
+            self.wind_down(sim);
+            return;
         }
         if now < self.silent_until {
             return;
@@ -280,16 +281,20 @@ impl SimClient {
 
     fn act(&mut self, ready: &[(usize, u64, u64)], sim: &mut SimContext) {
         if self.uses_room() && sim.random.chance(200) {
-            return self.act_in_room(sim);
+            self.act_in_room(sim);
+            return;
         }
         if sim.remote.is_some() && sim.random.chance(300) {
-            return self.act_on_remote(sim);
+            self.act_on_remote(sim);
+            return;
         }
         if sim.devices.is_some() && sim.plan.has_room_for_nodes() && sim.random.chance(100) {
-            return self.use_node(sim);
+            self.use_node(sim);
+            return;
         }
         if matches!(self.phone, Some(phone::PhoneState::Requesting(_))) && sim.random.chance(200) {
-            return self.send_push_request(sim);
+            self.send_push_request(sim);
+            return;
         }
         match sim.random.below(100) {
             0..60 => {

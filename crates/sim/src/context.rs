@@ -47,7 +47,7 @@ pub(crate) enum SimEvent {
     Lost(usize, u64),
     /// A client acts.
     Wake(usize),
-    /// An operator asks a member about a user.
+    /// An operator sends a member a request about a user.
     OperatorRequest,
     /// A fault, its end, or another planned event for a process.
     Fault(FaultEvent),
@@ -64,7 +64,7 @@ pub(crate) enum SimEvent {
 pub(crate) enum ToProcess {
     /// An event for the member in it.
     Member(MemberEvent),
-    /// An answer of the register.
+    /// A response from the registry.
     Reply(RegisterRequestKind, RegistryResponse),
     /// A deadline may have passed.
     Tick,
@@ -78,7 +78,7 @@ pub(crate) enum ToProcess {
     Peer(u64, MemberEvent),
     /// A datagram, with the process that sent it.
     Datagram(usize, Vec<u8>),
-    /// The process must give its slots away.
+    /// The process must hand over its slots.
     Drain,
     /// The process must leave.
     Leave,
@@ -143,12 +143,12 @@ pub(crate) struct SimContext {
     pub presence: PresenceChecker,
     pub coverage: Coverage,
     pub faults: ActiveFaults,
-    /// The part that knows the other cluster. `None` if there is none.
+    /// The state for the remote cluster. `None` if there is none.
     pub remote: Option<RemoteCluster>,
     /// The process that handles the current event. `clock` has its clocks.
     pub current_process: ProcessId,
     pub clock: ProcessClock,
-    /// True if effects may leave that process.
+    /// True if the current process may release effects.
     pub may_release: bool,
     /// The events that a session has just sent, with their receivers.
     pub session_events: Vec<(EntityKey, EntityEvent)>,
@@ -166,7 +166,7 @@ pub(crate) struct SimContext {
     pub serving: Vec<ProcessId>,
     /// The process of every member that has ever joined.
     pub members: BTreeMap<MemberId, ProcessId>,
-    /// The process that leaves by plan, if there is one.
+    /// The process that is draining for a planned shutdown, if there is one.
     pub draining: Option<ProcessId>,
     /// True if faults and load have ended.
     pub is_ending: bool,
@@ -182,7 +182,7 @@ impl SimContext {
         Self::with_plan(sim_rng, plan, traces)
     }
 
-    /// With a plan from the caller.
+    /// Creates a context with the given plan.
     pub(crate) fn with_plan(sim_rng: SimRng, plan: SimPlan, traces: bool) -> Self {
         Self {
             queue: SimEventQueue::new(),
@@ -244,50 +244,51 @@ impl SimContext {
     }
 
     /// Sends a message within the process. Messages from one source to one target keep their order.
-    pub(crate) fn send(&mut self, from: SimEndpoint, to: SimEndpoint, what: MemberEvent) {
+    pub(crate) fn send(&mut self, from: SimEndpoint, to: SimEndpoint, event: MemberEvent) {
         let is_held_up = self.random.chance(self.plan.delay_rate);
         let most = if is_held_up { self.plan.delay_max } else { 1 };
         let delay = self.random.below(most + 1);
-        let what = SimEvent::Process(self.current_process, ToProcess::Member(what));
-        self.queue.send(self.current_process.index, from, to, delay, what);
+        let event = SimEvent::Process(self.current_process, ToProcess::Member(event));
+        self.queue.send(self.current_process.index, from, to, delay, event);
     }
 
-    /// Adds an event for the member, after a delay on the process's clock. It keeps no order with others.
-    pub(crate) fn after(&mut self, delay: u64, what: MemberEvent) {
-        self.schedule(delay, ToProcess::Member(what));
+    /// Schedules an event for the member, after a delay on the process's clock. It is not ordered with other events.
+    pub(crate) fn after(&mut self, delay: u64, event: MemberEvent) {
+        self.schedule(delay, ToProcess::Member(event));
     }
 
-    /// The same for an event of the process itself.
-    pub(crate) fn schedule(&mut self, delay: u64, what: ToProcess) {
+    /// Schedules an event for the current process, after a delay on the process's clock.
+    pub(crate) fn schedule(&mut self, delay: u64, event: ToProcess) {
         let delay = (delay * 1_000).div_ceil(self.clock.rate);
-        self.queue.after(delay, SimEvent::Process(self.current_process, what));
+        self.queue.after(delay, SimEvent::Process(self.current_process, event));
     }
 
     /// Sends a client's output to its session.
-    pub(crate) fn send_from_client(&mut self, to: ProcessId, connection: u64, what: FromClient) {
+    pub(crate) fn send_from_client(&mut self, to: ProcessId, connection: u64, event: FromClient) {
         let delay = self.random.below(self.plan.client_delay_max + 1);
-        let what = SimEvent::Process(to, ToProcess::Member(MemberEvent::Wire(connection, what)));
+        let event = SimEvent::Process(to, ToProcess::Member(MemberEvent::Wire(connection, event)));
         self.queue.send(
             to.index,
             SimEndpoint::Client(connection),
             SimEndpoint::Session(connection),
             delay,
-            what,
+            event,
         );
     }
 
     /// Sends an event about a connection to a process. It does not come from the client.
-    pub(crate) fn send_connection_event(&mut self, to: ProcessId, delay: u64, what: MemberEvent) {
-        self.queue.after(delay, SimEvent::Process(to, ToProcess::Member(what)));
+    pub(crate) fn send_connection_event(&mut self, to: ProcessId, delay: u64, event: MemberEvent) {
+        self.queue.after(delay, SimEvent::Process(to, ToProcess::Member(event)));
     }
 
-    /// An entity has released an effect. Only the owner of its slot may do that.
+    /// Checks an effect that an entity has released. Only the owner of its slot may release one.
     pub(crate) fn check_release(&mut self, owner: &EntityKey, member: MemberId, epoch: Epoch) {
         if self.is_shared() {
             let owns = self.disk.applied().table().owner(owner.slot());
             if (owns.member, owns.epoch) != (Some(member), epoch) {
-                let what = format!("{member:?} serves {} in {epoch:?}, and it is of {owns:?}", owner.jid());
-                self.history.violate(what);
+                let violation =
+                    format!("{member:?} serves {} in {epoch:?}, and it is of {owns:?}", owner.jid());
+                self.history.violate(violation);
             }
         }
     }
@@ -306,23 +307,23 @@ impl SimContext {
         self.presence.on_partition(|number| account(number) == *user.jid());
     }
 
-    /// A client's user still had its resource at this time or later.
+    /// Records that a client's resource was still bound at this time or later, and checks that against reports.
     pub(crate) fn check_still_bound(&mut self, client: usize, at: u64) {
-        if let Some(wrong) = self.presence.check_still_bound(client, at) {
-            self.history.violate(wrong);
+        if let Some(violation) = self.presence.check_still_bound(client, at) {
+            self.history.violate(violation);
         }
     }
 
     /// Prints an event, if tracing is on.
-    pub(crate) fn trace(&self, what: impl FnOnce() -> String) {
+    pub(crate) fn trace(&self, describe: impl FnOnce() -> String) {
         if self.traces {
             let cluster = self.remote.as_ref().map_or("", |remote| remote.name);
-            eprintln!("{:>9} {cluster}{}: {}", self.queue.now(), self.current_process.index, what());
+            eprintln!("{:>9} {cluster}{}: {}", self.queue.now(), self.current_process.index, describe());
         }
     }
 }
 
-/// The name of a message: the client that sent it, and its number there.
+/// The id of a message: the client that sent it, and that client's sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct SimMessageId {
     pub client: usize,
@@ -347,12 +348,12 @@ impl SimMessageId {
         Self::after("<body>f:", bytes)
     }
 
-    /// Finds the id of a message from the other cluster, in an error that answers it.
+    /// Finds the id of a message from the remote cluster, in the error that bounces it.
     pub(crate) fn find_bounced(bytes: &[u8]) -> Option<Self> {
         Self::after(" id='f:", bytes)
     }
 
-    /// Finds the id behind the first `prefix`.
+    /// Finds the id after the first `prefix`.
     pub(crate) fn after(prefix: &str, bytes: &[u8]) -> Option<Self> {
         let (_, body) = std::str::from_utf8(bytes).ok()?.split_once(prefix)?;
         let mut parts = body.split(':');

@@ -1,5 +1,5 @@
-//! Checks what devices get besides messages: the notifications of a durable node, and copies of what their account
-//! has sent.
+//! Checks what devices receive besides messages: the notifications of a durable node, and carbon copies of what their
+//! account has sent.
 
 use crate::context::SimMessageId;
 use crate::history::ObservedDelivery;
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct DeviceChecker {
     /// True if a client knows that the node exists.
     pub has_node: bool,
-    /// The clients that have asked for a subscription, and whether they know that they have it.
+    /// The clients that have requested a subscription, and whether they have received the confirmation.
     subscribers: BTreeMap<usize, bool>,
     items: BTreeMap<SimMessageId, TrackedItem>,
     /// Each copy of a sent message, with the client and the stream that got it.
@@ -43,7 +43,8 @@ impl DeviceChecker {
     /// The id of the item that this client is about to publish.
     pub(crate) fn next_item_id(&mut self, client: usize) -> SimMessageId {
         let id = SimMessageId { client, n: self.items.len() as u64 };
-        let awaited = self.subscribers.keys().copied().filter(|it| self.is_subscriber(*it)).collect();
+        let awaited =
+            self.subscribers.keys().copied().filter(|subscriber| self.is_subscriber(*subscriber)).collect();
         self.items.insert(id, TrackedItem { awaited, is_published: false, notified: BTreeSet::new() });
         id
     }
@@ -79,12 +80,14 @@ impl DeviceChecker {
         ObservedDelivery { id, client, stream, .. }: ObservedDelivery,
     ) -> Result<(), String> {
         let is_new = self.copies.insert((id, client, stream));
-        is_new
-            .then_some(())
-            .ok_or_else(|| format!("client {client} got a copy of {id} twice in stream {stream}"))
+        if is_new {
+            Ok(())
+        } else {
+            Err(format!("client {client} got a copy of {id} twice in stream {stream}"))
+        }
     }
 
-    /// At the end of a run: a published item that a subscriber lacks.
+    /// Describes a published item that a subscriber has not received, if there is one. Called at the end of a run.
     pub(crate) fn missing(&self) -> Option<String> {
         self.items.iter().filter(|(_, item)| item.is_published).find_map(|(id, item)| {
             let lacks = |client: &&usize| !item.notified.iter().any(|(other, _)| other == *client);

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 pub(crate) enum SimFault {
     /// The process has ended.
     Kill(usize),
-    /// The process stands still.
+    /// The process is frozen.
     Pause(usize),
     /// The connections between two processes are broken, and perhaps only one end notices it. The lower process comes
     /// first.
     Cut(usize, usize),
-    /// The two cannot reach each other.
+    /// The two processes cannot reach each other.
     Partition(usize, usize),
     /// The process cannot reach the store.
     StoreUnreachable(usize),
@@ -44,7 +44,7 @@ pub(crate) enum FaultEvent {
 
 /// The number of faults in a chain, in which each begins while the one before lasts.
 const CHAIN: u64 = 5;
-/// The longest time from one of them to the next.
+/// The longest time from one fault of a chain to the next.
 const CHAIN_STEP: u64 = 3_000;
 /// How many random faults are tried until one can begin.
 const ATTEMPTS_MAX: u64 = 100;
@@ -65,8 +65,13 @@ impl ActiveFaults {
 
     /// Begins a fault. Returns the number of faults that overlap for the first time.
     fn begin(&mut self, fault: SimFault) -> u64 {
-        let alone = self.0.values_mut().filter(|overlaps| !**overlaps);
-        let count = alone.map(|overlaps| *overlaps = true).count() as u64;
+        let mut count = 0;
+        for overlaps in self.0.values_mut() {
+            if !*overlaps {
+                *overlaps = true;
+                count += 1;
+            }
+        }
         let overlaps = !self.0.is_empty();
         self.0.insert(fault, overlaps);
         count + u64::from(overlaps)
@@ -91,21 +96,21 @@ impl SimContext {
         // The chain must end before all faults are healed.
         let chain_time = CHAIN * CHAIN_STEP;
         let chain = from + self.random.below(time.saturating_sub(chain_time));
-        let mut befalls = |from, most, event| {
+        let mut schedule = |from, most, event| {
             let at = from + self.random.below(most);
             self.queue.after(at, SimEvent::Fault(event));
         };
-        befalls(from, time / 2, FaultEvent::KillRandom);
-        befalls(chain, 1, FaultEvent::RandomFault { then: CHAIN - 1 });
+        schedule(from, time / 2, FaultEvent::KillRandom);
+        schedule(chain, 1, FaultEvent::RandomFault { then: CHAIN - 1 });
         for _ in CHAIN..self.plan.faults {
-            befalls(from, time, FaultEvent::RandomFault { then: 0 });
+            schedule(from, time, FaultEvent::RandomFault { then: 0 });
         }
         for _ in 0..self.plan.drains {
-            befalls(chain, chain_time, FaultEvent::Drain);
+            schedule(chain, chain_time, FaultEvent::Drain);
         }
     }
 
-    /// Plans for a run without faults that members leave and return, between `from` and `to`.
+    /// Plans drains and restarts of members between `from` and `to`, for a run without faults.
     pub(crate) fn plan_drains(&mut self, from: u64, to: u64) {
         self.is_fault_free = true;
         for _ in 0..2 * self.plan.members {
@@ -143,15 +148,15 @@ impl SimContext {
         self.coverage.faults_amid += u64::from(self.draining.is_some());
     }
 
-    /// Carries out a fault of the network or the store. Returns how long it lasts.
+    /// Injects a fault of the network or the store. Returns how long it lasts.
     pub(crate) fn inject_fault(&mut self, fault: SimFault) -> u64 {
-        let mut long = self.random.between(500, 15_000);
+        let mut duration = self.random.between(500, 15_000);
         match fault {
             SimFault::Cut(a, b) => {
-                long = 1;
+                duration = 1;
                 for connection in self.network.between(a, b) {
                     self.coverage.cuts += 1;
-                    long = self.cut(connection).max(long);
+                    duration = self.cut(connection).max(duration);
                 }
             }
             SimFault::Partition(a, b) => {
@@ -169,8 +174,8 @@ impl SimContext {
             }
             SimFault::Kill(_) | SimFault::Pause(_) => {}
         }
-        self.queue.after(long, SimEvent::Fault(FaultEvent::Repair(fault)));
-        long
+        self.queue.after(duration, SimEvent::Fault(FaultEvent::Repair(fault)));
+        duration
     }
 
     /// Simulates a crash of a process with its own disk: some unsynced batches are lost.
@@ -181,7 +186,9 @@ impl SimContext {
         self.coverage.crashes += 1;
         self.coverage.kept_batches += kept as u64;
         self.coverage.lost_batches += (pending - kept) as u64;
-        if let Some(batch) = process.member().and_then(|member| member.batch()).filter(|_| kept > 0) {
+        if kept > 0
+            && let Some(batch) = process.member().and_then(|member| member.batch())
+        {
             self.history.on_durable(batch);
         }
         self.disk.crash(kept);
@@ -190,8 +197,8 @@ impl SimContext {
 }
 
 /// The longest time until the next fault of a chain, if the first lasts this long.
-pub(crate) fn chain_step(long: u64) -> u64 {
-    long.min(CHAIN_STEP)
+pub(crate) fn chain_step(duration: u64) -> u64 {
+    duration.min(CHAIN_STEP)
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ pub(crate) struct MessageHistory {
 }
 
 impl TrackedMessage {
-    /// True if the sender's server has nothing more to do. What became of a message to the other cluster is checked
+    /// True if the sender's server has nothing more to do. The outcome of a message to the remote cluster is checked
     /// at the end of a run.
     fn has_arrived(&self) -> bool {
         !self.received.is_empty() || !self.errors.is_empty() || self.is_handed_over || self.is_remote()
@@ -83,8 +83,8 @@ impl TrackedMessage {
     }
 
     /// True if the message may have been sent to a stream without management. No delivery is guaranteed there, so a
-    /// message is settled as soon as it is sent. Every stream begins without management, but only hasty clients
-    /// accept messages to their bare JID at that time.
+    /// message is settled as soon as it is sent. Every stream begins without management, but only clients with early
+    /// presence accept messages to their bare JID at that time.
     fn may_be_handed_over(&self, connected: &BTreeMap<BareJid, bool>) -> bool {
         let (Some(from), Some(to)) = (&self.from, &self.to) else { return false };
         if self.is_rejected {
@@ -114,8 +114,8 @@ impl MessageHistory {
     }
 
     /// Records a violated guarantee. Only the first one counts.
-    pub(crate) fn violate(&mut self, what: String) {
-        self.violation.get_or_insert(what);
+    pub(crate) fn violate(&mut self, violation: String) {
+        self.violation.get_or_insert(violation);
     }
 
     pub(crate) fn violation(&self) -> Option<&str> {
@@ -162,7 +162,7 @@ impl MessageHistory {
         }
     }
 
-    /// True if a refused message was sent again. The server then takes it as a new one, which may succeed.
+    /// True if a rejected message was sent again. The server then treats it as a new one, which may succeed.
     pub(crate) fn is_retried(&self, id: SimMessageId) -> bool {
         self.messages.get(&id).is_some_and(|message| message.is_rejected && message.is_unconfirmed)
     }
@@ -180,7 +180,7 @@ impl MessageHistory {
         self.messages.get(&id).is_some_and(|message| !message.received.is_empty())
     }
 
-    /// The stream on which the server got this message. `None` if it may have got it twice.
+    /// The stream on which the server received this message. `None` if it may have received it twice.
     pub(crate) fn only_stream(&self, id: SimMessageId) -> Option<u64> {
         self.messages.get(&id).filter(|message| !message.is_unconfirmed).map(|message| message.stream)
     }
@@ -267,7 +267,7 @@ impl MessageHistory {
 
     /// A batch is on disk.
     pub(crate) fn on_durable(&mut self, batch: &WriteBatch) {
-        // Moved out for a while, because a copy for each batch would be slow in a crowd.
+        // Moved out temporarily, because a copy for each batch would be slow with many accounts.
         let connected = std::mem::take(&mut self.connected);
         for set in &batch.sets {
             for write in &set.writes {
@@ -304,8 +304,8 @@ impl MessageHistory {
                         }
                     }
                     StoreWrite::Amend { id, value: None, .. } => {
-                        let process_id = (set.owner.clone(), *id);
-                        if let Some(id) = self.entries.remove(&process_id) {
+                        let position = (set.owner.clone(), *id);
+                        if let Some(id) = self.entries.remove(&position) {
                             self.on_entry_settled(id, &set.owner, &connected);
                         }
                     }
@@ -326,7 +326,7 @@ impl MessageHistory {
             && open.nth(FULL).is_some()
     }
 
-    /// These entries are recorded as handed to a client. They stay in the log for other clients.
+    /// Records these entries as handed to a client. They stay in the log for other clients.
     fn hand_over(&mut self, owner: &EntityKey, runs: &UnsettledRanges, connected: &BTreeMap<BareJid, bool>) {
         let taken = self.entries.iter().filter(|((of, id), _)| of == owner && runs.contains(*id));
         for id in taken.map(|(_, id)| *id).collect::<Vec<_>>() {

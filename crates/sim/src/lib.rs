@@ -1,15 +1,15 @@
 //! The deterministic simulator. It runs the server's own engine and entities from a seed, and checks the results.
 //!
 //! A run has one thread and one seed, and only its queue of events moves the clock. Members use the same shells,
-//! entities, attachments, gates and lanes as in the server. A cluster also uses the same stewards, gossip, slots,
-//! links and frames. The disk is slow, fails, and loses everything that was not synced, or several members share a
-//! store. Clients connect, disconnect, resume and are silent. Processes crash at any point.
+//! entities, attachments, gates and lanes as in the server. A cluster also uses the same slot coordinators, gossip,
+//! slots, links and frames. The disk is slow, fails, and loses everything that was not synced, or several members share
+//! a store. Clients connect, disconnect, resume and are silent. Processes crash at any point.
 //!
 //! After every step the guarantees are checked. Acknowledged messages are kept and delivered once, in order. No
-//! message is delivered and also answered by an error. `h` never decreases. No contact is reported as offline while
-//! its stream is kept or resumed. A failure names its seed, and the same seed repeats it.
+//! message is delivered and also bounced with an error. `h` never decreases. No contact is reported as offline while
+//! its stream is kept or resumed. A failure names its seed, and the same seed reproduces it.
 //!
-//! A run can also have two clusters that speak with each other. The connections between them break as well. At the
+//! A run can also have two federated clusters. The connections between them break as well. At the
 //! end, each acknowledged message must have arrived at the other cluster or have returned an error, and both clusters
 //! must agree on who is available.
 //!

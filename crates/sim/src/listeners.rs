@@ -1,4 +1,4 @@
-//! A run in which accounts have a webhook, push and groups. Each module checks the promise of one of them.
+//! A run in which accounts have a webhook, push and groups. Each module checks the guarantee of one of them.
 
 mod groups;
 mod push;
@@ -11,7 +11,7 @@ pub(crate) use groups::groups_key;
 pub(crate) use push::SERVICE;
 pub(crate) use webhooks::webhook;
 
-/// The records of such a run.
+/// The checkers of a run with a webhook, push and groups.
 #[derive(Debug, Default)]
 pub(crate) struct ListenerCheckers {
     pub groups: groups::GroupChecker,
@@ -30,12 +30,14 @@ impl SimContext {
         }
     }
 
-    /// Checks the three promises at the end of a run.
+    /// Checks the guarantees of webhooks, push and groups at the end of a run.
     pub(crate) fn check_listeners(&mut self) {
         let Some(ListenerCheckers { groups, push, webhooks }) = &self.listeners else { return };
         let checked = (webhooks.check(&self.history))
             .and_then(|()| push.check(&self.history, &mut self.coverage))
             .and_then(|()| groups.check(self.disk.durable(), &mut self.coverage));
-        checked.unwrap_or_else(|what| self.history.violate(what));
+        if let Err(violation) = checked {
+            self.history.violate(violation);
+        }
     }
 }

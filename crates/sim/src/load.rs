@@ -1,6 +1,6 @@
-//! A crowd: many users come online without faults, and the simulator reports what each member then holds in memory.
+//! A load run: many users come online without faults, and the simulator reports what each member then holds in memory.
 //! Each user has an account, a session and presence. The clients are simpler than those of other runs, which know all
-//! others. They send no messages, so there is nothing to check.
+//! other clients. They send no messages, so there is nothing to check.
 
 mod memory;
 
@@ -20,16 +20,16 @@ use stentor_xmpp::{FullJid, IqType, PresenceType, Stanza, StanzaKind, ns};
 
 /// Users that come online at the same time. This is far below all limits.
 const CONCURRENT_LOGINS: usize = 512;
-/// The time from the order to create an account until its client connects, enough for some commits.
+/// The time from the command to create an account until its client connects, enough for some commits.
 const CONNECT_DELAY: u64 = 200;
 /// The cluster is ready once all members are in the table and it has not changed for this time.
 const STABLE_AFTER: u64 = 15_000;
 /// The longest time until the cluster is ready.
 const STARTUP_TIMEOUT: u64 = 300_000;
-/// After this time, only heartbeats and leases are under way.
+/// After this time, only heartbeats and leases are in flight.
 const IDLE_AFTER: u64 = 10_000;
 
-/// The id of each client's question.
+/// The id of each client's IQ request.
 const REQUEST_ID: &str = "question";
 
 /// The progress of a client.
@@ -38,9 +38,9 @@ enum LoginProgress {
     Offline,
     Binding,
     Bound(FullJid),
-    /// It has got its own presence, and has sent a question to another user.
+    /// The client has received its own presence, and has sent a request to another user.
     Available,
-    /// It has got the answer.
+    /// The client has received the response.
     Online,
 }
 
@@ -54,22 +54,22 @@ struct LoadSimulation {
     online: usize,
 }
 
-/// Lets this number of users come online. The members get the connections in turn. Returns what each member holds
-/// once everything is at rest. The memory of the run itself is free by then.
+/// Brings this number of users online. Connections go to the members round-robin. Returns what each member holds
+/// once everything is idle. The memory of the run itself is freed by then.
 ///
 /// # Errors
 /// Something went wrong, which must not happen here.
 pub fn run_load(members: usize, users: usize) -> Result<Vec<MemberMemory>, String> {
-    let mut run_load = LoadSimulation::new(members, users);
-    run_load.wait_until_stable()?;
-    let before = unexpected_events(&run_load.sim);
-    run_load.come_online()?;
-    run_load.run_for(IDLE_AFTER)?;
-    let after = unexpected_events(&run_load.sim);
+    let mut simulation = LoadSimulation::new(members, users);
+    simulation.wait_until_stable()?;
+    let before = unexpected_events(&simulation.sim);
+    simulation.come_online()?;
+    simulation.run_for(IDLE_AFTER)?;
+    let after = unexpected_events(&simulation.sim);
     if before != after {
         return Err(format!("something went wrong: {before:?}, then {after:?}"));
     }
-    Ok(run_load.processes.into_iter().map(SimProcess::into_memory).collect())
+    Ok(simulation.processes.into_iter().map(SimProcess::into_memory).collect())
 }
 
 /// Events that must not occur without faults.
@@ -123,10 +123,10 @@ impl LoadSimulation {
             self.begin();
         }
         while self.online < self.clients.len() {
-            let Some(what) = self.sim.queue.pop() else {
+            let Some(event) = self.sim.queue.pop() else {
                 return Err(format!("only {} come online", self.online));
             };
-            self.step(what)?;
+            self.step(event)?;
         }
         Ok(())
     }
@@ -134,36 +134,36 @@ impl LoadSimulation {
     fn run_for(&mut self, time: u64) -> Result<(), String> {
         let until = self.sim.queue.now() + time;
         while self.sim.queue.now() < until
-            && let Some(what) = self.sim.queue.pop()
+            && let Some(event) = self.sim.queue.pop()
         {
-            self.step(what)?;
+            self.step(event)?;
         }
         Ok(())
     }
 
-    fn step(&mut self, what: SimEvent) -> Result<(), String> {
-        match what {
-            SimEvent::Process(process_id, what) => self.handle_process_event(process_id, what)?,
-            SimEvent::Store(process_id, what) => {
+    fn step(&mut self, event: SimEvent) -> Result<(), String> {
+        match event {
+            SimEvent::Process(process_id, event) => self.handle_process_event(process_id, event)?,
+            SimEvent::Store(process_id, event) => {
                 self.sim.current_process = process_id;
-                self.sim.handle_store_request(process_id, what);
+                self.sim.handle_store_request(process_id, event);
             }
-            SimEvent::Client(index, connection, what) => self.read(index, connection, what)?,
+            SimEvent::Client(index, connection, event) => self.read(index, connection, event)?,
             SimEvent::Wake(index) => self.connect(index),
-            what => return Err(format!("not in a crowd: {what:?}")),
+            event => return Err(format!("not in a crowd: {event:?}")),
         }
-        self.sim.history.violation().map_or(Ok(()), |what| Err(what.to_owned()))
+        self.sim.history.violation().map_or(Ok(()), |violation| Err(violation.to_owned()))
     }
 
-    fn handle_process_event(&mut self, process_id: ProcessId, what: ToProcess) -> Result<(), String> {
+    fn handle_process_event(&mut self, process_id: ProcessId, event: ToProcess) -> Result<(), String> {
         let sim = &mut self.sim;
-        if !sim.arrives(process_id, &what) {
+        if !sim.arrives(process_id, &event) {
             return Ok(());
         }
         let Some(process) = self.processes.get_mut(process_id.index) else { return Ok(()) };
         sim.current_process = process_id;
         sim.clock = process.clock;
-        process.handle(what, sim).map_err(|ProcessExit| format!("member {} died", process_id.index))
+        process.handle(event, sim).map_err(|ProcessExit| format!("member {} died", process_id.index))
     }
 
     /// The member to which a client connects, and the number of the connection. Each member has its own numbers, so
@@ -173,7 +173,7 @@ impl LoadSimulation {
         (ProcessId { index: index % members, incarnation: 1 }, (index / members) as u64)
     }
 
-    /// Creates an account for the next user. The order goes to the client's member, which is rarely the user's.
+    /// Creates an account for the next user. The command goes to the client's member, which rarely owns the user.
     fn begin(&mut self) {
         if self.begun < self.clients.len() {
             let (process_id, _) = self.route(self.begun);
@@ -195,10 +195,10 @@ impl LoadSimulation {
         self.sim.send_from_client(process_id, connection, FromClient::Bind(None));
     }
 
-    fn read(&mut self, index: usize, connection: u64, what: FromServer) -> Result<(), String> {
+    fn read(&mut self, index: usize, connection: u64, event: FromServer) -> Result<(), String> {
         let (process_id, _) = self.route(index);
         let Some(login_progress) = self.clients.get_mut(index) else { return Ok(()) };
-        match (&*login_progress, what) {
+        match (&*login_progress, event) {
             (LoginProgress::Binding, FromServer::Bound(jid)) => {
                 *login_progress = LoginProgress::Bound(jid);
                 let presence = Stanza::presence(PresenceType::Available);
@@ -213,8 +213,8 @@ impl LoadSimulation {
                 self.online += 1;
                 self.begin();
             }
-            (login_progress, what) => {
-                return Err(format!("client {index}, {login_progress:?}, was told {what:?}"));
+            (login_progress, event) => {
+                return Err(format!("client {index}, {login_progress:?}, was told {event:?}"));
             }
         }
         Ok(())
@@ -225,7 +225,7 @@ fn user(index: usize) -> EntityKey {
     EntityKey::User(account(index as u64))
 }
 
-/// A question to the user who began before. The two are strangers, so the answer is short.
+/// A request to the previous user. The two are not contacts, so the response is short.
 fn request(index: usize) -> Stanza {
     let mut stanza = Stanza::iq(IqType::Get, REQUEST_ID);
     stanza.set_to(Some(account(index.saturating_sub(1) as u64).to_jid()));

@@ -46,7 +46,10 @@ fn main() -> ExitCode {
             }
             "--seeds" => number(arguments.next()).map(|number| count = number),
             "--from" => number(arguments.next()).map(|number| from = number),
-            "--seed" => number(arguments.next()).map(|number| (from, count) = (number, 1)),
+            "--seed" => number(arguments.next()).map(|number| {
+                from = number;
+                count = 1;
+            }),
             _ => None,
         };
         if taken.is_none() {

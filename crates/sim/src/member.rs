@@ -35,10 +35,10 @@ pub(crate) struct SimMember {
     hosts: Arc<Hosts>,
     arbiters: Vec<SimArbiter>,
     requests: Arc<SimRequests>,
-    /// The stanzas of each connection from the other cluster, and when its timer runs out.
+    /// The stanzas of each connection from the remote cluster, and when its retry timer expires.
     incoming: BTreeMap<u64, (InboundQueue, Option<u64>)>,
     lane: LaneScheduler,
-    /// The batch under way, with its refusals.
+    /// The batch in flight, with its rejected owners.
     batch: Option<(Vec<(EntityKey, CommitError)>, WriteBatch)>,
 }
 
@@ -122,11 +122,11 @@ impl SimMember {
     /// Handles an event.
     pub(crate) fn handle(
         &mut self,
-        what: MemberEvent,
+        event: MemberEvent,
         sim: &mut SimContext,
         out: &mut MemberOutput,
     ) -> Result<(), ProcessExit> {
-        match what {
+        match event {
             MemberEvent::Set(set) => {
                 if let Some(settled) = self.lane.push(set) {
                     self.report(vec![settled], sim, out);
@@ -163,8 +163,8 @@ impl SimMember {
                 }
             }
             MemberEvent::OperatorRequest(user) => {
-                if let Some(ask) = self.requests.register(SimRequester::Operator) {
-                    let request = EntityEvent::Command(ask, EntityCommand::Describe);
+                if let Some(request_id) = self.requests.register(SimRequester::Operator) {
+                    let request = EntityEvent::Command(request_id, EntityCommand::Describe);
                     return self.handle(MemberEvent::Event(user, request), sim, out);
                 }
             }
@@ -180,10 +180,10 @@ impl SimMember {
                 return self.dispatch_remote_stanzas(connection, sim, out);
             }
             MemberEvent::Retry(connection) => return self.dispatch_remote_stanzas(connection, sim, out),
-            what => {
-                let number = arbiter_of(&what, sim);
+            event => {
+                let number = arbiter_of(&event, sim);
                 if let Some(arbiter) = number.and_then(|number| self.arbiters.get_mut(usize::from(number))) {
-                    SimDriver { arbiter, sim, out }.handle(what);
+                    SimDriver { arbiter, sim, out }.handle(event);
                 }
             }
         }
@@ -199,20 +199,22 @@ impl SimMember {
     ) -> Result<(), ProcessExit> {
         let Some((incoming, timer)) = self.incoming.get_mut(&connection) else { return Ok(()) };
         let now = sim.time().monotonic;
-        let all = incoming.dispatch(now);
+        let dispatches = incoming.dispatch(now);
         sim.handled(connection, incoming.handled());
-        timer.take_if(|at| *at <= now);
+        if timer.is_some_and(|at| at <= now) {
+            *timer = None;
+        }
         if let Some(due) = incoming.next_deadline().filter(|due| timer.is_none_or(|at| *due < at)) {
             *timer = Some(due);
             sim.after(due.saturating_sub(now), MemberEvent::Retry(connection));
         }
-        for dispatch in all {
+        for dispatch in dispatches {
             let (key, event) = match dispatch {
                 InboundDispatch::Relay(key, stanza) => (key, EntityEvent::Relay(stanza)),
                 InboundDispatch::Deliver(key, delivery) => {
                     let requester = SimRequester::Peer(connection, delivery.number);
-                    let Some(ask) = self.requests.register(requester) else { continue };
-                    (key, EntityEvent::Command(ask, EntityCommand::Deliver(delivery)))
+                    let Some(request_id) = self.requests.register(requester) else { continue };
+                    (key, EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)))
                 }
             };
             self.handle(MemberEvent::Event(key, event), sim, out)?;
@@ -220,7 +222,7 @@ impl SimMember {
         Ok(())
     }
 
-    /// A message of this arbiter to another member found no room on the link.
+    /// Handles a message from this arbiter to another member that did not fit on the link.
     pub(crate) fn on_send_failed(
         &mut self,
         from: u16,
@@ -233,12 +235,12 @@ impl SimMember {
         }
     }
 
-    /// The format level in force.
+    /// The active format level.
     pub(crate) fn level(&self) -> FormatLevel {
         self.hosts.level
     }
 
-    /// Puts a level in force. Every later event is handled with it.
+    /// Activates a format level. Every later event is handled with it.
     pub(crate) fn set_level(&mut self, level: FormatLevel) {
         Arc::make_mut(&mut self.hosts).level = level;
         for arbiter in self.arbiters.iter_mut() {
@@ -246,7 +248,7 @@ impl SimMember {
         }
     }
 
-    /// The open questions, which the member's arbiters share.
+    /// The pending requests, which the member's arbiters share.
     pub(crate) fn requests(&self) -> &SimRequests {
         &self.requests
     }
@@ -258,12 +260,12 @@ impl SimMember {
         }
     }
 
-    /// The batch under way on the member's own disk.
+    /// The batch in flight to the member's own disk.
     pub(crate) fn batch(&self) -> Option<&WriteBatch> {
         self.batch.as_ref().map(|(_, batch)| batch)
     }
 
-    /// Begins the next batch, if there is one and none is under way.
+    /// Begins the next batch, if there is one and none is in flight.
     fn commit(&mut self, sim: &mut SimContext) {
         let Some(mut batch) = self.lane.next_batch(0) else { return };
         let mut refused = Vec::new();
@@ -285,8 +287,8 @@ impl SimMember {
             None => {
                 for (owner, error) in sim.disk.write(batch.clone()) {
                     // A single member can have no earlier writer that conflicts with it.
-                    let what = format!("the store refused a write of {}: {error}", owner.jid());
-                    sim.history.violate(what);
+                    let violation = format!("the store refused a write of {}: {error}", owner.jid());
+                    sim.history.violate(violation);
                 }
                 let fails = sim.random.chance(sim.plan.commit_fails);
                 let delay = sim.random.below(sim.plan.commit_time_max + 1);
@@ -296,7 +298,7 @@ impl SimMember {
         self.batch = Some((refused, batch));
     }
 
-    /// The batch under way was committed, except for these owners.
+    /// Handles the commit of the batch in flight. The owners in `also` were rejected by the store.
     fn on_committed(
         &mut self,
         also: Vec<(EntityKey, CommitError)>,
@@ -320,8 +322,8 @@ impl SimMember {
 }
 
 /// The arbiter that handles an event.
-fn arbiter_of(what: &MemberEvent, sim: &SimContext) -> Option<u16> {
-    Some(match what {
+fn arbiter_of(event: &MemberEvent, sim: &SimContext) -> Option<u16> {
+    Some(match event {
         MemberEvent::Event(key, _)
         | MemberEvent::Mail(key, ..)
         | MemberEvent::Rows(key, ..)

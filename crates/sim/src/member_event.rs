@@ -15,15 +15,15 @@ pub(crate) enum MemberEvent {
     Arbiter(u16, ToArbiter),
     /// An event for an entity, from an operator.
     Event(EntityKey, EntityEvent),
-    /// A question of an operator about a user.
+    /// An operator's request about a user.
     OperatorRequest(EntityKey),
-    /// News about a connection with the other cluster, for the entity that ordered it.
+    /// An event of a connection with the remote cluster, for the entity that opened it.
     Peer(EntityKey, Epoch, PeerEvent),
     /// A stanza from the other cluster, with its connection.
     RemoteStanza(u64, Stanza),
-    /// The recipient's answer to the stanza with this number on this connection.
+    /// The recipient's reply to the stanza with this number on this connection.
     Delivered(u64, u64, stentor_engine::CommandReply),
-    /// A stanza of this connection may have to be repeated.
+    /// A stanza of this connection may have to be retried.
     Retry(u64),
     /// A message for the mailbox of the actor with this number.
     Mail(EntityKey, u64, SupervisorMessage),
@@ -31,11 +31,11 @@ pub(crate) enum MemberEvent {
     Set(stentor_engine::WriteSet),
     /// An offer, with the version of its sender's table.
     Offer(u64, std::sync::Arc<stentor_engine::CommitOffer>),
-    /// The store's answer to an entity. Without a token it loads the entity.
+    /// The results of an entity's queries to the store. Without a token they load the entity.
     Rows(EntityKey, Epoch, Option<u64>, Vec<QueryResult>),
-    /// The batch under way has finished. If it fails, the disk has failed for good.
+    /// The batch in flight has finished. If it fails, the disk has failed permanently.
     Committed { fails: bool },
-    /// The shared store's answer to the batch under way: the refused owners.
+    /// The shared store's response to the batch in flight: the rejected owners.
     Rejected(Vec<(EntityKey, CommitError)>),
     /// A timer of an arbiter has expired.
     Timer(u16, ArbiterTimer),
@@ -53,7 +53,7 @@ pub(crate) enum MemberEvent {
     End(u16),
 }
 
-/// A question to the store.
+/// An entity's queries to the store.
 #[derive(Debug)]
 pub(crate) struct SimStoreQuery {
     pub key: EntityKey,
@@ -66,10 +66,10 @@ pub(crate) struct SimStoreQuery {
 pub(crate) enum SimSessionTimer {
     /// Time to request an acknowledgement.
     Request,
-    /// Time to check whether the client has answered a request.
+    /// Time to check whether the client has responded to a request.
     AckTimeout,
     /// Time to check whether the client is silent.
     Idle,
-    /// Time to check whether the user entity has answered the attachment with this number.
+    /// Time to check whether the user entity has responded to the attach request with this number.
     Attach(u64),
 }

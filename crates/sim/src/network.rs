@@ -14,7 +14,7 @@ use stentor_engine::MemberId;
 pub(crate) enum SimStoreState {
     #[default]
     Up,
-    /// It restarts, or cannot be reached. Every question fails, but some are carried out.
+    /// The store restarts, or cannot be reached. Every request fails, but some are executed nevertheless.
     Failing,
     /// It is slow. Everything takes up to this number of milliseconds.
     Slow(u64),
@@ -75,17 +75,19 @@ impl SimContext {
     /// Opens a connection from this process to the process `to`, for the link with `member`.
     pub(crate) fn connect(&mut self, member: MemberId, to: usize) {
         if self.network.are_partitioned(self.current_process.index, to) {
-            // No answer arrives, not even a refusal.
+            // No response arrives, not even a refusal.
             return;
         }
         let delay = self.random.below(self.plan.link_delay_max + 1);
-        let connection = self.network.alive.get(&to).map(|incarnation| {
+        let connection = if let Some(&incarnation) = self.network.alive.get(&to) {
             self.network.serial += 1;
-            let there = ProcessId { index: to, incarnation: *incarnation };
-            let connection = SimConnection { ends: [self.current_process, there], held: Vec::new() };
+            let peer = ProcessId { index: to, incarnation };
+            let connection = SimConnection { ends: [self.current_process, peer], held: Vec::new() };
             self.network.connections.insert(self.network.serial, connection);
-            self.network.serial
-        });
+            Some(self.network.serial)
+        } else {
+            None
+        };
         self.queue
             .after(delay, SimEvent::Process(self.current_process, ToProcess::Connected(member, connection)));
     }
@@ -98,17 +100,17 @@ impl SimContext {
         };
         let Some(process_id) = ends.get(to).copied() else { return };
         let delay = self.random.below(self.plan.link_delay_max + 1);
-        let what = SimEvent::Process(process_id, ToProcess::Bytes(connection, bytes));
+        let event = SimEvent::Process(process_id, ToProcess::Bytes(connection, bytes));
         self.queue.send(
             process_id.index,
             SimEndpoint::Link(connection, to),
             SimEndpoint::Process,
             delay,
-            what,
+            event,
         );
     }
 
-    /// Sends a datagram from this process. It may be lost, delayed or doubled.
+    /// Sends a datagram from this process. It may be lost, delayed or duplicated.
     pub(crate) fn send_datagram(&mut self, to: usize, datagram: Vec<u8>) {
         self.coverage.datagrams += 1;
         let Some(incarnation) = self.network.alive.get(&to) else { return };
@@ -125,13 +127,13 @@ impl SimContext {
 
     fn datagram(&mut self, to: ProcessId, datagram: Vec<u8>) {
         let delay = self.random.below(self.plan.link_delay_max + 1);
-        let what = ToProcess::Datagram(self.current_process.index, datagram);
-        self.queue.after(delay, SimEvent::Process(to, what));
+        let event = ToProcess::Datagram(self.current_process.index, datagram);
+        self.queue.after(delay, SimEvent::Process(to, event));
     }
 
     /// True if the network delivers the message to a process.
-    pub(crate) fn arrives(&mut self, to: ProcessId, what: &ToProcess) -> bool {
-        match what {
+    pub(crate) fn arrives(&mut self, to: ProcessId, event: &ToProcess) -> bool {
+        match event {
             ToProcess::Bytes(connection, bytes) => self.check_read(*connection, to, bytes),
             ToProcess::Peer(connection, _) => {
                 self.remote.as_ref().is_some_and(|remote| remote.open.contains(connection))
@@ -172,17 +174,17 @@ impl SimContext {
     /// lost.
     pub(crate) fn cut(&mut self, connection: u64) -> u64 {
         let Some(found) = self.network.connections.remove(&connection) else { return 0 };
-        let mut long = 0;
+        let mut duration = 0;
         for end in found.ends {
             if self.random.chance(800) {
                 let delay = self.random.below(3_000);
                 self.queue.after(delay, SimEvent::Process(end, ToProcess::Closed(connection)));
-                long = long.max(delay);
+                duration = duration.max(delay);
             } else {
-                long = PEER_TIMEOUT_MS;
+                duration = PEER_TIMEOUT_MS;
             }
         }
-        long
+        duration
     }
 
     /// A process has ended.

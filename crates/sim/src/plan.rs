@@ -51,7 +51,7 @@ pub(crate) struct SimPlan {
     pub link_limits: LinkLimits,
     /// The number of faults of members, links and the store. One more member is killed in addition.
     pub faults: u64,
-    /// How many times a member leaves by plan during faults, if possible.
+    /// How many times a member drains and leaves during faults, if possible.
     pub drains: u64,
 }
 
@@ -161,8 +161,8 @@ impl SimPlan {
         }
     }
 
-    /// The plan for a crowd: no faults, and short delays. There are no `accounts`, because a member that gains a slot
-    /// would look through all of them. No slot moves once the crowd is online.
+    /// The plan for a load run: no faults, and short delays. There are no `accounts`, because a member that gains a
+    /// slot would scan all of them. No slot moves once the users are online.
     pub(crate) fn load(members: usize) -> Self {
         Self {
             members,
@@ -202,7 +202,7 @@ impl SimPlan {
         if self.members == 1 { 2_000 } else { CLUSTER_SETUP_TIME }
     }
 
-    /// Ends all faults, so that everything under way can finish.
+    /// Ends all faults, so that everything in flight can finish.
     pub(crate) fn heal(&mut self) {
         self.crash_interval = None;
         self.commit_time_max = self.commit_time_max.min(20);

@@ -6,8 +6,8 @@ use crate::coverage::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// A stay: the time during which a client is available. It ends when the client says so, or when its stream is given
-/// up.
+/// The time during which a client is available. It ends when the client sends unavailable presence, or when its stream
+/// is abandoned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PresencePeriod {
     pub client: usize,
@@ -21,30 +21,30 @@ impl fmt::Display for PresencePeriod {
 }
 
 impl PresencePeriod {
-    /// Reads a stay from the status of a presence stanza.
+    /// Parses a presence period from the status of a presence stanza.
     pub(crate) fn parse(status: &str) -> Option<Self> {
         let (client, number) = status.split_once(' ')?;
         Some(Self { client: client.parse().ok()?, number: number.parse().ok()? })
     }
 }
 
-/// A stay that has not ended, as far as its client knows.
+/// A presence period that has not ended, as far as its client knows.
 #[derive(Debug)]
 struct ActivePresence {
     number: u64,
     /// The client's account.
     account: u64,
-    /// True if a slot's owner has counted the client's session as lost by mistake.
+    /// True if a slot's owner has wrongly counted the client's session as lost.
     was_partitioned: bool,
     /// The reports that it has ended: when, and to which client.
     unavailable_reports: Vec<(u64, usize)>,
 }
 
-/// The stays of all clients.
+/// The presence periods of all clients.
 #[derive(Debug, Default)]
 pub(crate) struct PresenceChecker {
     periods: u64,
-    /// The current stays by client.
+    /// The current presence periods by client.
     current: BTreeMap<usize, ActivePresence>,
     /// Pairs of accounts of which one has cancelled a subscription to the other.
     unsubscribed: BTreeSet<(u64, u64)>,
@@ -81,12 +81,12 @@ impl PresenceChecker {
         }
     }
 
-    /// True if the client's user entity may not know of the stay.
+    /// True if the client's user entity may not know of the presence period.
     pub(crate) fn is_unconfirmed(&self, client: usize) -> bool {
         self.current.get(&client).is_some_and(|current| current.was_partitioned)
     }
 
-    /// A client of an account learns that a stay has ended.
+    /// Records that a client of an account has seen the end of a presence period.
     pub(crate) fn on_unavailable_seen(
         &mut self,
         now: u64,
@@ -107,7 +107,7 @@ impl PresenceChecker {
         }
     }
 
-    /// The client's user still had its resource at this time or later. Returns the violation, if there is one.
+    /// Checks a client whose resource was still bound at this time or later. Returns the violation, if there is one.
     pub(crate) fn check_still_bound(&self, client: usize, at: u64) -> Option<String> {
         let current = self.current.get(&client)?;
         let (when, watcher) = current.unavailable_reports.iter().find(|(when, _)| *when < at)?;

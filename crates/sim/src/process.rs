@@ -1,5 +1,5 @@
 //! A process: its part in the cluster, its links, and the member in it once it has joined. It uses the server's own
-//! steward, gossip and links.
+//! slot coordinator, gossip and links.
 
 mod gossip;
 mod links;
@@ -28,7 +28,7 @@ use stentor_engine::{
 pub(crate) struct SimProcess {
     pub process_id: ProcessId,
     pub clock: ProcessClock,
-    /// The events that have arrived while the process stands still. `None` if it runs.
+    /// The events that have arrived while the process is paused. `None` if it runs.
     pub paused: Option<VecDeque<ToProcess>>,
     injected_bugs: InjectedBugs,
     /// `None` in a server without a cluster.
@@ -94,7 +94,7 @@ impl SimProcess {
             let me = MemberId(u64::from(process_id.incarnation));
             let table = Arc::new(RoutingTable::standalone(me));
             process.member = Some(SimMember::start(me, &table, sim, injected_bugs));
-            // A server loads its senders when it starts. Clients load the users, but may never ask these.
+            // A server loads its senders when it starts. Clients load the users, but may never address these entities.
             let node = sim.devices.is_some().then(crate::client::node);
             for key in node.into_iter().chain(sim.listeners.is_some().then(groups_key)) {
                 sim.send_connection_event(
@@ -107,19 +107,19 @@ impl SimProcess {
         process
     }
 
-    /// The member in it.
+    /// The member in this process, once it has joined.
     pub(crate) fn member(&self) -> Option<&SimMember> {
         self.member.as_ref()
     }
 
-    /// Puts the store's level in force, if the process has read a higher one.
+    /// Activates the store's format level, if it is higher than the member's.
     pub(crate) fn follow_level(&mut self, level: FormatLevel) {
         if let Some(member) = self.member.as_mut().filter(|member| member.level() < level) {
             member.set_level(level);
         }
     }
 
-    /// Its data, divided into users, sessions and the rest.
+    /// Returns the data of the process, divided into users, sessions and the rest.
     pub(crate) fn into_memory(mut self) -> MemberMemory {
         let mut memory = MemberMemory::default();
         if let Some(member) = &mut self.member {
@@ -134,14 +134,14 @@ impl SimProcess {
     }
 
     /// Handles an event.
-    pub(crate) fn handle(&mut self, what: ToProcess, sim: &mut SimContext) -> Result<(), ProcessExit> {
+    pub(crate) fn handle(&mut self, event: ToProcess, sim: &mut SimContext) -> Result<(), ProcessExit> {
         let now = sim.time().monotonic;
         sim.may_release = self.may_release(now);
         let mut out = MemberOutput::default();
-        match what {
-            ToProcess::Member(what) | ToProcess::Peer(_, what) => {
+        match event {
+            ToProcess::Member(event) | ToProcess::Peer(_, event) => {
                 if let Some(member) = &mut self.member {
-                    member.handle(what, sim, &mut out)?;
+                    member.handle(event, sim, &mut out)?;
                 }
             }
             ToProcess::Reply(request, reply) => {
@@ -183,7 +183,7 @@ impl SimProcess {
         self.run_until_idle(now, out, sim)
     }
 
-    /// Carries out everything that follows, until there is nothing more to do.
+    /// Processes the resulting messages, reports and actions, until there is nothing more to do.
     fn run_until_idle(
         &mut self,
         now: u64,
@@ -223,13 +223,13 @@ impl SimProcess {
 
     /// Puts the arbiters' messages to other members on the links. Returns the messages that found no room. Messages
     /// without a link are routed again if there is a newer table, and otherwise returned as well.
-    fn send(&mut self, parcels: Vec<MemberEnvelope>, sim: &mut SimContext) -> Vec<(u16, ToMember)> {
-        let mut loads: BTreeMap<(u16, MemberId, u64), Vec<ToMember>> = BTreeMap::new();
-        for MemberEnvelope { from, table, to, what } in parcels {
-            loads.entry((from, to, table)).or_default().push(what);
+    fn send(&mut self, envelopes: Vec<MemberEnvelope>, sim: &mut SimContext) -> Vec<(u16, ToMember)> {
+        let mut batches: BTreeMap<(u16, MemberId, u64), Vec<ToMember>> = BTreeMap::new();
+        for MemberEnvelope { from, table, to, what } in envelopes {
+            batches.entry((from, to, table)).or_default().push(what);
         }
-        let mut back = Vec::new();
-        for ((from, to, table), items) in loads {
+        let mut unsent = Vec::new();
+        for ((from, to, table), items) in batches {
             let items = match self.links.send(to, items) {
                 Err(items) if table < self.version => {
                     self.reroute(to, items, sim);
@@ -237,9 +237,9 @@ impl SimProcess {
                 }
                 Ok(items) | Err(items) => items,
             };
-            back.extend(items.into_iter().map(|item| (from, item)));
+            unsent.extend(items.into_iter().map(|item| (from, item)));
         }
-        back
+        unsent
     }
 
     fn report(&mut self, now: u64, report: ArbiterReport) {
@@ -255,11 +255,11 @@ impl SimProcess {
         }
     }
 
-    /// Carries out the steward's actions. Returns whether there were any.
+    /// Executes the slot coordinator's actions. Returns whether there were any.
     fn run_actions(&mut self, now: u64, sim: &mut SimContext) -> Result<bool, ProcessExit> {
-        let mut did = false;
+        let mut made_progress = false;
         while let Some(action) = self.coordinator.as_mut().and_then(SlotCoordinator::poll) {
-            did = true;
+            made_progress = true;
             if !matches!(action, CoordinatorAction::Request(_) | CoordinatorAction::Lease { .. }) {
                 sim.trace(|| describe(&action));
             }
@@ -323,14 +323,14 @@ impl SimProcess {
                 }
             }
         }
-        Ok(did)
+        Ok(made_progress)
     }
 
-    fn notify_arbiters(&self, what: impl Fn() -> ToArbiter, sim: &mut SimContext) {
+    fn notify_arbiters(&self, message: impl Fn() -> ToArbiter, sim: &mut SimContext) {
         if self.member.is_some() {
             for arbiter in 0..sim.plan.arbiters {
-                let what = MemberEvent::Arbiter(arbiter, what());
-                sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), what);
+                let event = MemberEvent::Arbiter(arbiter, message());
+                sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), event);
             }
         }
     }
@@ -353,20 +353,20 @@ impl SimProcess {
         }
     }
 
-    /// Routes messages that a lost member did not receive again, with the current table.
+    /// Reroutes the messages that a lost member did not receive, with the current table.
     fn reroute(&self, member: MemberId, items: Vec<ToMember>, sim: &mut SimContext) {
         let items = rerouted(self.version, items);
         sim.coverage.rerouted += items.len() as u64;
         self.dispatch_from_member(member, items, sim);
     }
 
-    /// Lets the links work. Returns whether anything happened.
+    /// Drives the links. Returns whether anything happened.
     fn drive_links(&mut self, now: u64, sim: &mut SimContext) -> bool {
         let mut arrived = Vec::new();
-        let mut did = self.links.drive(now, self.version, &mut arrived, sim);
+        let mut made_progress = self.links.drive(now, self.version, &mut arrived, sim);
         if let Some(coordinator) = &mut self.coordinator {
             for (member, lost) in std::mem::take(&mut self.links.changed) {
-                did = true;
+                made_progress = true;
                 coordinator.on_link_changed(now, member, lost.is_none());
                 if lost == Some(stentor_cluster::link::DisconnectReason::Silent) {
                     coordinator.on_link_timeout(now, member);
@@ -377,11 +377,11 @@ impl SimProcess {
             }
         }
         for (member, carried) in arrived {
-            did = true;
+            made_progress = true;
             sim.trace(|| format!("arrives from {member:?}: {carried:?}"));
             self.dispatch(now, member, carried, sim);
         }
-        did
+        made_progress
     }
 
     fn dispatch(&mut self, now: u64, from: MemberId, frame_payload: FramePayload, sim: &mut SimContext) {
@@ -407,8 +407,8 @@ impl SimProcess {
         let Some(serving) = &self.member else { return };
         let sorted = group_by_arbiter(sim.plan.arbiters, serving.requests(), items);
         for (arbiter, items) in (0..).zip(sorted).filter(|(_, items)| !items.is_empty()) {
-            let what = MemberEvent::Arbiter(arbiter, ToArbiter::FromMember(member, items));
-            sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), what);
+            let event = MemberEvent::Arbiter(arbiter, ToArbiter::FromMember(member, items));
+            sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), event);
         }
     }
 }

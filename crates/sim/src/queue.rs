@@ -42,18 +42,18 @@ impl<T> SimEventQueue<T> {
         self.now
     }
 
-    /// Adds an event after this delay. It keeps no order with others.
-    pub(crate) fn after(&mut self, delay: u64, what: T) {
+    /// Adds an event after this delay. It is not ordered with other events.
+    pub(crate) fn after(&mut self, delay: u64, event: T) {
         self.serial += 1;
-        self.waiting.insert((self.now + delay, self.serial), what);
+        self.waiting.insert((self.now + delay, self.serial), event);
     }
 
     /// Adds a message after this delay. It arrives after all earlier ones from the same source to the same target.
-    pub(crate) fn send(&mut self, process: usize, from: SimEndpoint, to: SimEndpoint, delay: u64, what: T) {
+    pub(crate) fn send(&mut self, process: usize, from: SimEndpoint, to: SimEndpoint, delay: u64, event: T) {
         let last = self.last.entry((process, from, to)).or_default();
         *last = (*last).max(self.now + delay);
         self.serial += 1;
-        self.waiting.insert((*last, self.serial), what);
+        self.waiting.insert((*last, self.serial), event);
     }
 
     /// The time of the next event.
@@ -67,8 +67,8 @@ impl<T> SimEventQueue<T> {
     }
 
     pub(crate) fn pop(&mut self) -> Option<T> {
-        let ((at, _), what) = self.waiting.pop_first()?;
+        let ((at, _), event) = self.waiting.pop_first()?;
         self.now = at;
-        Some(what)
+        Some(event)
     }
 }

@@ -1,7 +1,7 @@
 //! The data that each cluster has about the other one, in a run with two clusters.
 //!
 //! Each cluster serves the domain `example.org`, and calls the other one `example.net`. The [wire](crate::wire) swaps
-//! these names, and also the marks of message ids. So both clusters run the same code, with the same accounts.
+//! these names, and also the prefixes of message ids. So both clusters run the same code, with the same accounts.
 
 use crate::context::{ProcessId, SimContext, SimMessageId};
 use crate::member::DOMAIN;
@@ -18,7 +18,7 @@ const REMOTE_TIMEOUT: u64 = 24 * 3_600_000;
 /// The names that the clusters give to the same thing: their own, and that of the other one.
 const NAMES: [(&str, &str); 3] = [(DOMAIN, REMOTE_DOMAIN), (" id='m:", " id='f:"), ("<body>m:", "<body>f:")];
 
-/// See the module.
+/// One cluster's state for the other cluster, in a run with two clusters.
 #[derive(Debug, Default)]
 pub(crate) struct RemoteCluster {
     /// The name of this cluster in traces.
@@ -41,7 +41,7 @@ pub(crate) enum ToWire {
     Handled(u64, u64),
 }
 
-/// The entity of a remote domain that gives an order.
+/// The remote domain entity that issues a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RemoteDomainRef {
     pub process_id: ProcessId,
@@ -49,7 +49,7 @@ pub(crate) struct RemoteDomainRef {
     pub epoch: Epoch,
 }
 
-/// The settings of servers that speak with each other.
+/// The federation settings of both clusters.
 pub(crate) fn settings() -> FederationConfig {
     FederationConfig { wait_milliseconds_max: REMOTE_TIMEOUT, accepts_non_contacts: true }
 }
@@ -64,7 +64,7 @@ pub(crate) fn is_remote(address: &Jid) -> bool {
     address.domain() == REMOTE_DOMAIN
 }
 
-/// The same text as the other cluster would write it.
+/// Rewrites a text with the names that the other cluster uses.
 pub(crate) fn translate(text: &str) -> String {
     NAMES.iter().fold(text.to_owned(), |text, (ours, theirs)| {
         let parts: Vec<String> = text.split(ours).map(|part| part.replace(theirs, ours)).collect();
@@ -72,7 +72,7 @@ pub(crate) fn translate(text: &str) -> String {
     })
 }
 
-/// The same stanza as the other cluster would write it.
+/// Rewrites a stanza with the names that the other cluster uses.
 pub(crate) fn translated(stanza: &Stanza) -> Stanza {
     let bytes = stanza.to_bytes();
     let text = translate(&String::from_utf8_lossy(&bytes));
@@ -80,9 +80,9 @@ pub(crate) fn translated(stanza: &Stanza) -> Stanza {
 }
 
 impl SimContext {
-    pub(crate) fn send_to_wire(&mut self, what: ToWire) {
+    pub(crate) fn send_to_wire(&mut self, message: ToWire) {
         if let Some(remote) = &mut self.remote {
-            remote.to_wire.push(what);
+            remote.to_wire.push(message);
         }
     }
 

@@ -1,5 +1,5 @@
-//! A run with two scripts. The first refuses some messages, and counts and changes the others. The second asks a web
-//! service, which is slow, and sometimes silent. They are written in Rust, since the interpreter is no pure code.
+//! A run with two scripts. The first rejects some messages, and counts and changes the others. The second calls a web
+//! service, which is slow, and sometimes silent. They are written in Rust, since the interpreter is not pure code.
 
 use crate::client::account;
 use crate::context::{MemberEvent, SimContext, SimMessageId};
@@ -14,7 +14,7 @@ use stentor_entities::scripts::{
 use stentor_entities::user::collection::STATE;
 use stentor_xmpp::{IqType, Stanza};
 
-/// Milliseconds after which the service's answer is too late.
+/// Milliseconds after which a call to the service times out.
 const RESPONSE_TIMEOUT: u64 = 300;
 
 /// True for a message that the sender's script refuses.
@@ -29,8 +29,10 @@ impl CompiledScript for NativeScript {
     fn run(&self, mut call: HookCall) -> (HookCall, Result<Value, String>) {
         let bytes = call.stanza.as_ref().map(Stanza::to_bytes).unwrap_or_default();
         // Messages in the room have no such id, so their size stands for it.
-        let id = SimMessageId::find(&bytes)
-            .unwrap_or(SimMessageId { client: usize::MAX, n: bytes.iter().map(|it| u64::from(*it)).sum() });
+        let id = SimMessageId::find(&bytes).unwrap_or(SimMessageId {
+            client: usize::MAX,
+            n: bytes.iter().map(|byte| u64::from(*byte)).sum(),
+        });
         let value = self.0(&mut call, id);
         (call, value)
     }
@@ -73,42 +75,50 @@ pub(crate) fn scripts() -> Arc<[Arc<Script>]> {
             metrics: Arc::default(),
         })
     };
-    let asking = [ScriptHook::Sent, ScriptHook::Received, ScriptHook::RoomEnter, ScriptHook::RoomMessage];
-    [script("counts", &[ScriptHook::Sent], counting_script), script("asks", &asking, requesting_script)]
-        .into()
+    let requesting_hooks =
+        [ScriptHook::Sent, ScriptHook::Received, ScriptHook::RoomEnter, ScriptHook::RoomMessage];
+    [
+        script("counts", &[ScriptHook::Sent], counting_script),
+        script("asks", &requesting_hooks, requesting_script),
+    ]
+    .into()
 }
 
 impl SimContext {
-    /// Answers the question of a script.
+    /// Responds to a script's request to the web service.
     pub(crate) fn serve_script(&mut self, request: &Stanza) {
-        let Some((requesting_script, owner)) = ScriptServiceRequest::from_stanza(request).zip(request.from())
+        let Some((service_request, owner)) = ScriptServiceRequest::from_stanza(request).zip(request.from())
         else {
             return;
         };
         self.coverage.script_requests += 1;
         if self.random.chance(20) {
-            return self.coverage.script_requests_lost += 1;
+            self.coverage.script_requests_lost += 1;
+            return;
         }
-        let answer = ScriptServiceResponse { id: requesting_script.id, answer: Ok(Value::Null) };
-        let answer = Stanza::iq(IqType::Result, "script").with_to(owner.clone()).with(&answer.to_element());
+        let response = ScriptServiceResponse { id: service_request.id, answer: Ok(Value::Null) };
+        let response =
+            Stanza::iq(IqType::Result, "script").with_to(owner.clone()).with(&response.to_element());
         let key = if owner.to_bare() == crate::client::room() { EntityKey::Room } else { EntityKey::User };
         let delay = self.random.between(1, 40);
-        self.after(delay, MemberEvent::Event(key(owner.to_bare()), EntityEvent::Relay(answer)));
+        self.after(delay, MemberEvent::Event(key(owner.to_bare()), EntityEvent::Relay(response)));
     }
 
     /// Checks at the end of a run that no refused message was delivered, and that each other one was counted once.
     pub(crate) fn check_scripts(&mut self) {
-        for jid in
-            (0..self.plan.accounts).map(account).filter(|_| self.has_scripts && self.plan.stores_messages)
-        {
+        if !self.has_scripts || !self.plan.stores_messages {
+            return;
+        }
+        for jid in (0..self.plan.accounts).map(account) {
             let query = StoreQuery::Record { collection: STATE, key: "script counts value sent".into() };
             let QueryResult::Record(record) =
                 self.disk.durable().query(&EntityKey::User(jid.clone()), &query)
             else {
                 continue;
             };
-            let script_value = record.and_then(|it| serde_json::from_slice::<ScriptValue>(&it.value).ok());
-            let count = script_value.and_then(|it| it.value.as_u64()).unwrap_or(0);
+            let script_value =
+                record.and_then(|record| serde_json::from_slice::<ScriptValue>(&record.value).ok());
+            let count = script_value.and_then(|stored| stored.value.as_u64()).unwrap_or(0);
             let (refused, others): (Vec<_>, Vec<_>) =
                 self.history.sent_by(&jid).partition(|id| is_rejected(*id));
             let least = others.iter().filter(|id| self.history.is_delivered(**id)).count() as u64;

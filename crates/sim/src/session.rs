@@ -1,5 +1,5 @@
 //! A session like the server's, but without sockets and login. It has the attachment, the window, and the requests
-//! and answers of stream management.
+//! and acknowledgements of stream management.
 
 mod ack_requests;
 mod attaching;
@@ -26,25 +26,25 @@ pub(crate) struct SimSession {
     attachment: Option<Attachment>,
     /// Input that was not handled yet.
     input: VecDeque<FromClient>,
-    /// True if the session waits for an answer of the user before it continues.
+    /// True if the session waits for a response from the user entity before it continues.
     is_waiting: bool,
     /// True if the session waits for its user's next entity to accept it.
     is_attaching: bool,
     /// The number of attachments.
     attached: u64,
     is_ack_pending: bool,
-    /// When the user was asked the question that has no answer yet.
+    /// When the pending request was sent to the user entity.
     requested_at: u64,
     is_requested: bool,
     is_timer_set: bool,
     has_responded: bool,
-    /// True if the client was active since the last check. `was_asked` tells whether it was asked then.
+    /// True if the client was active since the last idle check. `was_probed` is true if that check sent a request.
     is_active: bool,
     was_probed: bool,
     requests: u64,
     watched: Option<u64>,
     is_closing: bool,
-    /// The request for a resource that has no answer yet.
+    /// The pending request to bind or resume a resource.
     bind_request: Option<AttachRequest>,
     is_over: bool,
     /// True if the session's stream was managed when it ended.
@@ -100,25 +100,25 @@ impl SimSession {
         sim.session_events.push((self.user.clone(), EntityEvent::Session(self.key, event)));
     }
 
-    fn write(&self, what: FromServer, sim: &mut SimContext) {
+    fn write(&self, output: FromServer, sim: &mut SimContext) {
         let read_delay_max = if sim.is_ending { 0 } else { self.read_delay_max };
         let delay = sim.random.below(sim.plan.client_delay_max + read_delay_max + 1);
         let serial = self.key.serial;
-        let what = SimEvent::Client(self.client, serial, what);
+        let output = SimEvent::Client(self.client, serial, output);
         sim.queue.send(
             sim.current_process.index,
             SimEndpoint::Session(serial),
             SimEndpoint::Client(serial),
             delay,
-            what,
+            output,
         );
     }
 
     /// Handles the client's input.
-    pub(crate) fn read(&mut self, what: FromClient, sim: &mut SimContext) {
+    pub(crate) fn read(&mut self, input: FromClient, sim: &mut SimContext) {
         self.has_responded = true;
         self.is_active = true;
-        self.input.push_back(what);
+        self.input.push_back(input);
         self.process_input(sim);
     }
 
@@ -143,18 +143,18 @@ impl SimSession {
                 }
                 continue;
             }
-            let Some(what) = self.input.pop_front() else { break };
-            self.handle_input(what, sim);
+            let Some(input) = self.input.pop_front() else { break };
+            self.handle_input(input, sim);
         }
     }
 
-    fn handle_input(&mut self, what: FromClient, sim: &mut SimContext) {
+    fn handle_input(&mut self, input: FromClient, sim: &mut SimContext) {
         let attachment = self.attachment.as_ref().map_or(0, Attachment::number);
-        match what {
+        match input {
             FromClient::Open { .. } | FromClient::Stanza(_) => {}
             FromClient::Bind(resource) => {
-                let made = u128::from(sim.random.next());
-                let resource = resource.unwrap_or_else(|| format!("{made:032x}").into());
+                let generated = u128::from(sim.random.next());
+                let resource = resource.unwrap_or_else(|| format!("{generated:032x}").into());
                 self.request_resource(AttachRequest::Bind(resource), sim);
             }
             FromClient::Resume(stream, h) => {
@@ -169,7 +169,8 @@ impl SimSession {
                 }
             }
             FromClient::Request => {
-                if !std::mem::replace(&mut self.is_ack_pending, true) {
+                if !self.is_ack_pending {
+                    self.is_ack_pending = true;
                     self.requested_at = sim.queue.now();
                     self.send_to_user(FromSession::AckRequest { attachment }, sim);
                 }
@@ -195,7 +196,7 @@ impl SimSession {
         // If nothing is kept, the error for a refused message is lost when its stream ends.
         if let ToSession::Outbound { stanza, .. } = &message
             && !sim.plan.stores_messages
-            && stentor_xmpp::Stanza::from_bytes(stanza).is_some_and(|it| it.is_error())
+            && stentor_xmpp::Stanza::from_bytes(stanza).is_some_and(|parsed| parsed.is_error())
         {
             sim.history.handed_over(stanza);
         }
@@ -207,18 +208,19 @@ impl SimSession {
             }
             return;
         }
-        let answers = matches!(
+        let is_response = matches!(
             message,
             ToSession::Bound { .. }
                 | ToSession::BindRejected(_)
                 | ToSession::Resumed(_)
                 | ToSession::ResumeFailed { .. }
         );
-        if answers
-            && self.bind_request.take_if(|bind_request| bind_request.is_answered_by(&message)).is_none()
-        {
-            // The request was repeated, and this is a second answer.
-            return;
+        if is_response {
+            if !self.bind_request.as_ref().is_some_and(|request| request.is_answered_by(&message)) {
+                // The request was retried, and this is a duplicate response.
+                return;
+            }
+            self.bind_request = None;
         }
         match message {
             ToSession::Outbound { attachment, stanza, entry, waiting } => {
@@ -329,10 +331,10 @@ impl SimSession {
         }
     }
 
-    fn detach(&mut self, why: SessionEndReason, sim: &mut SimContext) {
+    fn detach(&mut self, reason: SessionEndReason, sim: &mut SimContext) {
         if let Some(attachment) = self.attachment.take() {
             self.was_managed = attachment.is_managed();
-            sim.ended = Some((self.user.clone(), attachment, why));
+            sim.ended = Some((self.user.clone(), attachment, reason));
         } else if self.bind_request.take().is_some() {
             self.send_to_user(FromSession::Aborted, sim);
         }

@@ -1,5 +1,5 @@
-//! The store that members share. It answers questions to the register, commits batches in lanes, and reads rows. It
-//! may be slow, or out of reach.
+//! The store that members share. It serves requests to the registry, commits batches in lanes, and reads rows. It
+//! may be slow or unreachable.
 
 use crate::context::{ProcessId, SimContext, SimEvent, ToProcess};
 use crate::member_event::{MemberEvent, SimStoreQuery};
@@ -8,7 +8,7 @@ use stentor_cluster::RegisterRequestKind;
 use stentor_engine::{RegistryRequest, RegistryResponse, WriteBatch};
 use stentor_store::{ClusterRegister, LaneId};
 
-/// How long a question to the register waits if the store cannot be reached.
+/// How long a request to the registry waits if the store cannot be reached.
 const REGISTER_TIMEOUT: u64 = 2_000;
 /// The longest pause before a writer or reader tries again.
 const RETRY_DELAY_MAX: u64 = 500;
@@ -32,33 +32,34 @@ impl SimContext {
     }
 
     /// Sends a request from this process to the store.
-    pub(crate) fn send_to_store(&mut self, what: ToStore) {
+    pub(crate) fn send_to_store(&mut self, request: ToStore) {
         let delay = self.store_delay();
-        self.queue.after(delay, SimEvent::Store(self.current_process, what));
+        self.queue.after(delay, SimEvent::Store(self.current_process, request));
     }
 
-    fn reply(&mut self, to: ProcessId, what: ToProcess) {
+    fn reply(&mut self, to: ProcessId, event: ToProcess) {
         let delay = self.store_delay();
-        self.queue.after(delay, SimEvent::Process(to, what));
+        self.queue.after(delay, SimEvent::Process(to, event));
     }
 
     /// The store handles a request.
-    pub(crate) fn handle_store_request(&mut self, from: ProcessId, what: ToStore) {
-        let is_apart = self.network.without_store.contains(&from.index);
-        let fails = is_apart || self.network.store == SimStoreState::Failing;
-        // The answer is lost, but the request may be carried out.
-        let is_done = !fails || !is_apart && self.random.chance(400);
-        match what {
+    pub(crate) fn handle_store_request(&mut self, from: ProcessId, request: ToStore) {
+        let is_partitioned = self.network.without_store.contains(&from.index);
+        let fails = is_partitioned || self.network.store == SimStoreState::Failing;
+        // The response is lost, but the request may be executed.
+        let is_done = !fails || !is_partitioned && self.random.chance(400);
+        match request {
             ToStore::Register(request) => {
-                let question = RegisterRequestKind::from(&request);
+                let kind = RegisterRequestKind::from(&request);
                 let reply = if is_done { self.request_register(&request) } else { None };
-                match reply.filter(|_| !fails) {
-                    Some(reply) => self.reply(from, ToProcess::Reply(question, reply)),
+                let reply = if fails { None } else { reply };
+                match reply {
+                    Some(reply) => self.reply(from, ToProcess::Reply(kind, reply)),
                     None => {
-                        let delay = if is_apart { REGISTER_TIMEOUT } else { 5 };
+                        let delay = if is_partitioned { REGISTER_TIMEOUT } else { 5 };
                         let reply = RegistryResponse::Failed("the store is away".to_owned());
-                        let what = ToProcess::Reply(question, reply);
-                        self.queue.after(delay, SimEvent::Process(from, what));
+                        let event = ToProcess::Reply(kind, reply);
+                        self.queue.after(delay, SimEvent::Process(from, event));
                     }
                 }
             }
@@ -66,13 +67,14 @@ impl SimContext {
                 if is_done {
                     let refused = self.commit_in(lane, &batch);
                     if !fails {
-                        return self.reply(from, ToProcess::Member(MemberEvent::Rejected(refused)));
+                        self.reply(from, ToProcess::Member(MemberEvent::Rejected(refused)));
+                        return;
                     }
                     self.coverage.unknown_batches += 1;
                 }
                 self.retry_store_request(from, ToStore::Commit(lane, batch));
             }
-            ToStore::Read(asked) if fails => self.retry_store_request(from, ToStore::Read(asked)),
+            ToStore::Read(query) if fails => self.retry_store_request(from, ToStore::Read(query)),
             ToStore::Read(SimStoreQuery { key, epoch, token, queries }) => {
                 // A reader of the embedded store may or may not see batches that are not on disk yet.
                 let sees_all = self.is_shared() || self.random.chance(500);
@@ -84,11 +86,11 @@ impl SimContext {
         }
     }
 
-    /// Repeats a request to the store after a pause, if its process still runs.
-    fn retry_store_request(&mut self, from: ProcessId, what: ToStore) {
+    /// Retries a request to the store after a pause, if its process still runs.
+    fn retry_store_request(&mut self, from: ProcessId, request: ToStore) {
         if self.network.is_alive(from) {
             let delay = self.random.between(50, RETRY_DELAY_MAX);
-            self.queue.after(delay, SimEvent::Store(from, what));
+            self.queue.after(delay, SimEvent::Store(from, request));
         }
     }
 
@@ -116,11 +118,11 @@ impl SimContext {
         lane: LaneId,
         batch: &WriteBatch,
     ) -> Vec<(stentor_engine::EntityKey, stentor_engine::CommitError)> {
-        let is_repeated = self.history.is_duplicate(lane, batch.number);
+        let is_duplicate = self.history.is_duplicate(lane, batch.number);
         let refused = self.disk.write_in_lane(lane, batch.clone());
         self.disk.sync();
-        self.trace(|| format!("{lane:?} commits {}, again {is_repeated}: {refused:?}", batch.number));
-        if !is_repeated {
+        self.trace(|| format!("{lane:?} commits {}, again {is_duplicate}: {refused:?}", batch.number));
+        if !is_duplicate {
             self.history.on_lane_commit(lane, batch, &refused, &mut self.coverage);
         }
         refused

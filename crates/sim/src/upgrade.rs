@@ -1,7 +1,7 @@
-//! An upgrade while the cluster runs (decision 0031). The store begins at level 1, and some processes announce that
-//! they read no other. An operator replaces them, and tries all the time to raise the level.
+//! A rolling upgrade of the cluster (decision 0031). The store begins at level 1, and some processes announce that
+//! they read no other level. An operator replaces them, and keeps trying to raise the level.
 //!
-//! All processes run the same code. So the checks look at what leaves them: webhooks and groups need level 2, and
+//! All processes run the same code. So the checks look at their output: webhooks and groups need level 2, and
 //! no process may serve a store whose level it does not read.
 
 use crate::context::{ProcessId, SimContext};
@@ -21,7 +21,7 @@ pub(crate) struct RollingUpgrade {
     old: BTreeSet<ProcessId>,
     /// True if the store has the newest level.
     pub is_raised: bool,
-    /// True if that level is in force at all members.
+    /// True if the newest level is active at all members.
     pub is_finished: bool,
 }
 
@@ -53,7 +53,8 @@ impl SimContext {
         let Some(upgrade) = self.upgrade.as_mut().filter(|upgrade| !upgrade.is_raised) else { return };
         let table = self.disk.applied().table();
         if check_members(table.members().values().map(|member| &member.info), FormatLevel::NEWEST).is_err() {
-            return self.coverage.raises_refused += 1;
+            self.coverage.raises_refused += 1;
+            return;
         }
         upgrade.is_raised = true;
         self.coverage.raises += u64::from(!self.is_ending);
@@ -77,7 +78,7 @@ impl SimContext {
 
     /// Checks a write set. An event for a webhook is first written to the outbox of its source.
     pub(crate) fn check_level_of_write(&mut self, WriteSet { owner, writes, .. }: &WriteSet) {
-        let is_event = |write: &StoreWrite| matches!(write, StoreWrite::Append(it) if String::from_utf8_lossy(&it.value).contains("urn:stentor:webhooks"));
+        let is_event = |write: &StoreWrite| matches!(write, StoreWrite::Append(append) if String::from_utf8_lossy(&append.value).contains("urn:stentor:webhooks"));
         if self.level() == OLD && (needs_level_2(owner) || writes.iter().any(is_event)) {
             self.history.violate(format!("{} wrote before the level allowed it", owner.jid()));
         }

@@ -1,6 +1,6 @@
-//! The wire between two clusters. It carries out the orders of their remote domains, as `stentor_net` does.
+//! The wire between two clusters. It executes the commands of their remote domains, as `stentor_net` does.
 //!
-//! A connection delivers stanzas in order, to one member. If it breaks, everything under way is lost, also
+//! A connection delivers stanzas in order, to one member. If it breaks, everything in flight is lost, including
 //! acknowledgements. Some connections have no acknowledgements, so that the cluster has to send pings.
 
 use crate::context::{MemberEvent, ProcessId, SimContext, SimEvent, SimMessageId, ToProcess};
@@ -19,7 +19,7 @@ const LOSS_DETECTION_DELAY_MAX: u64 = 10_000;
 /// The chance per mille that a connection has no acknowledgements.
 const WITHOUT_ACKS: u64 = 300;
 
-/// The two ends of an event: the cluster with the entity that ordered the connection, and the other one.
+/// The two ends of an event: the cluster with the entity that opened the connection, and the other one.
 pub(crate) struct ClusterEnds<'a> {
     pub home: &'a mut SimContext,
     pub remote: &'a mut SimContext,
@@ -27,7 +27,7 @@ pub(crate) struct ClusterEnds<'a> {
 
 #[derive(Debug)]
 struct WireConnection {
-    /// The cluster that ordered it.
+    /// The cluster that opened the connection.
     side: usize,
     home: RemoteDomainRef,
     link: PeerConnectionId,
@@ -38,7 +38,7 @@ struct WireConnection {
     handled: u64,
 }
 
-/// See the module.
+/// The simulated connections between two clusters, with statistics about the stanzas on them.
 #[derive(Debug)]
 pub(crate) struct FederationWire {
     random: SimRng,
@@ -75,20 +75,20 @@ impl FederationWire {
         }
     }
 
-    /// The cluster that ordered this connection.
+    /// The cluster that opened this connection.
     pub(crate) fn side(&self, connection: u64) -> Option<usize> {
         self.connections.get(&connection).map(|connection| connection.side)
     }
 
-    /// Carries out an order of a cluster.
+    /// Executes a command of a cluster.
     pub(crate) fn execute(
         &mut self,
         side: usize,
         home: RemoteDomainRef,
-        order: PeerCommand,
+        command: PeerCommand,
         ends: &mut ClusterEnds<'_>,
     ) {
-        match order {
+        match command {
             PeerCommand::Connect(link, _) => self.connect(side, home, link, ends),
             PeerCommand::Send(link, stanza) => {
                 if let Some(number) = self.find(side, &home, link) {
@@ -104,8 +104,10 @@ impl FederationWire {
     }
 
     fn find(&self, side: usize, home: &RemoteDomainRef, link: PeerConnectionId) -> Option<u64> {
-        let is_it = |it: &WireConnection| (it.side, it.link) == (side, link) && it.home == *home;
-        self.connections.iter().find(|(_, it)| is_it(it)).map(|(number, _)| *number)
+        let is_match = |connection: &WireConnection| {
+            (connection.side, connection.link) == (side, link) && connection.home == *home
+        };
+        self.connections.iter().find(|(_, connection)| is_match(connection)).map(|(number, _)| *number)
     }
 
     fn connect(
@@ -115,10 +117,12 @@ impl FederationWire {
         link: PeerConnectionId,
         ends: &mut ClusterEnds<'_>,
     ) {
-        let to = self.random.pick(&ends.remote.serving).copied().filter(|_| !self.is_cut);
+        let to = self.random.pick(&ends.remote.serving).copied();
+        let to = if self.is_cut { None } else { to };
         let Some(to) = to else {
-            let why = PeerDisconnect::Failed(StanzaCondition::RemoteServerTimeout.into());
-            return self.report_lost(&home, link, why, ends);
+            let reason = PeerDisconnect::Failed(StanzaCondition::RemoteServerTimeout.into());
+            self.report_lost(&home, link, reason, ends);
+            return;
         };
         self.serial += 1;
         let has_acks = !self.random.chance(WITHOUT_ACKS);
@@ -136,11 +140,11 @@ impl FederationWire {
         );
         // The other cluster learns that this one can be reached.
         let domain = BareJid::parse(REMOTE_DOMAIN).expect("a domain");
-        let called = MemberEvent::Event(
+        let connected = MemberEvent::Event(
             EntityKey::Domain(domain),
             EntityEvent::Command(RequestId(0), EntityCommand::PeerConnected),
         );
-        self.deliver(self.serial, to, called, ends.remote);
+        self.deliver(self.serial, to, connected, ends.remote);
     }
 
     fn send(&mut self, number: u64, stanza: &Stanza, ends: &mut ClusterEnds<'_>) {
@@ -170,60 +174,69 @@ impl FederationWire {
         if before.is_some() && before == home && !ends.home.history.is_unconfirmed(id) {
             ends.home.history.violate(format!("{id} was sent again while its connection was open"));
         }
-        *count = *count + 1;
+        *count += 1;
         *last = number;
     }
 
-    /// The stanzas up to this number were handled. If the connection has acknowledgements, one leaves.
+    /// Records that the stanzas up to this number were handled. Sends an acknowledgement if the connection has them.
     pub(crate) fn handled(&mut self, connection: u64, number: u64, ends: &mut ClusterEnds<'_>) {
-        let Some(it) = self.connections.get_mut(&connection).filter(|it| it.handled < number) else { return };
-        it.handled = number;
-        if it.has_acks {
-            let news = PeerEvent::Handled(it.link, number);
-            self.report(connection, news, ends);
+        let Some(state) = self.connections.get_mut(&connection).filter(|state| state.handled < number) else {
+            return;
+        };
+        state.handled = number;
+        if state.has_acks {
+            let event = PeerEvent::Handled(state.link, number);
+            self.report(connection, event, ends);
         }
     }
 
-    /// The connections whose ends fulfil a condition: the cluster that ordered it, its process, and the other one.
+    /// The connections that match a predicate. Its arguments are the cluster that opened the connection, the process
+    /// there, and the remote process.
     pub(crate) fn broken(&self, is_broken: impl Fn(usize, ProcessId, ProcessId) -> bool) -> Vec<u64> {
-        let is_broken = |it: &WireConnection| is_broken(it.side, it.home.process_id, it.to);
-        self.connections.iter().filter(|(_, it)| is_broken(it)).map(|(number, _)| *number).collect()
+        let is_broken = |connection: &WireConnection| {
+            is_broken(connection.side, connection.home.process_id, connection.to)
+        };
+        self.connections
+            .iter()
+            .filter(|(_, connection)| is_broken(connection))
+            .map(|(number, _)| *number)
+            .collect()
     }
 
-    /// A connection ends. Everything under way on it is lost.
-    pub(crate) fn end(&mut self, number: u64, why: PeerDisconnect, ends: &mut ClusterEnds<'_>) {
-        let Some(it) = self.connections.remove(&number) else { return };
+    /// Ends a connection. Everything in flight on it is lost.
+    pub(crate) fn end(&mut self, number: u64, reason: PeerDisconnect, ends: &mut ClusterEnds<'_>) {
+        let Some(connection) = self.connections.remove(&number) else { return };
         for sim in [&mut *ends.home, &mut *ends.remote] {
             if let Some(remote) = &mut sim.remote {
                 remote.open.remove(&number);
             }
         }
-        self.breaks += u64::from(why != PeerDisconnect::Closed);
-        self.report_lost(&it.home, it.link, why, ends);
+        self.breaks += u64::from(reason != PeerDisconnect::Closed);
+        self.report_lost(&connection.home, connection.link, reason, ends);
     }
 
     fn report_lost(
         &mut self,
         home: &RemoteDomainRef,
         link: PeerConnectionId,
-        why: PeerDisconnect,
+        reason: PeerDisconnect,
         ends: &mut ClusterEnds<'_>,
     ) {
-        let news = MemberEvent::Peer(home.key.clone(), home.epoch, PeerEvent::Disconnected(link, why));
+        let event = MemberEvent::Peer(home.key.clone(), home.epoch, PeerEvent::Disconnected(link, reason));
         let delay = self.random.below(LOSS_DETECTION_DELAY_MAX);
-        ends.home.queue.after(delay, SimEvent::Process(home.process_id, ToProcess::Member(news)));
+        ends.home.queue.after(delay, SimEvent::Process(home.process_id, ToProcess::Member(event)));
     }
 
-    /// Sends news to the entity that ordered the connection.
-    fn report(&mut self, number: u64, news: PeerEvent, ends: &mut ClusterEnds<'_>) {
+    /// Sends an event to the entity that opened the connection.
+    fn report(&mut self, number: u64, event: PeerEvent, ends: &mut ClusterEnds<'_>) {
         let Some(WireConnection { home, .. }) = self.connections.get(&number) else { return };
-        let news = MemberEvent::Peer(home.key.clone(), home.epoch, news);
-        self.deliver(number, home.process_id, news, ends.home);
+        let event = MemberEvent::Peer(home.key.clone(), home.epoch, event);
+        self.deliver(number, home.process_id, event, ends.home);
     }
 
-    fn deliver(&mut self, number: u64, to: ProcessId, what: MemberEvent, sim: &mut SimContext) {
+    fn deliver(&mut self, number: u64, to: ProcessId, event: MemberEvent, sim: &mut SimContext) {
         let delay = self.random.below(self.delay_max + 1);
-        let what = SimEvent::Process(to, ToProcess::Peer(number, what));
-        sim.queue.send(to.index, SimEndpoint::Peer(number), SimEndpoint::Process, delay, what);
+        let event = SimEvent::Process(to, ToProcess::Peer(number, event));
+        sim.queue.send(to.index, SimEndpoint::Peer(number), SimEndpoint::Process, delay, event);
     }
 }

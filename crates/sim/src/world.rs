@@ -24,19 +24,19 @@ use stentor_engine::{EntityCommand, EntityEvent, EntityKey, InjectedBugs, Reques
 pub struct SimOptions {
     /// The number of members. A single one has its own disk, and several share a store.
     pub members: usize,
-    /// True if members, the network and the store have no faults. Members then leave by plan, and return.
+    /// True if members, the network and the store have no faults. Members then drain, leave and return.
     pub is_fault_free: bool,
-    /// True if there are two such clusters, which speak with each other.
+    /// True if there are two such clusters, which federate.
     pub is_federated: bool,
     /// True if clients use carbons, and publish and subscribe at a durable node.
     pub has_devices: bool,
     /// True if accounts have a webhook, push and groups.
     pub has_listeners: bool,
-    /// True if they have these, and the format level rises once no member runs the previous program.
+    /// True if accounts have listeners, and the format level rises once no member runs the previous program.
     pub has_upgrade: bool,
-    /// True if scripts refuse, change, count and ask.
+    /// True if scripts reject, change and count messages, and call a web service.
     pub has_scripts: bool,
-    /// Bugs that a test switches on.
+    /// The bugs that a test injects.
     pub injected_bugs: InjectedBugs,
     /// True to print each event to standard error.
     pub traces: bool,
@@ -90,8 +90,8 @@ impl fmt::Display for SimFailure {
 
 /// The time for creating accounts, before the faults begin.
 const SETUP_TIME: u64 = 2_000;
-/// The time until everything is at rest after faults and load have ended. By then, lost connections that nobody
-/// noticed are given up, and their streams as well.
+/// The time until everything is idle after faults and load have ended. By then, lost connections that nobody
+/// noticed have timed out, and their streams as well.
 const IDLE_AFTER: u64 = 420_000;
 /// More events than any run needs. Beyond that, there is an endless loop.
 const STEPS_MAX: u64 = 3_000_000;
@@ -128,7 +128,7 @@ impl Simulation {
         sim.trace(|| format!("{:?}", sim.plan));
         sim.remote = options.is_federated.then(RemoteCluster::default);
         sim.devices = options.has_devices.then(DeviceChecker::default);
-        // A server that stores no messages promises nothing to listeners.
+        // A server that stores no messages guarantees nothing to listeners.
         let has_listeners = (options.has_listeners || options.has_upgrade) && sim.plan.stores_messages;
         sim.listeners = has_listeners.then(Default::default);
         sim.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
@@ -170,8 +170,8 @@ impl Simulation {
 
     /// Handles the next event, and checks the guarantees. Returns false if one is violated.
     fn run_next_event(&mut self) -> bool {
-        let Some(what) = self.sim.queue.pop() else { return false };
-        self.step(what);
+        let Some(event) = self.sim.queue.pop() else { return false };
+        self.step(event);
         self.sim.history.check();
         if self.sim.coverage.steps > STEPS_MAX {
             self.sim.history.violate("it does not come to rest".to_owned());
@@ -237,18 +237,18 @@ impl Simulation {
         (process.process_id == process_id).then_some(process)
     }
 
-    fn step(&mut self, what: SimEvent) {
+    fn step(&mut self, event: SimEvent) {
         let sim = &mut self.sim;
         sim.coverage.steps += 1;
-        match what {
-            SimEvent::Process(process_id, what) => self.handle_process_event(process_id, what),
-            SimEvent::Store(process_id, what) => {
+        match event {
+            SimEvent::Process(process_id, event) => self.handle_process_event(process_id, event),
+            SimEvent::Store(process_id, event) => {
                 sim.current_process = process_id;
-                sim.handle_store_request(process_id, what);
+                sim.handle_store_request(process_id, event);
             }
-            SimEvent::Client(index, connection, what) => {
+            SimEvent::Client(index, connection, event) => {
                 if let Some(client) = self.clients.get_mut(index) {
-                    client.read(connection, what, sim);
+                    client.read(connection, event, sim);
                 }
             }
             SimEvent::Lost(index, connection) => {
@@ -274,36 +274,37 @@ impl Simulation {
                 sim.plan.heal();
                 sim.faults.clear();
                 let arrives = sim.repair_all();
-                for (process_id, what) in arrives {
-                    self.handle_process_event(process_id, what);
+                for (process_id, event) in arrives {
+                    self.handle_process_event(process_id, event);
                 }
-                let places: Vec<_> =
+                let process_ids: Vec<_> =
                     self.processes.iter().flatten().map(|process| process.process_id).collect();
-                for process_id in places {
+                for process_id in process_ids {
                     self.resume(process_id);
                 }
             }
         }
     }
 
-    fn handle_process_event(&mut self, process_id: ProcessId, what: ToProcess) {
-        if self.sim.arrives(process_id, &what) {
-            self.deliver(process_id, what);
+    fn handle_process_event(&mut self, process_id: ProcessId, event: ToProcess) {
+        if self.sim.arrives(process_id, &event) {
+            self.deliver(process_id, event);
         }
     }
 
-    /// Passes an event to a process. If the process stands still, the event waits.
-    fn deliver(&mut self, process_id: ProcessId, what: ToProcess) {
+    /// Passes an event to a process. If the process is paused, the event is queued.
+    fn deliver(&mut self, process_id: ProcessId, event: ToProcess) {
         let Some(process) = self.processes.get_mut(process_id.index).and_then(Option::as_mut) else { return };
         if process.process_id != process_id {
             return;
         }
         if let Some(waiting) = &mut process.paused {
-            return waiting.push_back(what);
+            waiting.push_back(event);
+            return;
         }
         self.sim.current_process = process_id;
         self.sim.clock = process.clock;
-        if process.handle(what, &mut self.sim) == Err(ProcessExit) {
+        if process.handle(event, &mut self.sim) == Err(ProcessExit) {
             self.kill(process_id.index);
         }
     }
@@ -338,8 +339,8 @@ impl Simulation {
             let client = clients.get(client).filter(|client| client.is_managed() || !may_lose_unmanaged);
             client.and_then(SimClient::ready) == Some(period)
         });
-        if let Some(wrong) = self.sim.presence.check_final() {
-            self.sim.history.violate(wrong);
+        if let Some(violation) = self.sim.presence.check_final() {
+            self.sim.history.violate(violation);
         }
         self.check_operator_requests();
         check_room(&self.clients, &mut self.sim);
@@ -367,7 +368,7 @@ impl Simulation {
                 .filter(|(other, client)| *other != index && sees(watcher, client))
                 .filter_map(|(_, client)| client.available().map(|jid| jid.as_str()))
                 .collect();
-            let is_judged = |jid: &&str| {
+            let is_checked = |jid: &&str| {
                 let contacts = self.clients.iter().filter(|client| client.available().is_some());
                 let mut same = contacts.filter(|client| jid.starts_with(account(client.account()).as_str()));
                 same.all(|contact| {
@@ -376,8 +377,8 @@ impl Simulation {
                         && agree(contact, watcher)
                 })
             };
-            let expected: BTreeSet<&str> = expected.into_iter().filter(is_judged).collect();
-            let seen: BTreeSet<&str> = watcher.view().filter(is_judged).collect();
+            let expected: BTreeSet<&str> = expected.into_iter().filter(is_checked).collect();
+            let seen: BTreeSet<&str> = watcher.view().filter(is_checked).collect();
             let is_right = if may_see_gone { seen.is_superset(&expected) } else { seen == expected };
             if !is_right {
                 let more: Vec<_> = seen.difference(&expected).collect();

@@ -40,13 +40,13 @@ impl MemoryUsage {
 /// Measures the members of a cluster in which all users are online.
 fn measure(members: usize, users: usize) -> Vec<MemoryUsage> {
     let memory =
-        run_load(members, users).unwrap_or_else(|what| panic!("{members} members, {users} users: {what}"));
-    let weighed: Vec<_> = memory.into_iter().map(MemoryUsage::measure).collect();
-    let all = |count: fn(&MemoryUsage) -> usize| weighed.iter().map(count).sum::<usize>();
-    assert_eq!(weighed.len(), members);
+        run_load(members, users).unwrap_or_else(|error| panic!("{members} members, {users} users: {error}"));
+    let usages: Vec<_> = memory.into_iter().map(MemoryUsage::measure).collect();
+    let all = |count: fn(&MemoryUsage) -> usize| usages.iter().map(count).sum::<usize>();
+    assert_eq!(usages.len(), members);
     assert_eq!((all(|m| m.users), all(|m| m.sessions)), (users, users), "{members} members");
-    assert!(weighed.iter().all(|memory_usage| (memory_usage.remote_sessions > 0) == (members > 1)));
-    weighed
+    assert!(usages.iter().all(|memory_usage| (memory_usage.remote_sessions > 0) == (members > 1)));
+    usages
 }
 
 #[test]

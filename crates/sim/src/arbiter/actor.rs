@@ -1,4 +1,4 @@
-//! The actor of an entity with its keeper, and the data that the checkers need about it.
+//! The actor of an entity with its supervisor, and the data that the checkers need about it.
 
 use super::SimDriver;
 use crate::context::{MemberEvent, SimContext};
@@ -25,7 +25,7 @@ pub(super) struct SimActor {
 }
 
 impl SimActor {
-    /// Puts mail into the actor's mailbox.
+    /// Puts a message into the actor's mailbox.
     pub(super) fn post(&self, key: &EntityKey, message: SupervisorMessage, sim: &mut SimContext) {
         let sim_endpoint = SimEndpoint::Entity(key.clone());
         sim.send(sim_endpoint.clone(), sim_endpoint, MemberEvent::Mail(key.clone(), self.number, message));
@@ -37,8 +37,12 @@ impl SimActor {
         if let EntityEvent::Session(session, FromSession::Attach(_)) = event {
             expected.remove(session);
         }
-        let is_over = matches!(event, EntityEvent::Timer(_)) && at >= *since + TAKEOVER_ATTACH_TIMEOUT;
-        is_over && !std::mem::take(expected).is_empty()
+        let is_timed_out = matches!(event, EntityEvent::Timer(_)) && at >= *since + TAKEOVER_ATTACH_TIMEOUT;
+        if !is_timed_out || expected.is_empty() {
+            return false;
+        }
+        expected.clear();
+        true
     }
 }
 
@@ -79,7 +83,8 @@ impl SimDriver<'_> {
             listeners.push.record_detached(session.serial);
         }
         let mut outputs = Vec::new();
-        if std::mem::replace(&mut actor.level, hosts.level) != hosts.level {
+        if actor.level != hosts.level {
+            actor.level = hosts.level;
             actor.supervisor.handle(
                 SupervisorMessage::Reconfigure,
                 || now,
@@ -91,13 +96,13 @@ impl SimDriver<'_> {
             None => {}
             Some(EntityFailure::CommitRejected(_)) => {
                 self.sim.coverage.refused_commits += 1;
-                let told = outputs.iter().filter_map(|output| match output {
+                let reattaching = outputs.iter().filter_map(|output| match output {
                     ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach)) => {
                         Some(*session)
                     }
                     _ => None,
                 });
-                actor.expected = (now.monotonic, told.collect());
+                actor.expected = (now.monotonic, reattaching.collect());
                 if waits {
                     self.sim.on_streams_presumed_lost(key);
                 }

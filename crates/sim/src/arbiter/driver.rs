@@ -22,13 +22,13 @@ use stentor_engine::{
 };
 use stentor_xmpp::Jid;
 
-/// The open questions of one member.
+/// The pending requests of one member.
 pub(crate) type SimRequests = PendingRequests<SimRequester>;
 
-/// Someone who waits for an answer, for any length of time.
+/// A requester that waits for a response without a timeout.
 #[derive(Debug)]
 pub(crate) enum SimRequester {
-    /// An operator who has asked about a user.
+    /// An operator who has requested information about a user.
     Operator,
     /// The other cluster, which has sent the stanza with this number on a connection.
     Peer(u64, u64),
@@ -87,7 +87,7 @@ impl ArbiterDriver for SimDriver<'_> {
                 actor.post(key, SupervisorMessage::Event(event, is_counted), self.sim);
                 MailboxResult::Accepted
             }
-            Err(why) => MailboxResult::Rejected(why, event),
+            Err(reason) => MailboxResult::Rejected(reason, event),
         }
     }
 
@@ -102,9 +102,9 @@ impl ArbiterDriver for SimDriver<'_> {
         self.spawn(key, epoch);
     }
 
-    fn notify_entities(&mut self, mut tell: impl FnMut(&EntityKey) -> Option<ToEntity>) {
+    fn notify_entities(&mut self, mut notify: impl FnMut(&EntityKey) -> Option<ToEntity>) {
         for (key, actor) in &self.arbiter.entities {
-            let message = match tell(key) {
+            let message = match notify(key) {
                 Some(ToEntity::Event(event)) => {
                     SupervisorMessage::Event(event, actor.supervisor.gate().enter().is_ok())
                 }
@@ -140,8 +140,8 @@ impl ArbiterDriver for SimDriver<'_> {
         self.arbiter.session_key(u64::MAX - self.arbiter.actors)
     }
 
-    fn send_to_arbiter(&mut self, arbiter: u16, what: ToArbiter) {
-        self.sim.send(self.endpoint(), SimEndpoint::Arbiter(arbiter), MemberEvent::Arbiter(arbiter, what));
+    fn send_to_arbiter(&mut self, arbiter: u16, message: ToArbiter) {
+        self.sim.send(self.endpoint(), SimEndpoint::Arbiter(arbiter), MemberEvent::Arbiter(arbiter, message));
     }
 
     fn send_to_member(&mut self, member: MemberId, what: ToMember) {
@@ -183,14 +183,15 @@ impl ArbiterDriver for SimDriver<'_> {
     /// Not used: no user of the simulator changes a password.
     fn derive_keys(&mut self, _: &EntityKey, _: Epoch, _: u64, _: Password) {}
 
-    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, order: PeerCommand) {
+    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, command: PeerCommand) {
         let home = RemoteDomainRef { process_id: self.sim.current_process, key: owner.clone(), epoch };
-        self.sim.send_to_wire(ToWire::Command(home, order));
+        self.sim.send_to_wire(ToWire::Command(home, command));
     }
 
     fn reply(&mut self, requester: SimRequester, reply: CommandReply) {
         if let SimRequester::Peer(connection, number) = requester {
-            return self.sim.after(0, MemberEvent::Delivered(connection, number, reply));
+            self.sim.after(0, MemberEvent::Delivered(connection, number, reply));
+            return;
         }
         self.sim.coverage.operator_responses += 1;
         if !matches!(reply, CommandReply::Account { .. } | CommandReply::Failed) {
@@ -200,7 +201,7 @@ impl ArbiterDriver for SimDriver<'_> {
 
     fn deliver_member_response(&mut self, _: SimRequester, _: Bytes) {}
 
-    /// Not used: members of the simulator ask each other nothing.
+    /// Not used: members of the simulator send no requests to each other.
     fn handle_member_request(&mut self, _: MemberId, _: RequestId, _: Bytes) {}
 
     /// The server loads only entities that have work to do. The simulator loads all of them.
@@ -212,14 +213,14 @@ impl ArbiterDriver for SimDriver<'_> {
         let all = all.chain(self.sim.listeners.is_some().then(groups_key));
         let concerned: Vec<EntityKey> = all.filter(|key| slots.contains(&key.slot())).collect();
         for user in concerned {
-            let settle = EntityEvent::Command(RequestId(0), EntityCommand::Flush);
-            self.decide().dispatch(stentor_cluster::wire::EventSource::Member, user, settle);
+            let flush = EntityEvent::Command(RequestId(0), EntityCommand::Flush);
+            self.decide().dispatch(stentor_cluster::wire::EventSource::Member, user, flush);
         }
     }
 
-    fn record_metric(&mut self, what: MetricEvent) {
+    fn record_metric(&mut self, event: MetricEvent) {
         let coverage = &mut self.sim.coverage;
-        match what {
+        match event {
             MetricEvent::Rejected(_) => coverage.refused_events += 1,
             MetricEvent::Held => coverage.held += 1,
             MetricEvent::Stale(_) => coverage.stale += 1,

@@ -41,7 +41,7 @@ impl SimClient {
     /// Creates the node, subscribes to it, or publishes an item.
     pub(super) fn use_node(&mut self, sim: &mut SimContext) {
         let (Some(devices), Some(jid)) = (&mut sim.devices, &self.jid) else { return };
-        // Only a client with a lasting address and a managed stream has the promise.
+        // Only a client with a stable address and a managed stream is guaranteed its notifications.
         let may_subscribe = self.behavior.resource.is_some() && !self.may_lose();
         let (id, inner) = if !devices.has_node {
             let field = |name, value| format!("<field var='pubsub#{name}'><value>{value}</value></field>");
@@ -63,7 +63,7 @@ impl SimClient {
         self.send(None, node_request(jid.as_str(), &id, &inner), sim);
     }
 
-    /// Handles the answer to one of these requests.
+    /// Handles the response to a request that creates the node, subscribes to it, or publishes an item.
     pub(super) fn handle_node_response(&self, response: &Stanza, sim: &mut SimContext) {
         let (Some(devices), Some(id)) = (&mut sim.devices, response.id()) else { return };
         match (id, item(id)) {
@@ -103,18 +103,21 @@ impl SimClient {
             (None, Some(id)) if is_sent && !is_to_self => {
                 devices.on_carbon(ObservedDelivery { id, client, stream, is_delayed })
             }
-            // The account has the message with the copy. So all rules for the message hold.
+            // The carbon counts as a delivery of the message to the account, so all rules for the message apply.
             (None, Some(id)) if is_copy => {
                 let delivery = ObservedDelivery { id, client, stream, is_delayed };
-                match text.contains(" type='error'") {
-                    true => sim.history.error(delivery, &mut sim.coverage),
-                    false => sim.history.receive(delivery, &mut sim.coverage),
+                if text.contains(" type='error'") {
+                    sim.history.error(delivery, &mut sim.coverage);
+                } else {
+                    sim.history.receive(delivery, &mut sim.coverage);
                 }
                 Ok(())
             }
             _ => return false,
         };
-        checked.unwrap_or_else(|what| sim.history.violate(what));
+        if let Err(violation) = checked {
+            sim.history.violate(violation);
+        }
         true
     }
 }

@@ -8,28 +8,28 @@ use stentor_xmpp::{FullJid, IqType, PresenceType, Stanza, StanzaCounter, StanzaK
 
 impl SimClient {
     /// Handles input of a connection, or stores it while the client is silent or slow.
-    pub(crate) fn read(&mut self, connection: u64, what: FromServer, sim: &mut SimContext) {
+    pub(crate) fn read(&mut self, connection: u64, input: FromServer, sim: &mut SimContext) {
         let Some((_, phase)) = self.connection.filter(|(own, _)| *own == connection) else { return };
-        if matches!(what, FromServer::Closed) {
+        if matches!(input, FromServer::Closed) {
             // The client may read this much later.
             self.record_lost(phase, sim);
         }
-        self.inbox.push_back(what);
+        self.inbox.push_back(input);
         self.resume_reading(sim);
     }
 
     pub(super) fn resume_reading(&mut self, sim: &mut SimContext) {
         while sim.queue.now() >= self.silent_until
-            && let Some(what) = self.inbox.pop_front()
+            && let Some(input) = self.inbox.pop_front()
             && let Some(connection) = self.connection()
         {
-            self.handle_input(connection, what, sim);
+            self.handle_input(connection, input, sim);
         }
     }
 
-    fn handle_input(&mut self, connection: u64, what: FromServer, sim: &mut SimContext) {
-        sim.trace(|| format!("client {} reads {what:?}", self.index));
-        match what {
+    fn handle_input(&mut self, connection: u64, input: FromServer, sim: &mut SimContext) {
+        sim.trace(|| format!("client {} reads {input:?}", self.index));
+        match input {
             FromServer::Bound(jid) => self.on_bound(jid, sim),
             FromServer::BindRefused => self.drop_connection(sim),
             FromServer::Resumed(h) => {
@@ -125,16 +125,16 @@ impl SimClient {
     }
 
     /// The server has handled all stanzas of the stream up to `h`.
-    fn on_ack(&mut self, h: StanzaCounter, what: &str, sim: &mut SimContext) {
+    fn on_ack(&mut self, h: StanzaCounter, element: &str, sim: &mut SimContext) {
         let Some(stream) = &mut self.stream else { return };
         let h = u64::from(h.0);
         if h < stream.acknowledged || h > stream.sent {
             let before = stream.acknowledged;
             let sent = stream.sent;
             let client = self.index;
-            return sim
-                .history
-                .violate(format!("client {client} got <{what} h='{h}'/> after {before}, of {sent} sent"));
+            sim.history
+                .violate(format!("client {client} got <{element} h='{h}'/> after {before}, of {sent} sent"));
+            return;
         }
         for _ in stream.acknowledged..h {
             if let Some((Some(id), _)) = stream.unacknowledged.pop_front() {
@@ -147,7 +147,10 @@ impl SimClient {
     /// Checks that the server has kept a stream for which the client returns in time, even if its user has moved
     /// meanwhile.
     fn check_stream_retained(&self, sim: &mut SimContext) {
-        let Some(lost) = self.lost.filter(|_| !self.closes) else { return };
+        if self.closes {
+            return;
+        }
+        let Some(lost) = self.lost else { return };
         let away = sim.queue.now() - lost;
         let kept = u64::from(sim.plan.resume_seconds) * 1_000;
         let may_fail = sim.coverage.refused_commits + sim.coverage.full > 0;
@@ -190,7 +193,8 @@ impl SimClient {
         let parsed = Stanza::from_bytes(bytes);
         let Some(stanza) = parsed else {
             let text = String::from_utf8_lossy(bytes);
-            return sim.history.violate(format!("client {} cannot read {text}", self.index));
+            sim.history.violate(format!("client {} cannot read {text}", self.index));
+            return;
         };
         let is_of_room = is_from_room(stanza.from());
         match stanza.kind() {
@@ -226,7 +230,8 @@ impl SimClient {
                 self.unconfirmed_presence = self.unconfirmed_presence.saturating_sub(1);
                 // Presence from before the last unavailability is outdated. All contacts are reported again after
                 // this.
-                if !std::mem::replace(&mut self.has_own_presence, true) {
+                if !self.has_own_presence {
+                    self.has_own_presence = true;
                     self.view.clear();
                     self.unavailable.clear();
                     self.remote_contacts.clear();

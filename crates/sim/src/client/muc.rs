@@ -12,14 +12,14 @@ use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, ns};
 
 /// The number of clients that use the room.
 const OCCUPANTS: usize = 8;
-/// The time in ms after which a client repeats a request that got no answer.
+/// The time in ms after which a client retries a request that got no response.
 const RETRY_TIMEOUT: u64 = 60_000;
 /// The time in ms after the end of faults and load when every client is in the room and sends its last message.
 const FINAL_MESSAGE_DELAY: u64 = 300_000;
 /// The id of the ping with which a client asks whether it is in the room (XEP-0410).
 const SELF_PING: &str = "self-ping";
 
-/// The beginning of the namespaces in which entities speak among themselves.
+/// The prefix of the namespaces that entities use only among themselves.
 const INTERNAL: &[u8] = b"urn:stentor:";
 
 /// A client that is in the room, or is entering it.
@@ -81,7 +81,8 @@ impl SimClient {
         match &mut self.room_state {
             Some(room_state) if room_state.is_joined => {
                 let nick = room_state.nick.clone();
-                if is_late && !std::mem::replace(&mut room_state.has_sent_final_message, true) {
+                if is_late && !room_state.has_sent_final_message {
+                    room_state.has_sent_final_message = true;
                     self.send_groupchat(sim);
                 }
                 let mut ping = Stanza::iq(IqType::Get, SELF_PING);
@@ -155,8 +156,9 @@ impl SimClient {
         match stanza.presence_type() {
             PresenceType::Available => {
                 room_state.seen.insert(nick.into());
-                let is_answer = is_own && stanza.id() == Some(&room_state.since.to_string());
-                if is_answer && !std::mem::replace(&mut room_state.is_joined, true) {
+                let is_join_response = is_own && stanza.id() == Some(&room_state.since.to_string());
+                if is_join_response && !room_state.is_joined {
+                    room_state.is_joined = true;
                     sim.coverage.entered += 1;
                     room_state.joined_at = sim.history.room_message_count();
                 }
@@ -165,7 +167,7 @@ impl SimClient {
                     self.send_groupchat(sim);
                 }
             }
-            // This presence belongs to an earlier visit, and so do those before it.
+            // This presence belongs to an earlier occupant session, and so do those before it.
             PresenceType::Unavailable if is_own && !room_state.is_joined => room_state.seen.clear(),
             PresenceType::Unavailable if is_own && !has("303") => self.room_state = None,
             PresenceType::Unavailable => {
@@ -176,34 +178,36 @@ impl SimClient {
         }
     }
 
-    /// Handles a message in the room. Each must come once, in the order of the room's log, and behind the history without
-    /// a gap.
+    /// Handles a message in the room. Each must be received once, in the order of the room's log, and follow the
+    /// history without a gap.
     pub(super) fn handle_room_message(&mut self, stanza: &Stanza, bytes: &[u8], sim: &mut SimContext) {
         let client = self.index;
         if bytes.windows(INTERNAL.len()).any(|part| part == INTERNAL) {
-            return sim.history.violate(format!("client {client} gets an element of the server"));
+            sim.history.violate(format!("client {client} gets an element of the server"));
+            return;
         }
         let Some(room_state) = self.room_state.as_mut().filter(|room_state| room_state.is_joined) else {
             return;
         };
         room_state.is_live |= stanza.has_child("subject", ns::CLIENT);
-        let Some(id) = RoomMessageId::find(bytes).filter(|_| !stanza.is_error() && sim.plan.stores_messages)
-        else {
+        if stanza.is_error() || !sim.plan.stores_messages {
             return;
-        };
-        let process_id = sim.history.position_in_room(id);
-        let last = std::mem::replace(&mut room_state.last, process_id);
-        let is_gap = process_id > last.max(room_state.joined_at) + 1;
-        if process_id <= last || is_gap {
-            return sim.history.violate(format!("client {client} hears {id} at {process_id} after {last}"));
+        }
+        let Some(id) = RoomMessageId::find(bytes) else { return };
+        let position = sim.history.position_in_room(id);
+        let last = std::mem::replace(&mut room_state.last, position);
+        let is_gap = position > last.max(room_state.joined_at) + 1;
+        if position <= last || is_gap {
+            sim.history.violate(format!("client {client} hears {id} at {position} after {last}"));
+            return;
         }
         sim.coverage.room_messages += 1;
         sim.coverage.room_messages_caught_up +=
             u64::from(room_state.is_live && stanza.has_child("delay", ns::DELAY));
     }
 
-    /// Handles the room's answer to whether the client is in it. If it is not, the client missed its removal, and
-    /// enters again.
+    /// Handles the room's response to a self-ping. If the client is not in the room, it has missed its removal, and
+    /// joins again.
     pub(super) fn handle_self_ping_response(&mut self, stanza: &Stanza) {
         if stanza.id() != Some(SELF_PING) {
             return;
@@ -218,13 +222,16 @@ impl SimClient {
 /// Checks the room when nothing is left to do. All clients that use it must be in it, by their own view and by the
 /// room's. They must see the same occupants, and must have received everything that was said since each entered.
 pub(crate) fn check_room(clients: &[SimClient], sim: &mut SimContext) {
-    // If a link has no room, the room sends later the presence that a client has missed. It forgets this if its member dies before.
+    // If a link is full, the room later sends the presence that a client has missed. That presence is lost if the
+    // room's cluster member dies first.
     let may_have_missed = sim.plan.link_limits.events_max < LinkLimits::default().events_max;
-    let guests = || clients.iter().filter(|client| client.uses_room());
-    let visits =
-        || guests().filter_map(|client| client.room_state.as_ref().filter(|room_state| room_state.is_joined));
-    let nicks: BTreeSet<_> = visits().map(|room_state| room_state.nick.clone()).collect();
-    for client in guests() {
+    let participants = || clients.iter().filter(|client| client.uses_room());
+    let occupants = || {
+        participants()
+            .filter_map(|client| client.room_state.as_ref().filter(|room_state| room_state.is_joined))
+    };
+    let nicks: BTreeSet<_> = occupants().map(|room_state| room_state.nick.clone()).collect();
+    for client in participants() {
         let index = client.index;
         let Some(room_state) = client.room_state.as_ref().filter(|room_state| room_state.is_joined) else {
             sim.history.violate(format!("client {index} does not get into the room"));

@@ -1,20 +1,20 @@
-//! The part of a client that is a phone. It enables push (XEP-0357), and some disable it again. Then it sleeps until
-//! long after the faults.
+//! Phone behaviour of a simulated client. A phone enables push (XEP-0357), and some disable it again. Then it sleeps
+//! until long after the faults.
 
 use super::SimClient;
 use crate::context::SimContext;
 use crate::listeners::SERVICE;
 use stentor_xmpp::{IqType, Stanza, ns};
 
-/// Milliseconds from the end of the faults until phones return. A refused notification is repeated in this time.
+/// Milliseconds from the end of the faults until phones reconnect. A rejected notification is retried in this time.
 const SLEEP: u64 = 300_000;
 
-/// How far a phone has come.
+/// A phone's progress in setting up push.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PhoneState {
     /// It sends this request until it has a result.
     Requesting(&'static str),
-    /// It connects no more.
+    /// The phone no longer connects.
     Asleep,
 }
 
@@ -27,7 +27,7 @@ impl SimClient {
         self.send(None, request.expect("only numbers and letters are filled in"), sim);
     }
 
-    /// Handles the answer to that request.
+    /// Handles the response to the phone's request to enable or disable push.
     pub(super) fn handle_push_response(&mut self, response: &Stanza, sim: &mut SimContext) {
         let (Some(PhoneState::Requesting(name)), Some(listeners)) = (self.phone, &mut sim.listeners) else {
             return;
@@ -36,7 +36,8 @@ impl SimClient {
             return;
         }
         if name == "enable" && sim.random.chance(400) {
-            return self.phone = Some(PhoneState::Requesting("disable"));
+            self.phone = Some(PhoneState::Requesting("disable"));
+            return;
         }
         listeners.push.record_asleep(self.index, self.account, self.connection(), name == "enable");
         self.phone = Some(PhoneState::Asleep);

@@ -28,17 +28,18 @@ impl SimClient {
         self.send(None, stanza, sim);
     }
 
-    /// Adds the client's current stay to an available presence, or ends the stay.
+    /// Adds the client's current presence period to an available presence, or ends the period.
     fn tag_presence_period(&mut self, stanza: &mut Stanza, sim: &mut SimContext) {
         if !self.is_available {
-            return self.end_presence_period(sim);
+            self.end_presence_period(sim);
+            return;
         }
         let presence_period =
             *self.presence_period.get_or_insert_with(|| sim.presence.on_available(self.index, self.account));
         stanza.push(&ElementBuilder::new("status", ns::CLIENT).text(&presence_period.to_string()).build());
     }
 
-    /// Ends the stay, because the client may be unavailable.
+    /// Ends the presence period, because the client may be unavailable.
     pub(super) fn end_presence_period(&mut self, sim: &mut SimContext) {
         if self.presence_period.take().is_some() {
             sim.presence.on_unavailable(self.index);
@@ -58,9 +59,9 @@ impl SimClient {
     pub(super) fn on_contact_unavailable(&mut self, from: &Jid, sim: &mut SimContext) {
         let now = sim.queue.now();
         let is_selected = |jid: &str| jid == from.as_str() || jid.split('/').next() == Some(from.as_str());
-        let over: Vec<_> = self.view.extract_if(.., |jid, _| is_selected(jid)).collect();
-        for (_, stay) in &over {
-            sim.presence.on_unavailable_seen(now, (self.index, self.account), *stay, &mut sim.coverage);
+        let ended: Vec<_> = self.view.extract_if(.., |jid, _| is_selected(jid)).collect();
+        for (_, period) in &ended {
+            sim.presence.on_unavailable_seen(now, (self.index, self.account), *period, &mut sim.coverage);
         }
         if !from.is_bare() && !self.unavailable.insert(from.as_str().into()) {
             sim.coverage.unavailable_duplicates += 1;

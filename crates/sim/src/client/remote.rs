@@ -1,4 +1,4 @@
-//! The part of a client that knows users of the other cluster. It writes to them, and has some of them as contacts.
+//! A client's dealings with users of the remote cluster. It sends them messages, and has some of them as contacts.
 
 use super::SimClient;
 use crate::context::{SimContext, SimMessageId};
@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use stentor_xmpp::{Jid, MessageType, PresenceType};
 
 impl SimClient {
-    /// Writes to a random account of the other cluster, or changes a subscription.
+    /// Sends a message to a random account of the remote cluster, or changes a subscription.
     pub(super) fn act_on_remote(&mut self, sim: &mut SimContext) {
         use PresenceType::{Subscribe, Unsubscribe, Unsubscribed};
         let accounts = sim.remote.as_ref().map_or(0, |remote| remote.accounts);
@@ -20,7 +20,7 @@ impl SimClient {
         }
     }
 
-    /// Handles a message from the other cluster. Returns whether it is one.
+    /// Handles a message from the remote cluster. Returns false for any other message.
     pub(super) fn handle_remote_message(&self, bytes: &[u8], sim: &mut SimContext) -> bool {
         let (Some(id), Some(stream)) = (SimMessageId::find_remote(bytes), &self.stream) else { return false };
         if let Some(remote) = &mut sim.remote {
@@ -29,7 +29,7 @@ impl SimClient {
         true
     }
 
-    /// Handles the presence of a contact at the other cluster. Returns whether it is one.
+    /// Handles the presence of a contact at the remote cluster. Returns false for any other presence.
     pub(super) fn handle_remote_presence(&mut self, from: &Jid, kind: PresenceType) -> bool {
         match kind {
             PresenceType::Available if is_remote(from) => {

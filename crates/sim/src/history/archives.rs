@@ -13,14 +13,16 @@ use stentor_xmpp::BareJid;
 
 /// The record of the open entries.
 pub(super) const OPEN_RUNS: (Collection, &str) = (LOG, OPEN_RECORD);
-/// The record of the entries that a user has handed to a client. It has the same form.
+/// The record of the entries that a user has handed to a client. It has the same form as `OPEN_RUNS`.
 pub(super) const TAKEN_RUNS: (Collection, &str) = (STATE, "taken");
 
 /// The runs of entries in this record, if the write sets it.
 pub(super) fn runs(write: &StoreWrite, record: (Collection, &str)) -> Option<UnsettledRanges> {
     let StoreWrite::Put { collection, key, value, .. } = write else { return None };
-    let is_it = (*collection, &**key) == record;
-    is_it.then(|| serde_json::from_slice(value).ok()).flatten()
+    if (*collection, &**key) != record {
+        return None;
+    }
+    serde_json::from_slice(value).ok()
 }
 
 /// The ids of an owner's open entries, as its user entity would read them.
@@ -42,35 +44,36 @@ impl MessageHistory {
     pub(crate) fn check_archives(&mut self, disk: &MemoryStore) {
         let mut counts: BTreeMap<(SimMessageId, String), u32> = BTreeMap::new();
         let mut last: BTreeMap<(String, usize, u64), u64> = BTreeMap::new();
-        let mut wrong = Vec::new();
+        let mut violations = Vec::new();
         for row in disk.rows() {
             let StoredRow::Entry { value, .. } = &row.row else { continue };
             let is_error = value.windows(13).any(|part| part == b" type='error'");
-            let Some(id) = SimMessageId::find(value).filter(|_| is_archived(value) && !is_error) else {
+            if !is_archived(value) || is_error {
                 continue;
-            };
+            }
+            let Some(id) = SimMessageId::find(value) else { continue };
             let owner = row.owner.address.to_string();
             let count = counts.entry((id, owner.clone())).or_default();
             *count += 1;
             let Some(message) = self.messages.get(&id) else { continue };
             if *count > 1 && !message.is_unconfirmed {
-                wrong.push(format!("{owner} has {id} {count} times in the archive"));
+                violations.push(format!("{owner} has {id} {count} times in the archive"));
             }
             let before = last.entry((owner.clone(), id.client, message.stream)).or_default();
             if *before >= id.n && !message.is_unconfirmed {
-                wrong.push(format!("{owner} has {id} after {before} in the archive"));
+                violations.push(format!("{owner} has {id} after {before} in the archive"));
             }
             *before = id.n.max(*before);
         }
         for (id, ends) in self.to_be_archived() {
             for end in ends {
                 if !counts.contains_key(&(id, end.clone())) {
-                    wrong.push(format!("{end} does not have {id} in the archive"));
+                    violations.push(format!("{end} does not have {id} in the archive"));
                 }
             }
         }
-        for what in wrong {
-            self.violate(what);
+        for violation in violations {
+            self.violate(violation);
         }
     }
 

@@ -21,16 +21,18 @@ impl MessageHistory {
         coverage.delivered += 1;
         coverage.delayed += u64::from(is_delayed);
         let Some(message) = self.messages.get_mut(&id) else {
-            return self.violate(format!("client {client} got {id}, which was never sent"));
+            self.violate(format!("client {client} got {id}, which was never sent"));
+            return;
         };
         let before = message.received.entry(client).or_default();
         let is_first = before.is_empty();
         let is_first_here = before.insert(stream);
         let is_unconfirmed = message.is_unconfirmed;
         let sent_on = message.stream;
-        // If messages are only in memory, one on its way to a stream that ends is answered by an error.
+        // If messages are only in memory, one in flight to a stream that ends is bounced with an error.
         if !message.errors.is_empty() && !message.is_unconfirmed && self.stores_messages {
-            return self.violate(format!("client {client} got {id}, and its sender got an error"));
+            self.violate(format!("client {client} got {id}, and its sender got an error"));
+            return;
         }
         if is_first {
             let last = self.order.entry((id.client, sent_on, client)).or_default();
@@ -39,7 +41,8 @@ impl MessageHistory {
             }
             if *last >= id.n {
                 let last = *last;
-                return self.violate(format!("client {client} got {id} after {last}"));
+                self.violate(format!("client {client} got {id} after {last}"));
+                return;
             }
             *last = id.n;
         } else if !is_first_here && (!is_unconfirmed || self.stores_messages) {

@@ -37,14 +37,14 @@ impl MessageHistory {
         is_safe: impl Fn(&Jid) -> bool,
     ) -> u64 {
         let mut count = 0;
-        let mut wrong = Vec::new();
+        let mut violations = Vec::new();
         for (id, message) in self.messages.iter().filter(|(_, message)| message.is_remote()) {
             let RemoteDelivery { copies, errors, is_stored, received } = find(*id);
             count += u64::from(message.is_acknowledged);
             let has_error = !message.errors.is_empty() || message.is_handed_over;
             let is_safe = message.to.as_ref().is_some_and(&is_safe);
             if message.is_acknowledged && received.is_none() && !has_error && is_safe {
-                wrong.push(format!("{id} to {:?} was acknowledged and nobody got it", message.to));
+                violations.push(format!("{id} to {:?} was acknowledged and nobody got it", message.to));
             }
             if received.is_some()
                 && !message.errors.is_empty()
@@ -52,19 +52,19 @@ impl MessageHistory {
                 && is_stored
                 && !message.is_unconfirmed
             {
-                wrong.push(format!("{id} arrived, and its sender got an error"));
+                violations.push(format!("{id} arrived, and its sender got an error"));
             }
             let arrived = received.into_iter().flat_map(BTreeMap::values).max().copied().unwrap_or_default();
             let failed = message.errors.values().max().copied().unwrap_or_default();
             if arrived > copies.max(1) && !message.is_unconfirmed {
-                wrong.push(format!("{id} was sent {copies} times, and has arrived {arrived} times"));
+                violations.push(format!("{id} was sent {copies} times, and has arrived {arrived} times"));
             }
             if failed > errors.max(1) && !message.is_unconfirmed {
-                wrong.push(format!("{id} was answered {errors} times, and has failed {failed} times"));
+                violations.push(format!("{id} was answered {errors} times, and has failed {failed} times"));
             }
         }
-        for what in wrong {
-            self.violate(what);
+        for violation in violations {
+            self.violate(violation);
         }
         count
     }

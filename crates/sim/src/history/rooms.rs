@@ -29,11 +29,12 @@ impl RoomMessageId {
 impl MessageHistory {
     /// Records an entry of the room's log, which is now durable.
     pub(super) fn record_room_entry(&mut self, owner: &EntityKey, value: &[u8]) {
-        let Some(id) = RoomMessageId::find(value).filter(|_| matches!(owner, EntityKey::Room(_))) else {
+        if !matches!(owner, EntityKey::Room(_)) {
             return;
-        };
-        let process_id = self.room_messages.len() as u64 + 1;
-        if self.room_messages.insert(id, process_id).is_some() {
+        }
+        let Some(id) = RoomMessageId::find(value) else { return };
+        let position = self.room_messages.len() as u64 + 1;
+        if self.room_messages.insert(id, position).is_some() {
             self.violate(format!("the room has {id} twice"));
         }
     }

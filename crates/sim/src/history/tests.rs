@@ -17,14 +17,14 @@ enum ClientObservation {
 }
 
 /// The violation that these events cause.
-fn check(observation: &[ClientObservation]) -> Option<String> {
+fn check(observations: &[ClientObservation]) -> Option<String> {
     let mut history = MessageHistory::new(true);
     let mut coverage = Coverage::default();
     for n in 1..=3 {
         let to = account(1).to_jid();
         history.send(SimMessageId { client: SENDER, n }, 1, account(0), to, Vec::new());
     }
-    for observation in observation {
+    for observation in observations {
         let delivery = |client, n, is_delayed| {
             let id = SimMessageId { client: SENDER, n };
             ObservedDelivery { id, client, stream: 1, is_delayed }
@@ -56,19 +56,19 @@ fn duplicate_message_or_error_is_detected() {
     assert_eq!(both.as_deref(), Some("client 1 got m:0:1:, and its sender got an error"));
     let both = check(&[Got(1), Error(1)]);
     assert_eq!(both.as_deref(), Some("m:0:1: has an error though somebody got it"));
-    assert!(check(&[Error(1), Error(1)]).is_some_and(|what| what.contains("a second error")));
-    assert!(check(&[Got(4)]).is_some_and(|what| what.contains("was never sent")));
+    assert!(check(&[Error(1), Error(1)]).is_some_and(|violation| violation.contains("a second error")));
+    assert!(check(&[Got(4)]).is_some_and(|violation| violation.contains("was never sent")));
 }
 
 #[test]
 fn false_unavailable_presence_is_detected() {
     let mut presence = PresenceChecker::default();
     let mut coverage = Coverage::default();
-    let stay = presence.on_available(SENDER, 0);
-    presence.on_unavailable_seen(7, (RECEIVER, 1), stay, &mut coverage);
+    let period = presence.on_available(SENDER, 0);
+    presence.on_unavailable_seen(7, (RECEIVER, 1), period, &mut coverage);
     assert_eq!(presence.check_still_bound(SENDER, 7), None, "its stream may have ended just then");
     assert!(presence.check_still_bound(SENDER, 8).is_some());
     presence.on_unavailable(SENDER);
-    presence.on_unavailable_seen(9, (RECEIVER, 1), stay, &mut coverage);
+    presence.on_unavailable_seen(9, (RECEIVER, 1), period, &mut coverage);
     assert_eq!(presence.check_final(), None, "it has gone");
 }

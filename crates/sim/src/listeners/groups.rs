@@ -14,7 +14,7 @@ use stentor_xml::Element;
 use stentor_xmpp::ns;
 
 const IDS: [&str; 2] = ["red", "blue"];
-/// Only the first accounts become members, so that they often meet and part.
+/// Only the first accounts become members, so that they often start and stop sharing a group.
 const CANDIDATES_MAX: u64 = 6;
 
 /// A contact, the name of a group that it is in, and its subscription.
@@ -38,7 +38,7 @@ fn stored(disk: &MemoryStore, id: &str) -> StoredGroup {
 }
 
 impl GroupChecker {
-    /// A client has got its whole roster.
+    /// Records the full roster that a client has received.
     pub(crate) fn record_roster(
         &mut self,
         client: usize,
@@ -78,7 +78,7 @@ impl GroupChecker {
 }
 
 impl SimContext {
-    /// Asks this member for a random change of a group.
+    /// Sends this member a random change of a group.
     pub(crate) fn change_group(&mut self, process_id: ProcessId) {
         let candidates = self.plan.accounts.min(CANDIDATES_MAX);
         let id = *self.random.pick(&IDS).unwrap_or(&"");

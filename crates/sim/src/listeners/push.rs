@@ -1,7 +1,8 @@
 //! Phones and their push service (XEP-0357). The service has no account, so it refuses each notification. A phone that
-//! sleeps through a message must still be notified after the faults have ended. One that has disabled push gets nothing.
+//! sleeps through a message must still be notified after the faults have ended. A phone that has disabled push gets
+//! nothing.
 //!
-//! Not checked: messages that come while the phone still seems connected. Its account waits for an acknowledgement
+//! Not checked: messages that arrive while the phone still seems connected. Its account waits for an acknowledgement
 //! only in memory, so nobody is woken if the account is lost in those seconds.
 
 use crate::client::account;
@@ -32,7 +33,7 @@ struct SleepingPhone {
 pub(crate) struct PushChecker(BTreeMap<usize, SleepingPhone>);
 
 impl PushChecker {
-    /// A client has the answer to its last request, and goes to sleep.
+    /// Records that a client has the response to its last request, and goes to sleep.
     pub(crate) fn record_asleep(
         &mut self,
         client: usize,
@@ -46,7 +47,9 @@ impl PushChecker {
     /// An account learns that this connection has ended.
     pub(crate) fn record_detached(&mut self, connection: u64) {
         for phone in self.0.values_mut() {
-            phone.connection.take_if(|own| *own == connection);
+            if phone.connection == Some(connection) {
+                phone.connection = None;
+            }
         }
     }
 
@@ -78,7 +81,10 @@ impl SimContext {
     /// An entity has sent this stanza, which may be a notification.
     pub(crate) fn record_notification(&mut self, stanza: &Stanza) {
         let Some(listeners) = &mut self.listeners else { return };
-        let Some(pubsub) = stanza.child("pubsub", ns::PUBSUB).filter(|_| !stanza.is_error()) else { return };
+        if stanza.is_error() {
+            return;
+        }
+        let Some(pubsub) = stanza.child("pubsub", ns::PUBSUB) else { return };
         let Some(publish) = pubsub.child("publish", ns::PUBSUB) else { return };
         let Some(client) = publish.attribute("node").and_then(|node| node.parse().ok()) else { return };
         let Some(phone) = listeners.push.0.get_mut(&client) else { return };

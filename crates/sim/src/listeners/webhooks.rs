@@ -1,5 +1,5 @@
 //! A webhook and its receiver. Each delivered message has an event of its sender and one of its recipient. An event
-//! may come again, but only with the same id. The first arrivals of a source are in order.
+//! may be delivered again, but only with the same id. The first deliveries from one source are in order.
 
 use crate::client::account;
 use crate::context::{MemberEvent, ProcessId, SimContext, SimMessageId};
@@ -12,16 +12,16 @@ use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, WebhookEvent, WebhookEven
 use stentor_xmpp::Jid;
 
 const NAME: &str = "sim";
-/// The events and the bytes of a batch.
+/// The maximum number of events and of bytes in a batch.
 const BATCH_MAX: (u32, u64) = (200, 1 << 20);
 
 /// The subject of an event: its kind, its account and its message.
 type EventSubject = (String, String, SimMessageId);
 
-/// The events that are owed, and those that have arrived.
+/// The events that are expected, and those that have arrived.
 #[derive(Debug, Default)]
 pub(super) struct WebhookChecker {
-    /// The events that are owed if their message is delivered.
+    /// The events that must arrive if their message is delivered.
     expected: Vec<EventSubject>,
     ids: BTreeSet<String>,
     /// The first arrivals, in order.
@@ -84,7 +84,7 @@ impl WebhookChecker {
 }
 
 impl SimContext {
-    /// Does the work of the couriers: reads a batch of each queue from the store, and settles it at this member.
+    /// Stands in for the webhook workers: reads a batch of each queue from the store, and settles it at this member.
     pub(crate) fn drain_queues(&mut self, process_id: ProcessId) {
         for queue in (0..QUEUE_COUNT).filter_map(|number| queue_key(NAME, number)) {
             let read = |queries: Vec<_>| -> Vec<_> {
@@ -92,7 +92,7 @@ impl SimContext {
             };
             let (events_max, bytes_max) = BATCH_MAX;
             let rows = QueueHead::from_rows(&read(QueueHead::queries()))
-                .map(|it| read(it.batch_queries(events_max, bytes_max)));
+                .map(|head| read(head.batch_queries(events_max, bytes_max)));
             let batch = rows.and_then(|rows| WebhookBatch::from_rows(&queue, &rows, bytes_max, 0));
             let (Some(batch), Some(listeners)) = (batch, &mut self.listeners) else { continue };
             for event in &batch.events {

@@ -8,8 +8,8 @@ use std::any::Any;
 pub struct OpaqueData(Vec<Box<dyn Any>>);
 
 impl OpaqueData {
-    pub(crate) fn add(&mut self, what: impl Any) {
-        self.0.push(Box::new(what));
+    pub(crate) fn add(&mut self, data: impl Any) {
+        self.0.push(Box::new(data));
     }
 }
 
@@ -26,7 +26,7 @@ pub struct MemberMemory {
     pub for_users: OpaqueData,
     /// The data of its sessions.
     pub for_sessions: OpaqueData,
-    /// All other data of the process: slots, the table, links, the steward, gossip, waiting events, the lane. It has
-    /// no other data about the users of other members.
+    /// All other data of the process: slots, the table, links, the slot coordinator, gossip, waiting events, the lane.
+    /// It has no other data about the users of other members.
     pub other: OpaqueData,
 }

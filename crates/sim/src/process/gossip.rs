@@ -24,7 +24,7 @@ impl SimProcess {
         self.gossip.as_ref().map(|gossip| gossip.next_deadline().as_nanos().div_ceil(1_000_000) as u64)
     }
 
-    /// Runs `run` on gossip, and carries out its outputs.
+    /// Calls `run` with the gossip state, and executes its outputs.
     pub(super) fn gossip(
         &mut self,
         now: u64,

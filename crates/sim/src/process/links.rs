@@ -9,7 +9,7 @@ use stentor_cluster::link::{CreditCost, DisconnectReason, Link, LinkEvent, LinkS
 use stentor_cluster::wire::{FramePayload, HandshakeError, LinkHello, WireVersion, encode};
 use stentor_engine::{MemberId, MemberInfo};
 
-/// Bytes that are written in one go.
+/// The number of bytes in one write.
 const WRITE_BYTES: usize = 16 * 1024;
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(super) struct SimLinks {
     pub me: Option<MemberId>,
     version: u64,
     ends: BTreeMap<MemberId, SimLinkEnd>,
-    /// Incomplete greetings of incoming connections.
+    /// Partly received hello frames of incoming connections.
     greetings: BTreeMap<u64, BytesMut>,
     /// Links that came up, or were lost for this reason.
     pub changed: Vec<(MemberId, Option<DisconnectReason>)>,
@@ -133,7 +133,8 @@ impl SimLinks {
 
     pub(super) fn read(&mut self, now: u64, connection: u64, bytes: &Bytes, sim: &mut SimContext) {
         if let Some(end) = self.ends.values_mut().find(|end| end.connection == Some(connection)) {
-            return end.link.on_received(now, BytesMut::from(bytes.as_ref()));
+            end.link.on_received(now, BytesMut::from(bytes.as_ref()));
+            return;
         }
         let mut input = self.greetings.remove(&connection).unwrap_or_default();
         input.extend_from_slice(bytes);
@@ -175,7 +176,7 @@ impl SimLinks {
         }
     }
 
-    /// Lets every link work. Adds the received messages to `arrived`, and returns whether anything happened.
+    /// Drives every link. Adds the received messages to `arrived`, and returns whether anything happened.
     pub(super) fn drive(
         &mut self,
         now: u64,
@@ -183,7 +184,7 @@ impl SimLinks {
         arrived: &mut Vec<(MemberId, FramePayload)>,
         sim: &mut SimContext,
     ) -> bool {
-        let mut did = false;
+        let mut made_progress = false;
         for (member, end) in &mut self.ends {
             end.read_frames(now);
             end.dispatch(installed, |frame_payload| arrived.push((*member, frame_payload)));
@@ -191,7 +192,7 @@ impl SimLinks {
                 self.awaited = self.awaited.max(Some(*table));
             }
             while let Some(event) = end.link.poll_event() {
-                did = true;
+                made_progress = true;
                 match event {
                     LinkEvent::Connect => sim.connect(*member, end.to),
                     LinkEvent::Up => self.changed.push((*member, None)),
@@ -210,7 +211,7 @@ impl SimLinks {
             }
             let mut written = Vec::new();
             while end.link.poll_transmit(now, WRITE_BYTES, &mut written) {
-                did = true;
+                made_progress = true;
                 let bytes = written.drain(..).fold(BytesMut::new(), |mut all, piece| {
                     all.extend_from_slice(&piece);
                     all
@@ -221,7 +222,7 @@ impl SimLinks {
             }
             sim.coverage.without_credit += u64::from(end.link.is_without_credit());
         }
-        did
+        made_progress
     }
 }
 

@@ -1,14 +1,14 @@
-//! When a session requests acknowledgements, and when it gives a client up. The server's sessions also send a request
+//! When a session requests acknowledgements, and when it times a client out. The server's sessions also send a request
 //! along with a message. Here more stanzas stay unacknowledged, which is a harder test.
 
 use super::SimSession;
 use crate::context::{FromServer, MemberEvent, SimContext, SimSessionTimer};
 
-/// Sent stanzas without acknowledgement after which the client is asked at once.
+/// The number of unacknowledged stanzas at which an acknowledgement is requested at once.
 const UNREQUESTED_MAX: usize = 8;
-/// With fewer stanzas, the client is asked after this time.
+/// With fewer unacknowledged stanzas, an acknowledgement is requested after this time.
 const ACK_REQUEST_DELAY: u64 = 1_500;
-/// How long a client has to answer. Then its connection counts as lost.
+/// How long a client has to respond. Then its connection counts as lost.
 const ACK_TIMEOUT: u64 = 30_000;
 /// The silence after which the session checks whether the client is still connected.
 const IDLE_TIMEOUT: u64 = 120_000;
@@ -21,7 +21,8 @@ impl SimSession {
         }
         if unacknowledged >= UNREQUESTED_MAX {
             self.request_ack(sim);
-        } else if !std::mem::replace(&mut self.is_timer_set, true) {
+        } else if !self.is_timer_set {
+            self.is_timer_set = true;
             sim.after(
                 ACK_REQUEST_DELAY,
                 MemberEvent::SimSessionTimer(self.key.serial, SimSessionTimer::Request),
@@ -76,15 +77,18 @@ impl SimSession {
         }
     }
 
-    /// Checks a silent client. If it was asked before and is still silent, its connection counts as lost.
+    /// Checks for an idle client. If it was probed before and is still silent, its connection counts as lost.
     pub(crate) fn check_idle(&mut self, sim: &mut SimContext) {
-        self.was_probed = !std::mem::take(&mut self.is_active) && {
-            if self.was_probed {
-                return self.on_connection_lost(sim);
-            }
+        if self.is_active {
+            self.is_active = false;
+            self.was_probed = false;
+        } else if self.was_probed {
+            self.on_connection_lost(sim);
+            return;
+        } else {
             self.request_ack(sim);
-            true
-        };
+            self.was_probed = true;
+        }
         let wait = if self.was_probed { ACK_TIMEOUT } else { IDLE_TIMEOUT };
         sim.after(wait, MemberEvent::SimSessionTimer(self.key.serial, SimSessionTimer::Idle));
     }

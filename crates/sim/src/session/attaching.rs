@@ -6,10 +6,11 @@ use stentor_engine::FromSession;
 use stentor_engine::limits::TAKEOVER_ATTACH_TIMEOUT;
 
 impl SimSession {
-    /// Repeats the unanswered request to the next entity, or hands over the session's state.
+    /// Resends the pending request to the next entity, or hands over the session's state.
     pub(super) fn attach(&mut self, sim: &mut SimContext) {
         if let Some(bind_request) = &self.bind_request {
-            return self.send_to_user(bind_request.to_event(None), sim);
+            self.send_to_user(bind_request.to_event(None), sim);
+            return;
         }
         let Some(attached) = &self.attachment else { return };
         match attached.attach(None) {

@@ -26,8 +26,8 @@ impl Simulation {
             FaultEvent::Drain if !is_ending => self.drain(),
             FaultEvent::Repair(fault) => {
                 let arrives = self.sim.repair(fault);
-                for (process_id, what) in arrives {
-                    self.handle_process_event(process_id, what);
+                for (process_id, event) in arrives {
+                    self.handle_process_event(process_id, event);
                 }
             }
             FaultEvent::RandomFault { .. }
@@ -46,9 +46,9 @@ impl Simulation {
             SimFault::Partition(..) | SimFault::StoreUnreachable(_) | SimFault::Store => true,
         };
         let Some(fault) = self.sim.random_fault(can_begin) else { return };
-        let long = self.begin(fault);
+        let duration = self.begin(fault);
         if let Some(then) = then.checked_sub(1) {
-            let delay = self.sim.random.below(chain_step(long));
+            let delay = self.sim.random.below(chain_step(duration));
             self.sim.queue.after(delay, SimEvent::Fault(FaultEvent::RandomFault { then }));
         }
     }
@@ -79,13 +79,13 @@ impl Simulation {
     }
 
     fn pause(&mut self, at: usize) -> u64 {
-        let long = self.sim.random.between(500, 15_000);
+        let duration = self.sim.random.between(500, 15_000);
         if let Some(process) = self.processes.get_mut(at).and_then(Option::as_mut) {
             self.sim.coverage.pauses += 1;
             process.paused = Some(VecDeque::new());
-            self.sim.queue.after(long, SimEvent::Fault(FaultEvent::Continue(process.process_id)));
+            self.sim.queue.after(duration, SimEvent::Fault(FaultEvent::Continue(process.process_id)));
         }
-        long
+        duration
     }
 
     /// A paused process continues, and handles the events that have waited.
@@ -93,8 +93,8 @@ impl Simulation {
         let Some(process) = self.process(process_id) else { return };
         let waiting = process.paused.take();
         self.sim.faults.end(SimFault::Pause(process_id.index));
-        for what in waiting.into_iter().flatten() {
-            self.deliver(process_id, what);
+        for event in waiting.into_iter().flatten() {
+            self.deliver(process_id, event);
         }
     }
 
@@ -127,8 +127,8 @@ impl Simulation {
         sim.faults.end(SimFault::Pause(at));
         self.crashes += 1;
         for (index, client) in self.clients.iter().enumerate() {
-            if let Some(connection) =
-                client.connection().filter(|_| client.process_id() == process.process_id)
+            if let Some(connection) = client.connection()
+                && client.process_id() == process.process_id
             {
                 let delay = sim.random.below(5_000);
                 sim.queue.after(delay, SimEvent::Lost(index, connection));

@@ -1,4 +1,4 @@
-//! A run with two clusters that speak with each other. Each is a [`Simulation`] of its own, with its own faults. The
+//! A run with two federated clusters. Each is a [`Simulation`] of its own, with its own faults. The
 //! [wire](crate::wire) between them breaks as well. At the end everything heals, and both must agree.
 
 use super::{IDLE_AFTER, SimFailure, SimOptions, Simulation};
@@ -27,7 +27,7 @@ enum WireEvent {
     /// All connections break. For a while, no others can be made.
     Break,
     Repair,
-    /// From here on, the clusters must have nothing more to say.
+    /// From here on, the clusters must send nothing more.
     Silence,
 }
 
@@ -70,8 +70,9 @@ impl FederatedSimulation {
         let length = a.sim.plan.length.max(b.sim.plan.length);
         let known = [("a", b.sim.plan.accounts), ("b", a.sim.plan.accounts)];
         let remote = [&mut a.sim.remote, &mut b.sim.remote];
-        for (remote, known) in remote.into_iter().flatten().zip(known) {
-            (remote.name, remote.accounts) = known;
+        for (remote, (name, accounts)) in remote.into_iter().flatten().zip(known) {
+            remote.name = name;
+            remote.accounts = accounts;
         }
         let mut plan = SimEventQueue::new();
         plan.after(a.sim.plan.setup_time(), WireEvent::Break);
@@ -95,33 +96,33 @@ impl FederatedSimulation {
             world.sim.queue.advance(now);
         }
         if self.plan.next_at() == Some(now) {
-            if let Some(what) = self.plan.pop() {
-                self.handle_wire_event(&what);
+            if let Some(event) = self.plan.pop() {
+                self.handle_wire_event(&event);
             }
             return true;
         }
         let side = usize::from(a != Some(now));
         let Some(world) = self.worlds.get_mut(side) else { return false };
-        let goes_on = world.run_next_event();
-        let orders = world.sim.remote.as_mut().map(|remote| std::mem::take(&mut remote.to_wire));
-        for what in orders.into_iter().flatten() {
-            self.handle_wire_message(side, what);
+        let continues = world.run_next_event();
+        let messages = world.sim.remote.as_mut().map(|remote| std::mem::take(&mut remote.to_wire));
+        for message in messages.into_iter().flatten() {
+            self.handle_wire_message(side, message);
         }
         self.close_dead_connections();
-        goes_on
+        continues
     }
 
-    /// The clusters, as ends of the connections that this one has ordered.
+    /// The clusters, as ends of the connections that the cluster `side` has opened.
     fn ends(worlds: &mut [Simulation; 2], side: usize) -> ClusterEnds<'_> {
         let [a, b] = worlds;
         let (home, remote) = if side == 0 { (a, b) } else { (b, a) };
         ClusterEnds { home: &mut home.sim, remote: &mut remote.sim }
     }
 
-    fn handle_wire_message(&mut self, side: usize, what: ToWire) {
-        match what {
-            ToWire::Command(home, order) => {
-                self.wire.execute(side, home, order, &mut Self::ends(&mut self.worlds, side));
+    fn handle_wire_message(&mut self, side: usize, message: ToWire) {
+        match message {
+            ToWire::Command(home, command) => {
+                self.wire.execute(side, home, command, &mut Self::ends(&mut self.worlds, side));
             }
             ToWire::Handled(connection, number) => {
                 let ends = &mut Self::ends(&mut self.worlds, 1 - side);
@@ -144,21 +145,21 @@ impl FederatedSimulation {
     fn end(&mut self, connections: Vec<u64>) {
         for connection in connections {
             let Some(side) = self.wire.side(connection) else { continue };
-            let why = PeerDisconnect::Failed(StanzaCondition::RemoteServerTimeout.into());
-            self.wire.end(connection, why, &mut Self::ends(&mut self.worlds, side));
+            let reason = PeerDisconnect::Failed(StanzaCondition::RemoteServerTimeout.into());
+            self.wire.end(connection, reason, &mut Self::ends(&mut self.worlds, side));
         }
     }
 
-    fn handle_wire_event(&mut self, what: &WireEvent) {
-        match what {
+    fn handle_wire_event(&mut self, event: &WireEvent) {
+        match event {
             WireEvent::Break if self.plan.now() >= self.length => {}
             WireEvent::Break => {
                 let all = self.wire.broken(|_, _, _| true);
                 self.end(all);
                 self.wire.is_cut = true;
-                let apart = self.random.below(PARTITION_TIME_MAX).min(self.length - self.plan.now());
-                self.plan.after(apart, WireEvent::Repair);
-                self.plan.after(apart + self.random.below(2 * FAULT_INTERVAL), WireEvent::Break);
+                let duration = self.random.below(PARTITION_TIME_MAX).min(self.length - self.plan.now());
+                self.plan.after(duration, WireEvent::Repair);
+                self.plan.after(duration + self.random.below(2 * FAULT_INTERVAL), WireEvent::Break);
             }
             WireEvent::Repair => self.wire.is_cut = false,
             WireEvent::Silence => self.before_silence = self.wire.stanzas,
@@ -166,13 +167,15 @@ impl FederatedSimulation {
     }
 
     fn check_final(&mut self) {
-        self.worlds.iter_mut().for_each(Simulation::check_final);
+        for world in &mut self.worlds {
+            world.check_final();
+        }
         let late = self.wire.stanzas - self.before_silence;
         let [a, b] = &mut self.worlds;
         if late > 0 {
             a.sim.history.violate(format!("{late} stanzas passed between the clusters at the end"));
         }
-        // Each stanza has at most one error as its answer, and an error has none.
+        // Each stanza causes at most one error, and an error causes none.
         if self.wire.errors > self.wire.stanzas / 2 {
             let errors = self.wire.errors;
             let stanzas = self.wire.stanzas;
@@ -208,7 +211,8 @@ fn check_presence(home: &mut Simulation, there: &Simulation) {
         // Presence was refused because a link between members was full, and its error can be lost in the same way.
         return;
     }
-    for (index, watcher) in home.clients.iter().enumerate().filter(|(_, it)| it.available().is_some()) {
+    for (index, watcher) in home.clients.iter().enumerate().filter(|(_, client)| client.available().is_some())
+    {
         for contact in 0..there.sim.plan.accounts {
             let clients = || there.clients.iter().filter(|client| client.account() == contact);
             let address = remote_cluster::account(contact);
@@ -223,9 +227,9 @@ fn check_presence(home: &mut Simulation, there: &Simulation) {
             let seen = watcher.available_resources(address.as_str());
             home.sim.coverage.remote_contacts += seen.len() as u64;
             if !seen.iter().copied().eq(available.iter().map(String::as_str)) {
-                let what =
+                let violation =
                     format!("client {index} sees {seen:?} at the other cluster, where {available:?} are");
-                home.sim.history.violate(what);
+                home.sim.history.violate(violation);
             }
         }
     }

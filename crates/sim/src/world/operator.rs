@@ -7,7 +7,7 @@ use crate::process::SimProcess;
 use stentor_engine::FormatLevel;
 
 impl Simulation {
-    /// Does one round of that work, at this member.
+    /// Does one round of the work of the operator and the background jobs, at this member.
     pub(super) fn operate(&mut self, process_id: ProcessId) {
         let sim = &mut self.sim;
         if sim.listeners.is_none() {
@@ -15,7 +15,8 @@ impl Simulation {
         }
         sim.drain_queues(process_id);
         if sim.level() < FormatLevel::NEWEST {
-            return self.upgrade(process_id);
+            self.upgrade(process_id);
+            return;
         }
         if !sim.is_ending && sim.random.chance(500) {
             sim.change_group(process_id);
@@ -26,11 +27,12 @@ impl Simulation {
         }
     }
 
-    /// Lets an old member leave, or asks this member to raise the level. The previous program has no such command.
+    /// Drains an old member, or has this member raise the level. The previous program has no such command.
     fn upgrade(&mut self, process_id: ProcessId) {
         let sim = &mut self.sim;
         if sim.is_old(process_id) {
-            return self.handle_fault_event(FaultEvent::Drain);
+            self.handle_fault_event(FaultEvent::Drain);
+            return;
         }
         if sim.is_shared() || sim.random.chance(50) {
             sim.raise_level();

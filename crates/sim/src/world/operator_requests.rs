@@ -1,5 +1,5 @@
-//! Operators ask members about users, on whichever member those are. Each question must get an answer, or fail when
-//! its member is lost. None may wait forever.
+//! Operators send members requests about users, whichever member owns those. Each request must get a response, or fail
+//! when its member is lost. None may wait forever.
 
 use super::Simulation;
 use crate::client::account;
@@ -7,13 +7,13 @@ use crate::context::{MemberEvent, SimEvent};
 use crate::process::SimProcess;
 use stentor_engine::EntityKey;
 
-/// The time between two questions, in ms.
+/// The time between two requests, in ms.
 const REQUEST_INTERVAL: u64 = 1_000;
-/// The time between the last question and the final check, in ms.
+/// The time between the last request and the final check, in ms.
 const FINAL_CHECK_DELAY: u64 = 60_000;
 
 impl Simulation {
-    /// Asks a random member about a user.
+    /// Sends a request about a user to a random member.
     pub(super) fn send_operator_request(&mut self, until: u64) {
         let sim = &mut self.sim;
         if sim.queue.now() + FINAL_CHECK_DELAY < until {
@@ -26,7 +26,7 @@ impl Simulation {
         }
     }
 
-    /// Checks the questions when nothing is left to do.
+    /// Checks at the end of a run that no request is still pending.
     pub(super) fn check_operator_requests(&mut self) {
         let members = self.processes.iter().flatten().filter_map(SimProcess::member);
         let waiting: usize = members.map(|member| member.requests().waiting()).sum();

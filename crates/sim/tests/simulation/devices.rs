@@ -1,4 +1,4 @@
-//! The promises hold when clients use carbons and a durable node. Each device that has subscribed gets each item, and
+//! The guarantees hold when clients use carbons and a durable node. Each device that has subscribed gets each item, and
 //! no other device does. No stream gets a message, its copy or an item twice.
 
 use crate::series::{self, has_all, run_seed};
@@ -6,7 +6,8 @@ use stentor_sim::{Coverage, SimOptions};
 
 fn check(members: usize, seeds: u64) {
     let options = SimOptions { members, has_devices: true, ..SimOptions::default() };
-    let is_reached = |it: &Coverage| has_all(&[it.carbons, it.notifications, it.kills]);
+    let is_reached =
+        |coverage: &Coverage| has_all(&[coverage.carbons, coverage.notifications, coverage.kills]);
     series::check(seeds, |seed| run_seed(seed, options), is_reached);
 }
 

@@ -1,11 +1,11 @@
-//! The promises hold between two clusters that speak with each other. The connections between them break, and so do
+//! The guarantees hold between two federated clusters. The connections between them break, and so do
 //! members and their connections. At the end, every acknowledged message has arrived or its sender has an error,
 //! nothing more passes between the clusters, and both agree on who is available.
 
 use crate::series::{check, has_all, run_seed, seed_count};
 use stentor_sim::{Coverage, SimOptions};
 
-/// In these runs, small limits meet crashes.
+/// These seeds combine small limits with crashes.
 #[test]
 fn two_single_servers_agree_after_faults() {
     for seed in [58, 107, 133] {
@@ -14,7 +14,7 @@ fn two_single_servers_agree_after_faults() {
     }
 }
 
-/// Every third run is calm.
+/// Every third run is free of faults.
 #[test]
 fn two_clusters_agree_after_faults() {
     let run = |number| {
@@ -22,14 +22,14 @@ fn two_clusters_agree_after_faults() {
             if number % 3 == 2 { (number / 3, true) } else { (number - number / 3, false) };
         run_seed(seed, SimOptions { members: 3, is_federated: true, is_fault_free, ..SimOptions::default() })
     };
-    let is_reached = |it: &Coverage| {
+    let is_reached = |coverage: &Coverage| {
         has_all(&[
-            it.kills,
-            it.remote_acknowledged,
-            it.remote_retries,
-            it.remote_errors,
-            it.remote_breaks,
-            it.remote_contacts,
+            coverage.kills,
+            coverage.remote_acknowledged,
+            coverage.remote_retries,
+            coverage.remote_errors,
+            coverage.remote_breaks,
+            coverage.remote_contacts,
         ])
     };
     check(seed_count(6, 18), run, is_reached);

@@ -1,4 +1,4 @@
-//! The simulator's checks find bugs that are switched on for the test.
+//! The simulator's checks find bugs that are injected for the test.
 
 use stentor_engine::InjectedBugs;
 use stentor_sim::{SimOptions, run};
@@ -10,7 +10,7 @@ fn check(members: usize, injected_bugs: InjectedBugs, expected: &str) {
     check_with(SimOptions { members, injected_bugs, ..SimOptions::default() }, expected);
 }
 
-/// The same for a single server with a webhook, push and groups.
+/// Runs a single server with a webhook, push, groups and this bug, until a failure contains the expected text.
 fn check_listeners(injected_bugs: InjectedBugs, expected: &str) {
     check_with(SimOptions { has_listeners: true, injected_bugs, ..SimOptions::default() }, expected);
 }
@@ -20,7 +20,8 @@ fn check_with(options: SimOptions, expected: &str) {
     for seed in 0..SEEDS {
         let Err(failure) = run(seed, options) else { continue };
         if failure.what.contains(expected) {
-            return println!("{failure}");
+            println!("{failure}");
+            return;
         }
         failures.push(failure);
     }

@@ -1,19 +1,19 @@
-//! Webhooks, push and groups keep their promises, also while the format level rises.
+//! The guarantees of webhooks, push and groups hold, also while the format level rises.
 
 use crate::series::{check, has_all, run_seed, seed_count};
 use stentor_sim::{Coverage, SimOptions};
 
 fn check_listeners(members: usize, seeds: u64) {
     let options = SimOptions { members, has_listeners: true, ..SimOptions::default() };
-    let is_reached = |it: &Coverage| {
+    let is_reached = |coverage: &Coverage| {
         has_all(&[
-            it.kills,
-            it.events,
-            it.events_again,
-            it.phones_woken,
-            it.phones_disabled,
-            it.shares,
-            it.shares_lost,
+            coverage.kills,
+            coverage.events,
+            coverage.events_again,
+            coverage.phones_woken,
+            coverage.phones_disabled,
+            coverage.shares,
+            coverage.shares_lost,
         ])
     };
     check(seeds, |seed| run_seed(seed, options), is_reached);
@@ -32,6 +32,7 @@ fn listeners_in_a_cluster_keep_their_promises() {
 #[test]
 fn level_rises_only_without_old_members() {
     let options = SimOptions { members: 3, has_upgrade: true, ..SimOptions::default() };
-    let is_reached = |it: &Coverage| has_all(&[it.raises_refused, it.raises, it.events]);
+    let is_reached =
+        |coverage: &Coverage| has_all(&[coverage.raises_refused, coverage.raises, coverage.events]);
     check(seed_count(1, 30), |seed| run_seed(seed, options), is_reached);
 }

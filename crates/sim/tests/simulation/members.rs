@@ -1,8 +1,8 @@
-//! The promises hold with several members that share a store.
+//! The guarantees hold with several members that share a store.
 //!
-//! - In calm runs, only connections fail now and then. Members leave by plan and return, and no stream is lost.
+//! - In fault-free runs, only connections fail now and then. Members drain, leave and return, and no stream is lost.
 //! - In other runs, members die, hang, and lose each other and the store. Each of that happens at least five
-//!   times while something else is failing, and members also leave by plan.
+//!   times while something else is failing, and members also drain and leave.
 //!
 //! Together, these runs must reach every situation that the checks cover.
 
@@ -12,7 +12,9 @@ use stentor_sim::{Coverage, SimOptions, run};
 #[test]
 fn promises_hold_in_a_calm_cluster() {
     let options = SimOptions { members: 3, is_fault_free: true, ..SimOptions::default() };
-    let is_reached = |it: &Coverage| has_all(&[it.moved, it.resumes, it.streams_moved, it.streams_cut]);
+    let is_reached = |coverage: &Coverage| {
+        has_all(&[coverage.moved, coverage.resumes, coverage.streams_moved, coverage.streams_cut])
+    };
     check(seed_count(8, 40), |seed| run_seed(seed, options), is_reached);
 }
 

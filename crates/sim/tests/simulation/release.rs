@@ -1,4 +1,4 @@
-//! Releases do not contain the planted bugs. The program is built without their feature, and nothing could switch
+//! Releases do not contain the injected bugs. The program is built without their feature, and nothing could switch
 //! them on without debug assertions.
 
 use std::process::Command;

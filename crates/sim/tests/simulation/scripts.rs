@@ -1,12 +1,13 @@
-//! Scripts that refuse, change, count and ask keep the promise.
+//! The delivery guarantee holds with scripts that reject, change and count messages, and call a web service.
 
 use crate::series::{check, has_all, run_seed, seed_count};
 use stentor_sim::{Coverage, SimOptions};
 
 fn check_scripts(members: usize, seeds: u64) {
     let options = SimOptions { members, has_scripts: true, ..SimOptions::default() };
-    let is_reached =
-        |it: &Coverage| has_all(&[it.kills, it.resumes, it.script_requests, it.script_requests_lost]);
+    let is_reached = |coverage: &Coverage| {
+        has_all(&[coverage.kills, coverage.resumes, coverage.script_requests, coverage.script_requests_lost])
+    };
     check(seeds, |seed| run_seed(seed, options), is_reached);
 }
 

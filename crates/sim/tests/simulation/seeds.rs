@@ -1,4 +1,4 @@
-//! The promises hold for a single server. Together, the runs reach every situation that the checks cover.
+//! The guarantees hold for a single server. Together, the runs reach every situation that the checks cover.
 
 use crate::series::{check, run_seed, seed_count};
 use stentor_sim::{SimOptions, run};

@@ -2,7 +2,7 @@
 
 use stentor_sim::{Coverage, SimOptions, run};
 
-/// No series is longer.
+/// The maximum number of seeds in a series.
 const SEEDS_MAX: u64 = 200;
 
 /// The number of seeds: `gate` by default, and `full` with `STENTOR_FULL=1`.
@@ -10,19 +10,20 @@ pub(crate) fn seed_count(gate: u64, full: u64) -> u64 {
     if std::env::var_os("STENTOR_FULL").is_some() { full } else { gate }
 }
 
-/// Runs a seed, which must keep the promises.
+/// Runs a seed, and panics if a guarantee is violated.
 pub(crate) fn run_seed(seed: u64, options: SimOptions) -> Coverage {
     run(seed, options).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
-/// Runs so many seeds, and then further ones until they have reached what they must. A change of the server changes
+/// Runs `seeds` seeds, and then further ones until the coverage is reached. A change of the server changes
 /// what a seed does, so a short series of a fixed length would miss a rare situation now and then.
 pub(crate) fn check(seeds: u64, run: impl Fn(u64) -> Coverage, is_reached: impl Fn(&Coverage) -> bool) {
     let mut coverage = Coverage::default();
     for seed in 0..SEEDS_MAX {
         coverage.add(&run(seed));
         if seed + 1 >= seeds && is_reached(&coverage) {
-            return println!("{} seeds\n{coverage}", seed + 1);
+            println!("{} seeds\n{coverage}", seed + 1);
+            return;
         }
     }
     panic!("a situation never came about in {SEEDS_MAX} seeds:\n{coverage}");
