@@ -12,7 +12,7 @@ use crate::link::{ClientError, ClientLink, LinkInput};
 use crate::run::{ClientGroup, LoadRun, progress};
 use crate::stats::RunStats;
 
-/// The number of messages that are under way while an archive is filled.
+/// The number of messages that are in flight while an archive is filled.
 const IN_FLIGHT_MAX: u64 = 64;
 
 /// The command line options of this scenario.
@@ -202,7 +202,7 @@ impl ArchiveCursor {
         }
     }
 
-    /// The whole archive was read. Changes the direction.
+    /// Changes the direction, after the whole archive was read.
     fn reverse(&mut self, run: &LoadRun) {
         RunStats::add(&run.stats.lost, self.read.lost(self.messages));
         self.read = SequenceTracker::default();
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     /// A client reads two pages of an archive of five messages in this direction. `expected` has the counts (lost,
-    /// doubled, out of order, corrupted).
+    /// duplicates, out of order, corrupted).
     fn check(is_forward: bool, pages: [&[u64]; 2], expected: (u64, u64, u64, u64)) {
         let run = LoadRun::for_tests();
         let mut archive_cursor = ArchiveCursor { is_forward, ..ArchiveCursor::new(5, 2) };

@@ -16,7 +16,7 @@ use crate::run::{ClientGroup, LoadRun};
 use crate::stats::RunStats;
 use crate::target::{ResumptionPolicy, expect_result};
 
-/// The pause between two attempts to come back.
+/// The pause between two attempts to reconnect.
 const BACKOFF: Duration = Duration::from_millis(500);
 
 /// The command line options of this scenario.
@@ -41,7 +41,7 @@ struct AudienceClient {
     account: u32,
     links: Vec<ClientLink>,
     arrivals: SequenceTracker,
-    /// Its first stream could not be resumed, so what it had not acknowledged comes again.
+    /// True if its first stream could not be resumed, so that unacknowledged messages are delivered again.
     is_new_stream: bool,
 }
 
@@ -128,7 +128,9 @@ impl ClientGroup for AudienceClient {
             };
             if read.is_err() {
                 link = self.reconnect(run, link).await?;
-            } else if let Some(number) = element::text(&text, "numbered").and_then(|it| it.parse().ok()) {
+            } else if let Some(number) =
+                element::text(&text, "numbered").and_then(|digits| digits.parse().ok())
+            {
                 match self.arrivals.record(number, items) {
                     ArrivalOrder::Duplicate
                         if self.is_new_stream && element::descendant(&text, "delay").is_some() => {}

@@ -1,5 +1,5 @@
 //! The client's side of BOSH (XEP-0124, XEP-0206). A task turns an ordinary stream into HTTP requests, and their
-//! answers back into a stream. It repeats no request: after a failure the stream ends, and stream management resumes it.
+//! responses back into a stream. It retries no request: a failure ends the stream, and stream management resumes it.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,9 +15,9 @@ use crate::link::ClientError;
 use crate::scan::{ElementScanner, StreamItemKind};
 use crate::websocket::with_namespace;
 
-/// The bytes that wait between the stream and the task, in each direction.
+/// The size of the buffer between the stream and the task, in each direction.
 const PIPE_BYTES: usize = 4 << 20;
-/// The largest answer.
+/// The size of the largest response.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 const NAMESPACES: &str = "xmlns='http://jabber.org/protocol/httpbind' xmlns:xmpp='urn:xmpp:xbosh'";
 
@@ -102,7 +102,7 @@ impl BoshClient {
         Ok(())
     }
 
-    /// Takes the whole elements that the client wrote. The start and the end of its stream become attributes.
+    /// Takes the complete elements that the client wrote. The start and the end of its stream become attributes.
     async fn take_unsent(&mut self) -> Result<(String, Vec<u8>), ClientError> {
         if self.unsent.starts_with(b"<?xml") {
             self.scanner = ElementScanner::default();
@@ -133,7 +133,7 @@ impl BoshClient {
         Ok((attributes, payload))
     }
 
-    /// Gives the content of the oldest request's answer to the client.
+    /// Forwards the content of the oldest request's response to the client.
     async fn forward_response(&mut self, body: &str) -> Result<(), ClientError> {
         self.idle.extend(self.busy.pop_front());
         if self.sid.is_none() {
@@ -152,7 +152,7 @@ struct HttpConnection {
 }
 
 impl HttpConnection {
-    /// Waits for the body of the next answer. It is cancel safe.
+    /// Waits for the body of the next response. It is cancel safe.
     async fn read_response(&mut self) -> Result<String, ClientError> {
         loop {
             if let Some(body) = take_body(&mut self.input)? {
@@ -166,12 +166,16 @@ impl HttpConnection {
     }
 }
 
-/// Takes an HTTP answer from the input, and returns its body. `None` if it is not complete yet.
+/// Takes an HTTP response from the input, and returns its body. `None` if it is not complete yet.
 fn take_body(input: &mut BytesMut) -> Result<Option<String>, ClientError> {
     let Some(start) = memmem::find(input, b"\r\n\r\n").map(|end| end + 4) else { return Ok(None) };
     let head = String::from_utf8_lossy(input.get(..start).unwrap_or_default()).to_ascii_lowercase();
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok());
-    let Some(length) = length.filter(|_| head.starts_with("http/1.1 200")) else {
+    let length = if head.starts_with("http/1.1 200") {
+        head.lines().find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok())
+    } else {
+        None
+    };
+    let Some(length) = length else {
         return Err(ClientError::Rejected { stage: "BOSH", response: head });
     };
     let end = start.saturating_add(length);

@@ -13,7 +13,7 @@ use crate::stats::RunStats;
 /// The properties of the messages of a run, and how fast they are sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChatParams {
-    /// The most messages that may be under way in one direction of one pair.
+    /// The maximum number of messages in flight in one direction of one pair.
     pub(crate) window: u64,
     /// The time between two messages of one direction. `None`: as fast as possible.
     pub(crate) interval: Option<Duration>,
@@ -96,7 +96,7 @@ impl ChatPair {
         Ok(is_progress)
     }
 
-    /// Returns whether no message is under way and the server has acknowledged every stanza.
+    /// Returns whether no message is in flight and the server has acknowledged every stanza.
     fn is_idle(&self) -> bool {
         self.flows.iter().all(|flow| flow.in_flight() == 0)
             && self.links.iter().all(|link| link.unacknowledged() == 0)
@@ -263,7 +263,7 @@ mod tests {
     }
 
     /// Clients 4 and 5 sent each other three messages. Checks the counts after client 5 reads `texts`: (received,
-    /// lost, doubled, out of order, corrupted, refused). RUN in a text stands for the run's number.
+    /// lost, duplicates, out of order, corrupted, refused). RUN in a text stands for the run's number.
     fn check(texts: &[&str], expected: (u64, u64, u64, u64, u64, u64)) {
         let run = LoadRun::for_tests();
         let now = Instant::now();

@@ -1,4 +1,4 @@
-//! Gives each stanza an identity, and finds by it which stanzas were lost, doubled or out of order.
+//! Tags each stanza with an identity, and uses it to find stanzas that were lost, duplicated or out of order.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -53,7 +53,7 @@ pub(crate) enum ArrivalOrder {
 pub(crate) struct SequenceTracker {
     next: u64,
     missing: BTreeSet<u64>,
-    /// The number of stanzas that arrived. A repeated one counts once.
+    /// The number of stanzas that arrived. A duplicated one counts once.
     received: u64,
 }
 
@@ -74,7 +74,7 @@ impl SequenceTracker {
         arrival
     }
 
-    /// The numbers of those of the `sent` stanzas that did not arrive, in ascending order.
+    /// The sequence numbers below `sent` that did not arrive, in ascending order.
     pub(crate) fn missing(&self, sent: u64) -> impl Iterator<Item = u64> {
         self.missing.iter().copied().chain(self.next..sent)
     }
@@ -84,7 +84,7 @@ impl SequenceTracker {
         self.missing.len() as u64
     }
 
-    /// The number of those of the `sent` stanzas that did not arrive.
+    /// Returns how many of the `sent` stanzas did not arrive.
     pub(crate) fn lost(&self, sent: u64) -> u64 {
         sent.saturating_sub(self.received)
     }
@@ -94,22 +94,26 @@ impl SequenceTracker {
 mod tests {
     use super::*;
 
-    /// Checks the counts after these arrivals: (lost, doubled, out of order, never sent).
-    fn check(tracker: &[u64], sent: u64, expected: (u64, u64, u64, u64)) {
-        let mut stream = SequenceTracker::default();
+    /// Checks the counts after these arrivals: (lost, duplicates, out of order, never sent).
+    fn check(arrivals: &[u64], sent: u64, expected: (u64, u64, u64, u64)) {
+        let mut tracker = SequenceTracker::default();
         let mut doubled = 0;
         let mut out_of_order = 0;
         let mut never_sent = 0;
-        for n in tracker {
-            match stream.record(*n, sent) {
+        for n in arrivals {
+            match tracker.record(*n, sent) {
                 ArrivalOrder::InOrder => {}
                 ArrivalOrder::OutOfOrder => out_of_order += 1,
                 ArrivalOrder::Duplicate => doubled += 1,
                 ArrivalOrder::NeverSent => never_sent += 1,
             }
         }
-        assert_eq!((stream.lost(sent), doubled, out_of_order, never_sent), expected, "{tracker:?} of {sent}");
-        assert_eq!(stream.missing(sent).count() as u64, expected.0);
+        assert_eq!(
+            (tracker.lost(sent), doubled, out_of_order, never_sent),
+            expected,
+            "{arrivals:?} of {sent}"
+        );
+        assert_eq!(tracker.missing(sent).count() as u64, expected.0);
     }
 
     #[test]

@@ -128,7 +128,7 @@ impl CommonArgs {
     /// The target of a run in which every account with an odd number is at another server, with that domain.
     ///
     /// # Errors
-    /// Like `target`.
+    /// A message if an address cannot be resolved, or if the domain or the TLS options are invalid.
     pub(crate) fn target_with(&self, domain: String, connect: &str) -> Result<LoadTarget, String> {
         let servers = vec![resolve(connect)?];
         let server_name = server_name(&domain)?;
@@ -139,7 +139,7 @@ impl CommonArgs {
     /// The target for clients that resume their streams.
     ///
     /// # Errors
-    /// The same as `target`.
+    /// A message if an address cannot be resolved, or if the domain or the TLS options are invalid.
     pub(crate) fn resuming_target(&self, resumption: ResumptionPolicy) -> Result<LoadTarget, String> {
         let resumption = Some(resumption);
         let stream_management = Some(self.ack_every);

@@ -1,5 +1,5 @@
 //! A TCP proxy that makes a server seem far away, for `scripts/scale`. Like a long wire, it delays all bytes by the
-//! same time, however many are under way.
+//! same time, however many are in flight.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 const READ_BYTES: usize = 64 << 10;
-/// The reads that are under way in one direction of a connection.
+/// The maximum number of reads that are in flight in one direction of a connection.
 const READS_MAX: usize = 1_024;
 
 /// The command line options of this command.
@@ -40,7 +40,8 @@ impl DelayProxyArgs {
     }
 }
 
-/// Only the answers are delayed, because a timer is up to a millisecond late, and two would add up.
+/// Relays one connection. Only the responses are delayed, because a timer is up to a millisecond late, and two would
+/// add up.
 async fn relay(mut client: TcpStream, to: SocketAddr, delay: Duration) -> io::Result<()> {
     let mut server = TcpStream::connect(to).await?;
     client.set_nodelay(true)?;

@@ -72,7 +72,10 @@ impl DirectoryClient {
         let response = tokio::time::timeout(run.idle_timeout, expect_result(link, "directory", &mut text));
         response.await.unwrap_or(Err(ClientError::Silent(run.idle_timeout.as_secs())))?;
         let is_full = text.matches("<item ").count() == usize::from(self.page);
-        Ok(element::text(&text, "last").filter(|_| is_full).map(|id| unescape(id).into_owned()))
+        if !is_full {
+            return Ok(None);
+        }
+        Ok(element::text(&text, "last").map(|id| unescape(id).into_owned()))
     }
 }
 
@@ -94,7 +97,7 @@ impl ClientGroup for DirectoryClient {
                     RunStats::add(&run.stats.sent, 1);
                     RunStats::add(&run.stats.received, 1);
                     after = Some(last);
-                    quota = quota - 1;
+                    quota -= 1;
                 }
                 None if after == self.start => {
                     let response = format!("the first page does not have {} items", self.page);

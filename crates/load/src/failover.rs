@@ -1,5 +1,5 @@
 //! The `failover` command: clients chat while a member of the cluster is stopped or cut off. A client that loses its
-//! connection comes back at another server. There it resumes its stream (XEP-0198 5), or sends again the messages
+//! connection reconnects at another server. There it resumes its stream (XEP-0198 5), or sends again the messages
 //! that the server has not received. At the end each message must have arrived once and in order, wherever its two
 //! clients were connected.
 
@@ -27,7 +27,7 @@ const RESOURCE: &str = "load";
 /// The properties of the chat.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FailoverChatParams {
-    /// The most messages of one client that may be unacknowledged.
+    /// The maximum number of unacknowledged messages of one client.
     pub(crate) window: u32,
     /// The time between two messages of one client.
     pub(crate) interval: Duration,
@@ -37,7 +37,7 @@ pub(crate) struct FailoverChatParams {
     pub(crate) has_origin_ids: bool,
 }
 
-/// Two clients that chat. Each runs on its own, so one goes on while the other has no connection.
+/// Two clients that chat. Each runs on its own, so one continues while the other has no connection.
 pub(crate) struct FailoverPair {
     number: u32,
     accounts: [u32; 2],
@@ -80,7 +80,7 @@ impl FailoverPair {
 
 impl ClientGroup for FailoverPair {
     async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
-        // One turn for both. Otherwise the first client would answer nothing while thousands of others log in.
+        // One permit for both. Otherwise the first client would not respond while thousands of others log in.
         let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         for account in self.accounts {
             let mut link = run.log_in_now(account, Some(RESOURCE)).await?;

@@ -45,7 +45,7 @@ pub(crate) trait FanoutChannel: Send + 'static {
 /// The speed at which the senders of a run send.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SendRate {
-    /// The number of stanzas of one sender that may be under way.
+    /// The number of stanzas of one sender that may be in flight.
     pub(crate) window: u64,
     /// The time between two stanzas of one sender. `None` means as fast as possible.
     pub(crate) interval: Option<Duration>,
@@ -143,7 +143,7 @@ impl<M: FanoutChannel> FanoutGroup<M> {
                 sent: 0,
                 arrivals: (0..clients).map(|_| streams()).collect(),
                 received: vec![0; clients],
-                own: usize::try_from(index).ok().filter(|_| !M::REACHES_SENDER),
+                own: if M::REACHES_SENDER { None } else { usize::try_from(index).ok() },
                 due: VecDeque::new(),
                 first_due: 0,
                 next_due: start + interval.map_or(Duration::ZERO, |interval| interval.mul_f64(part)),
@@ -290,9 +290,9 @@ mod tests {
 
     use super::*;
 
-    /// Client 0 sends five stanzas on two streams to two clients. `tracker` are the ones that arrive, as (client,
-    /// stream, n). `expected` has the counts (received, lost, doubled, out of order, corrupted).
-    fn check(own: Option<usize>, tracker: &[(usize, u32, u64)], expected: (u64, u64, u64, u64, u64)) {
+    /// Client 0 sends five stanzas on two streams to two clients. `arrived` are the ones that arrive, as (client,
+    /// stream, n). `expected` has the counts (received, lost, duplicates, out of order, corrupted).
+    fn check(own: Option<usize>, arrived: &[(usize, u32, u64)], expected: (u64, u64, u64, u64, u64)) {
         let run = LoadRun::for_tests();
         let now = Instant::now();
         let mut sender = FanoutSender {
@@ -308,7 +308,7 @@ mod tests {
         };
         let sent: Vec<_> = (0..5).map(|_| sender.send(&run, now)).map(|i| (i.stream, i.n)).collect();
         assert_eq!(sent, [(0, 0), (1, 0), (0, 1), (1, 1), (0, 2)]);
-        for &(receiver, stream, n) in tracker {
+        for &(receiver, stream, n) in arrived {
             sender.record_arrival(receiver, StanzaTag { run: run.number, sender: 0, stream, n }, &run);
         }
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -320,7 +320,7 @@ mod tests {
             load(&stats.out_of_order),
             load(&stats.corrupted),
         );
-        assert_eq!(found, expected, "{tracker:?}");
+        assert_eq!(found, expected, "{arrived:?}");
     }
 
     #[test]

@@ -77,8 +77,12 @@ impl LoadTarget {
         answer.verify(&payload(&text, "additional-data")?)?;
         let mut credentials = FastCredentials { secret: String::new(), agent };
         credentials.renew(&text);
-        let enabled = element::descendant_attribute(&text, "enabled", "id");
-        let Some(id) = enabled.filter(|_| !credentials.secret.is_empty()) else {
+        let enabled = if credentials.secret.is_empty() {
+            None
+        } else {
+            element::descendant_attribute(&text, "enabled", "id")
+        };
+        let Some(id) = enabled else {
             return Err(ClientError::Rejected { stage: "SASL2 with a token", response: text });
         };
         link.enable_stream_management(self.stream_management.unwrap_or(1));

@@ -154,11 +154,14 @@ impl JoinClient {
     }
 }
 
-/// Checks a stanza that an occupant has read, if it is the visitor's presence. `sent` is the number of his arrivals
+/// Checks a stanza that an occupant has read, if it is the visitor's presence. `sent` is the number of its arrivals
 /// and departures so far.
 fn check(text: &str, seen: &mut SequenceTracker, sent: u64, run: &LoadRun) {
     RunStats::add(&run.stats.stanzas_read, 1);
-    let status = element::text(text, "status").filter(|_| element::name(text) == "presence");
+    if element::name(text) != "presence" {
+        return;
+    }
+    let status = element::text(text, "status");
     let stanza_tag = status.and_then(StanzaTag::parse).filter(|stanza_tag| stanza_tag.run == run.number);
     if let Some(stanza_tag) = stanza_tag {
         run.stats.record_arrival(seen.record(stanza_tag.n, sent));

@@ -64,7 +64,7 @@ pub(crate) enum LinkInput {
     Element,
     /// The server's `</stream:stream>`.
     End,
-    /// The input holds no further whole element.
+    /// The input holds no further complete element.
     Nothing,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct ClientLink {
     /// The client sends an `<r/>` after this number of stanzas.
     ack_every: u32,
     is_ack_awaited: bool,
-    /// The number of stanzas that were sent before the last answer to an `<r/>`.
+    /// The number of stanzas that were sent before the last response to an `<r/>`.
     pub(crate) ack_sent_after: Option<u32>,
     /// The data to resume the stream. `None` if the stream cannot or must not be resumed.
     resumable: Option<ResumptionState>,
@@ -96,7 +96,7 @@ pub(crate) struct ClientLink {
     pub(crate) stream_id: Option<String>,
     /// Stanzas that arrived between resource binding and the start of stream management.
     pub(crate) early_stanzas: Vec<String>,
-    /// The stream is that of a component (XEP-0114), whose answers must name their sender.
+    /// The stream is that of a component (XEP-0114), whose responses must name their sender.
     pub(crate) is_component: bool,
 }
 
@@ -123,7 +123,7 @@ impl ClientLink {
         }
     }
 
-    /// Takes the transport out for a TLS handshake. Input that came without TLS after `<proceed/>` is discarded.
+    /// Takes the transport out for a TLS handshake. Input that was received without TLS after `<proceed/>` is dropped.
     pub(crate) fn take_io(&mut self) -> LinkTransport {
         self.restart();
         self.input.clear();
@@ -195,7 +195,7 @@ impl ClientLink {
         &mut self.output
     }
 
-    /// Counts a stanza and returns the output to write it to. Call `stanza_done` afterwards.
+    /// Counts a stanza and returns the output to write it to. Call `end_stanza` afterwards.
     pub(crate) fn begin_stanza(&mut self) -> &mut Vec<u8> {
         if let Some(counters) = &mut self.counters {
             counters.record_sent();
@@ -206,7 +206,7 @@ impl ClientLink {
         &mut self.output
     }
 
-    /// Ends a stanza. Keeps a copy if the stream can be resumed, and asks for an acknowledgement after `ack_every`
+    /// Ends a stanza. Keeps a copy if the stream can be resumed, and requests an acknowledgement after `ack_every`
     /// stanzas.
     pub(crate) fn end_stanza(&mut self) {
         if let Some(resumable) = &mut self.resumable {
@@ -215,7 +215,7 @@ impl ClientLink {
         self.request_ack_after(self.ack_every);
     }
 
-    /// Asks for an acknowledgement if stanzas were sent since the last request.
+    /// Requests an acknowledgement if stanzas were sent since the last request.
     pub(crate) fn request_final_ack(&mut self) {
         self.request_ack_after(1);
     }
@@ -226,13 +226,13 @@ impl ClientLink {
         }
     }
 
-    /// Asks for an acknowledgement.
+    /// Requests an acknowledgement.
     pub(crate) fn request_ack(&mut self) {
         self.output.extend_from_slice(b"<r xmlns='urn:xmpp:sm:3'/>");
         self.is_ack_awaited = true;
     }
 
-    /// Returns whether an `<r/>` was sent and not yet answered.
+    /// Returns whether an `<r/>` was sent and has no response yet.
     pub(crate) fn is_ack_awaited(&self) -> bool {
         self.is_ack_awaited
     }
@@ -259,13 +259,16 @@ impl ClientLink {
         Poll::Ready(if count == 0 { Err(ClientError::Closed) } else { Ok(()) })
     }
 
-    /// Writes as much as the socket accepts. It does not wait for the rest, so that reading goes on.
+    /// Writes as much as the socket accepts. It does not wait for the rest, so that reading continues.
     fn poll_output(&mut self, cx: &mut Context<'_>) -> Result<(), ClientError> {
         while let Some(due) = self.output.get(self.written..).filter(|due| !due.is_empty()) {
             let Poll::Ready(count) = self.io.poll_write(due, cx)? else { return Ok(()) };
             self.written += count;
             self.is_flush_due = true;
-            self.round_trips += u64::from(!std::mem::replace(&mut self.has_written, true));
+            if !self.has_written {
+                self.has_written = true;
+                self.round_trips += 1;
+            }
         }
         self.output.clear();
         self.written = 0;
@@ -277,7 +280,7 @@ impl ClientLink {
     }
 
     /// Writes the next element for the caller into `text`. Elements of stream management and requests of the server
-    /// are answered here.
+    /// are handled here.
     pub(crate) fn next_input(&mut self, text: &mut String) -> Result<LinkInput, ClientError> {
         loop {
             let Some(found) = self.scanner.next_item(&self.input).map_err(|_| ClientError::Malformed)? else {
@@ -296,8 +299,8 @@ impl ClientLink {
         }
     }
 
-    /// Writes the next element into `text`, like `next`. Returns false if the input holds no further whole element.
-    /// Fails with `Closed` at the end of the stream.
+    /// Writes the next element into `text`, like `next_input`. Returns false if the input holds no further complete
+    /// element. Fails with `Closed` at the end of the stream.
     pub(crate) fn next_element(&mut self, text: &mut String) -> Result<bool, ClientError> {
         match self.next_input(text)? {
             LinkInput::Element => Ok(true),
@@ -306,8 +309,7 @@ impl ClientLink {
         }
     }
 
-    /// Answers elements that every client answers in the same way. Returns whether the caller need not see the
-    /// element.
+    /// Handles elements that every client handles in the same way. Returns whether the caller need not see the element.
     fn handle_common(&mut self, text: &str) -> Result<bool, ClientError> {
         match element::name(text) {
             "r" => {
@@ -343,7 +345,7 @@ impl ClientLink {
                 self.respond_to_get(text);
                 Ok(true)
             }
-            // A roster push (RFC 6121 2.1.6). It is answered here, and the caller needs it as well.
+            // A roster push (RFC 6121 2.1.6). The link responds to it, and the caller needs it as well.
             Some("set") if element::name(text) == "iq" => {
                 self.respond(text, "");
                 Ok(false)
@@ -352,8 +354,8 @@ impl ClientLink {
         }
     }
 
-    /// Answers an iq of type get, as RFC 6120 8.2.3 requires: a ping (XEP-0199) with a result, any other with an
-    /// error.
+    /// Responds to an iq of type get, as RFC 6120 8.2.3 requires: to a ping (XEP-0199) with a result, to any other with
+    /// an error.
     fn respond_to_get(&mut self, text: &str) {
         let is_ping = text.contains("urn:xmpp:ping");
         let error = "<error type='cancel'>\
@@ -361,13 +363,15 @@ impl ClientLink {
         self.respond(text, if is_ping { "" } else { error });
     }
 
-    /// Answers the iq in `text`: with a result if `error` is empty, else with that error.
+    /// Responds to the iq in `text`: with a result if `error` is empty, else with that error.
     fn respond(&mut self, text: &str, error: &str) {
         let id = element::attribute(text, "id").unwrap_or_default();
         let to = element::attribute(text, "from").map(|from| format!(" to='{from}'")).unwrap_or_default();
         let kind = if error.is_empty() { "result" } else { "error" };
-        let from = element::attribute(text, "to").filter(|_| self.is_component);
-        let from = from.map(|requested_at| format!(" from='{requested_at}'")).unwrap_or_default();
+        let from = match element::attribute(text, "to") {
+            Some(own_jid) if self.is_component => format!(" from='{own_jid}'"),
+            _ => String::new(),
+        };
         let response = format!("<iq type='{kind}' id='{id}'{to}{from}>{error}</iq>");
         self.begin_stanza().extend_from_slice(response.as_bytes());
         self.end_stanza();
@@ -386,7 +390,7 @@ impl ClientLink {
         Ok(())
     }
 
-    /// Waits for the next element that is not a stanza. The stanzas before it are kept in `early`.
+    /// Waits for the next element that is not a stanza. The stanzas before it are kept in `early_stanzas`.
     pub(crate) async fn read_nonza(&mut self, text: &mut String) -> Result<(), ClientError> {
         loop {
             self.read_element(text).await?;

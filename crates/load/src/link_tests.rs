@@ -13,7 +13,7 @@ async fn pair() -> (ClientLink, TcpStream) {
 }
 
 /// The server sends `sent` and closes. Checks the elements for the caller, how the stream ended, and the link's
-/// answers.
+/// responses.
 async fn check(
     prepare: impl FnOnce(&mut ClientLink),
     sent: &str,

@@ -1,4 +1,4 @@
-//! Follows a run while it goes on: prints the progress line and waits for the clients.
+//! Follows a run in progress: prints the progress line and waits for the clients.
 
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,7 +50,7 @@ impl<'a> ProgressLine<'a> {
         }
     }
 
-    /// Waits until no stanza was read for the run's `settle` time.
+    /// Waits until no stanza was read for the run's `warmup_idle` time.
     pub(crate) async fn wait_until_idle(&mut self) {
         let read = || self.run.stats.stanzas_read.load(Ordering::Relaxed);
         let began = Instant::now();

@@ -78,7 +78,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the subcommand. Returns whether all was well.
+/// Runs the subcommand. Returns whether it succeeded without findings.
 fn start(command: ScenarioCommand) -> Result<bool, String> {
     let (ScenarioCommand::Chat { common, .. }
     | ScenarioCommand::Presence { common, .. }
@@ -193,7 +193,7 @@ fn pairs(common: &CommonArgs) -> Result<u32, String> {
         .ok_or_else(|| "--clients must be even: they chat in pairs".to_owned())
 }
 
-/// Does the run and prints its report.
+/// Runs the groups against the target of the common options, and prints the report.
 async fn measure<G: ClientGroup>(
     name: &'static str,
     common: &CommonArgs,
@@ -203,7 +203,7 @@ async fn measure<G: ClientGroup>(
     measure_at(name, common.target()?, common, groups, operation).await
 }
 
-/// The same, with this target.
+/// Runs the groups against `target`, and prints the report.
 async fn measure_at<G: ClientGroup>(
     name: &'static str,
     target: LoadTarget,
@@ -229,7 +229,7 @@ async fn run_and_report<G: ClientGroup>(run: LoadRun, groups: Vec<G>, operation:
     LoadReport::new(&run, &measured, operation)
 }
 
-/// Prints the report. Returns whether all was well.
+/// Prints the report. Returns whether the run was clean.
 fn print(report: &LoadReport, common: &CommonArgs) -> Result<bool, String> {
     if common.json {
         println!("{}", serde_json::to_string_pretty(report).map_err(|error| error.to_string())?);

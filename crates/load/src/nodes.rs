@@ -15,7 +15,7 @@ use crate::link::{ClientError, ClientLink};
 use crate::mesh::ContactMesh;
 use crate::run::LoadRun;
 
-/// The number of requests of one client that are under way while it creates nodes and subscribes.
+/// The maximum number of requests of one client that are in flight while it creates nodes and subscribes.
 const REQUESTS_IN_FLIGHT_MAX: u32 = 50;
 /// Follows the identity in each item, so that an item is as long as a chat message.
 const FILLER: &str = " 21.5 degrees, 40 percent humidity, 1013 hectopascals, and the wind is from the west";
@@ -50,7 +50,7 @@ struct NodeFanout {
 
 impl NodeLoadArgs {
     pub(crate) async fn run_scenario(self) -> Result<bool, String> {
-        let Self { common, pace, subscribers, nodes: node_fanout, service } = self;
+        let Self { common, pace, subscribers, nodes, service } = self;
         let groups = common.clients.div_ceil(subscribers);
         let send_rate = SendRate { window: pace.window, interval: pace.interval(groups), senders: groups };
         let service = service.unwrap_or_else(|| format!("pubsub.{}", common.domain));
@@ -58,7 +58,7 @@ impl NodeLoadArgs {
         let group = |(index, mesh): (u32, ContactMesh)| {
             let service = service.clone();
             let create_lock = create_lock.clone();
-            let medium = NodeFanout { service, prefix: String::new(), count: node_fanout, create_lock };
+            let medium = NodeFanout { service, prefix: String::new(), count: nodes, create_lock };
             FanoutGroup::new(medium, mesh, send_rate, index)
         };
         let meshes = ContactMesh::split(common.first, common.clients, subscribers - 1);
@@ -91,8 +91,11 @@ impl NodeFanout {
                 sent += 1;
             }
             link.read_element(&mut text).await?;
-            let is_answer = element::attribute(&text, "id").is_some_and(|id| id.starts_with("node"));
-            match element::attribute(&text, "type").filter(|_| is_answer) {
+            let is_response = element::attribute(&text, "id").is_some_and(|id| id.starts_with("node"));
+            if !is_response {
+                continue;
+            }
+            match element::attribute(&text, "type") {
                 Some("result") => answered += 1,
                 Some("error") => return Err(ClientError::Rejected { stage, response: text }),
                 _ => {}
@@ -148,7 +151,10 @@ impl FanoutChannel for NodeFanout {
     }
 
     fn identity(text: &str) -> Option<StanzaTag> {
-        let reading = element::text(text, "reading").filter(|_| element::name(text) == "message")?;
+        if element::name(text) != "message" {
+            return None;
+        }
+        let reading = element::text(text, "reading")?;
         reading.strip_suffix(FILLER).and_then(StanzaTag::parse)
     }
 }

@@ -1,4 +1,4 @@
-//! Clients that are in rooms and say nothing. This measures the cost of an occupant.
+//! Clients that join rooms and stay idle. This measures the cost of an occupant.
 
 use clap::Args;
 

@@ -1,5 +1,5 @@
-//! Clients that write one message each and leave. The receiver does not get the messages. This measures the cost of
-//! waiting messages.
+//! Clients that send one message each and disconnect. The recipient does not fetch the messages. This measures the cost
+//! of offline messages.
 
 use std::io::Write;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl ClientGroup for OneShotSender {
         );
         link.end_stanza();
         RunStats::add(&run.stats.sent, 1);
-        // The answer to this request comes after any error for the message.
+        // The response to this request arrives after any error for the message.
         let domain = escape(&run.target.domain);
         let _ = write!(
             link.begin_stanza(),

@@ -10,7 +10,7 @@ use crate::link::ClientError;
 use crate::mesh::ContactMesh;
 use crate::run::LoadRun;
 
-/// Changes of presence, which contacts of a client get.
+/// Presence updates, which the server delivers to a client's contacts.
 pub(crate) struct PresenceFanout;
 
 impl FanoutChannel for PresenceFanout {
@@ -27,7 +27,9 @@ impl FanoutChannel for PresenceFanout {
     }
 
     fn identity(text: &str) -> Option<StanzaTag> {
-        let status = element::text(text, "status").filter(|_| element::name(text) == "presence");
-        status.and_then(StanzaTag::parse)
+        if element::name(text) != "presence" {
+            return None;
+        }
+        element::text(text, "status").and_then(StanzaTag::parse)
     }
 }

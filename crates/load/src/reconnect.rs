@@ -65,8 +65,9 @@ impl ReconnectingClient {
             None => {
                 let home = run.target.home_server(self.account);
                 let mut suspended = Some(stream);
-                let (link, way) = run.target.reconnect(home, self.account, "load", &mut suspended).await?;
-                if !matches!(way, ResumeOutcome::Resumed) {
+                let (link, outcome) =
+                    run.target.reconnect(home, self.account, "load", &mut suspended).await?;
+                if !matches!(outcome, ResumeOutcome::Resumed) {
                     RunStats::add(&run.stats.rejected, 1);
                 }
                 link
@@ -82,9 +83,9 @@ impl ReconnectingClient {
 
 impl ClientGroup for ReconnectingClient {
     async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
-        let turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
+        let permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         let with_token = run.target.log_in_for_token(self.account).await?;
-        drop(turn);
+        drop(permit);
         let link = match with_token {
             Some((link, token)) => {
                 RunStats::add(&run.stats.logged_in, 1);

@@ -39,7 +39,7 @@ pub(crate) struct LoadReport {
     /// Only for a failover run.
     #[serde(skip_serializing_if = "Option::is_none")]
     failover: Option<FailoverReport>,
-    /// The errors of connections, each with its number.
+    /// The connection errors, each with its count.
     errors: BTreeMap<String, u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Stream resumption (XEP-0198 5) on the client's side. A stream goes on over another connection, at any server of
+//! Stream resumption (XEP-0198 5) on the client's side. A stream continues over another connection, at any server of
 //! the cluster. If the server refuses, the client starts another stream.
 
 use std::collections::VecDeque;
@@ -28,17 +28,17 @@ pub(crate) struct SuspendedClientStream {
     pub(crate) jid: String,
 }
 
-/// How a client came back after it lost its connection.
+/// How a client reconnected after it lost its connection.
 #[derive(Debug)]
 pub(crate) enum ResumeOutcome {
     /// The server resumed the stream (XEP-0198 5).
     Resumed,
-    /// The server answered `<failed/>`, so the client started another stream. `unsent` are the messages that the
+    /// The server responded with `<failed/>`, so the client started another stream. `unsent` are the messages that the
     /// server has not handled: all unacknowledged ones if it did not report `h`.
     Rejected { h: Option<HandledCountValidity>, unsent: Vec<Vec<u8>> },
 }
 
-/// The count of handled stanzas that the server reports for a stream.
+/// Whether the count of handled stanzas (`h`) that the server reports for a stream is possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HandledCountValidity {
     /// The count is not less than the server acknowledged before, and not more than was sent.
@@ -75,12 +75,12 @@ impl SuspendedClientStream {
         format!("<resume xmlns='urn:xmpp:sm:3' previd='{}' h='{h}'/>", escape(&self.resumable.id))
     }
 
-    /// Records the `validity` of `<resumed/>` or `<failed/>`. An impossible `validity` changes nothing.
-    pub(crate) fn record_handled(&mut self, validity: u32) -> HandledCountValidity {
-        if !self.counters.is_valid_h(validity) {
+    /// Records the `h` of `<resumed/>` or `<failed/>`. An impossible `h` changes nothing.
+    pub(crate) fn record_handled(&mut self, h: u32) -> HandledCountValidity {
+        if !self.counters.is_valid_h(h) {
             return HandledCountValidity::Invalid;
         }
-        self.counters.record_acknowledged(validity);
+        self.counters.record_acknowledged(h);
         self.resumable.forget_acknowledged(self.counters);
         HandledCountValidity::Valid
     }
@@ -109,9 +109,8 @@ impl LoadTarget {
         if let Some(stream) = suspended.as_mut() {
             link.raw_output().extend_from_slice(stream.request().as_bytes());
             link.read_element(&mut text).await?;
-            handled = element::attribute(&text, "h")
-                .and_then(|validity| validity.parse().ok())
-                .map(|validity| stream.record_handled(validity));
+            handled =
+                element::attribute(&text, "h").and_then(|h| h.parse().ok()).map(|h| stream.record_handled(h));
             match element::name(&text) {
                 "resumed" if handled == Some(HandledCountValidity::Valid) => {
                     if let Some(stream) = suspended.take() {
@@ -134,8 +133,8 @@ impl LoadTarget {
 mod tests {
     use super::*;
 
-    /// Six stanzas were sent and two acknowledged. Then the server reports `validity`.
-    fn check(validity: u32, expected: HandledCountValidity, unacked: &[&str], unsent: &[&str]) {
+    /// Six stanzas were sent and two acknowledged. Then the server reports `h`.
+    fn check(h: u32, expected: HandledCountValidity, unacked: &[&str], unsent: &[&str]) {
         let mut counters = AckCounters::default();
         let mut state = ResumptionState::new(String::new());
         let mut output = b"<r/>".to_vec();
@@ -151,9 +150,9 @@ mod tests {
         state.forget_acknowledged(counters);
         let mut stream = SuspendedClientStream { resumable: state, counters, jid: String::new() };
         let text = |stanza: &Vec<u8>| String::from_utf8(stanza.clone()).unwrap();
-        assert_eq!(stream.record_handled(validity), expected, "h {validity}");
-        assert_eq!(stream.resumable.unacked.iter().map(text).collect::<Vec<_>>(), unacked, "h {validity}");
-        assert_eq!(stream.unsent().iter().map(text).collect::<Vec<_>>(), unsent, "h {validity}");
+        assert_eq!(stream.record_handled(h), expected, "h {h}");
+        assert_eq!(stream.resumable.unacked.iter().map(text).collect::<Vec<_>>(), unacked, "h {h}");
+        assert_eq!(stream.unsent().iter().map(text).collect::<Vec<_>>(), unsent, "h {h}");
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub(crate) struct TargetRoom(pub(crate) String);
 
 impl TargetRoom {
     /// Enters with this nickname, and waits for the client's own presence (7.2.2). If the room is new, the client
-    /// accepts its default configuration (10.1.2). Returns the number of other occupants whose presence came.
+    /// accepts its default configuration (10.1.2). Returns the number of other occupants whose presence was received.
     pub(crate) async fn enter(
         &self,
         link: &mut ClientLink,
@@ -83,7 +83,7 @@ impl TargetRoom {
         let Self(room) = self;
         let kind = RoomConfigField { name: "FORM_TYPE".to_owned(), value: CONFIGURATION.to_owned() };
         // 10.1.2: a form without any field accepts the configuration as it is.
-        let kind = Some(&kind).filter(|_| !fields.is_empty());
+        let kind = if fields.is_empty() { None } else { Some(&kind) };
         let fields: String = kind.into_iter().chain(fields).map(RoomConfigField::to_string).collect();
         let _ = write!(
             link.begin_stanza(),

@@ -14,7 +14,7 @@ use crate::mesh::ContactMesh;
 use crate::room::TargetRoom;
 use crate::run::LoadRun;
 
-/// Follows the identity in each message, so that it is as long as a usual chat message.
+/// Text after the stanza tag in each message, so that it is as long as a usual chat message.
 const FILLER: &str = " the quick brown fox jumps over the lazy dog and then it rests for a while";
 
 /// The command line options of this scenario.
@@ -82,7 +82,10 @@ impl FanoutChannel for RoomFanout {
     }
 
     fn identity(text: &str) -> Option<StanzaTag> {
-        let body = element::text(text, "body").filter(|_| element::name(text) == "message")?;
+        if element::name(text) != "message" {
+            return None;
+        }
+        let body = element::text(text, "body")?;
         body.strip_suffix(FILLER).and_then(StanzaTag::parse)
     }
 }

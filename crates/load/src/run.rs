@@ -70,11 +70,11 @@ impl LoadRun {
         account: u32,
         resource: Option<&str>,
     ) -> Result<ClientLink, ClientError> {
-        let _turn = self.logins.acquire().await.map_err(|_| ClientError::Closed)?;
+        let _permit = self.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         self.log_in_now(account, resource).await
     }
 
-    /// The same for a caller that holds a turn of `logins`.
+    /// Logs one client in and counts it, without waiting. The caller must hold a permit of `logins`.
     pub(crate) async fn log_in_now(
         &self,
         account: u32,
@@ -135,7 +135,7 @@ pub(crate) trait ClientGroup: Send + 'static {
     fn set_up(&mut self, run: &LoadRun) -> impl Future<Output = Result<(), ClientError>> + Send;
     /// Does the measured work until the quota is reached.
     fn work(&mut self, run: &LoadRun) -> impl Future<Output = Result<(), ClientError>> + Send;
-    /// Adds the counts that are only available at the end to the tally.
+    /// Adds the counts that are only available at the end to the run's statistics.
     fn record_final_counts(&mut self, _run: &LoadRun) {}
     /// Returns a function that gets each stanza (second argument) that a client (first argument, its full JID) reads
     /// before and after the work. Stanzas during the logout are not included.
@@ -154,7 +154,7 @@ enum RunPhase {
     TearDown,
 }
 
-/// A report of a group to `conduct`.
+/// An event that a group reports to `run_groups`.
 pub(crate) enum ClientGroupEvent {
     Entered { is_in: bool },
     Finished,
@@ -232,12 +232,12 @@ async fn run_group<G: ClientGroup>(
     let _ = events.send(ClientGroupEvent::Finished);
     wait_for_phase(&mut group, &run, &mut phase, RunPhase::TearDown).await;
     for link in group.links() {
-        // The wait is limited, because a server may not answer the end of a stream.
+        // The wait is limited, because a server may not respond to the end of a stream.
         let _ = tokio::time::timeout(Duration::from_secs(5), link.close()).await;
     }
 }
 
-/// Reads and answers stanzas until the phase `wanted` begins.
+/// Reads and handles stanzas until the phase `wanted` begins.
 async fn wait_for_phase<G: ClientGroup>(
     group: &mut G,
     run: &LoadRun,
@@ -257,7 +257,7 @@ async fn wait_for_phase<G: ClientGroup>(
     }
 }
 
-/// Reads and answers stanzas for the duration of the work. Returns at once if the quota is a number of operations.
+/// Reads and handles stanzas for the duration of the work. Returns at once if the quota is a number of operations.
 pub(crate) async fn stay_connected(links: &mut Vec<ClientLink>, run: &LoadRun) {
     let duration = match run.quota {
         WorkQuota::For(duration) => duration,
@@ -266,7 +266,7 @@ pub(crate) async fn stay_connected(links: &mut Vec<ClientLink>, run: &LoadRun) {
     let _ = tokio::time::timeout(duration, drain(links, run, |_, _| {})).await;
 }
 
-/// Reads and answers stanzas; it never returns. A connection that fails is counted and removed, and the others go on.
+/// Reads and handles stanzas forever. A connection that fails is counted and removed, and the others continue.
 async fn drain(links: &mut Vec<ClientLink>, run: &LoadRun, mut observer: impl FnMut(&str, &str)) {
     let mut text = String::new();
     loop {

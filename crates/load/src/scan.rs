@@ -110,15 +110,15 @@ mod tests {
     fn items(input: &str, size: usize) -> Result<Vec<(StreamItemKind, String)>, RestrictedXmlError> {
         let mut scanner = ElementScanner::default();
         let mut buffer = Vec::new();
-        let mut span = Vec::new();
+        let mut spans = Vec::new();
         for piece in input.as_bytes().chunks(size) {
             buffer.extend_from_slice(piece);
             while let Some(StreamItemSpan { item, start, end }) = scanner.next_item(&buffer)? {
-                span.push((item, String::from_utf8(buffer[start..end].to_vec()).unwrap()));
+                spans.push((item, String::from_utf8(buffer[start..end].to_vec()).unwrap()));
                 buffer.drain(..end);
             }
         }
-        Ok(span)
+        Ok(spans)
     }
 
     fn check(input: &str, expected: &[(StreamItemKind, &str)]) {

@@ -11,7 +11,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 use sha2::{Digest, Sha256, Sha512};
 
-/// The most iterations. If the server asks for more, the login fails, because it would take seconds.
+/// The maximum iteration count. If the server demands more, the login fails, because it would take seconds.
 const ITERATIONS_MAX: u32 = 1_000_000;
 
 /// The hash function of the mechanism.
@@ -122,7 +122,7 @@ impl ScramKeyCache {
     }
 }
 
-/// An exchange whose first message exists.
+/// A SCRAM exchange that waits for the server-first-message.
 #[derive(Debug)]
 pub(crate) struct ScramClient {
     hash: ScramHash,
@@ -149,7 +149,7 @@ impl ScramClient {
         format!("n,,{}", self.first_bare)
     }
 
-    /// Answers the server-first-message with the client's last message.
+    /// Computes the client-final-message from the server-first-message.
     pub(crate) fn client_final(
         self,
         server_first: &str,

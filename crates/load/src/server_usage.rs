@@ -99,8 +99,11 @@ impl ServerUsage {
             _ => {}
         }
         writeln!(out)?;
+        if self.each.len() <= 1 {
+            return Ok(());
+        }
         for ProcessUsage { pid, name, cpu_seconds, cpu_microseconds_per_operation, resident_bytes_at_end } in
-            self.each.iter().filter(|_| self.each.len() > 1)
+            &self.each
         {
             writeln!(
                 out,

@@ -12,16 +12,16 @@ use crate::link::ClientError;
 
 /// The upper limit of recorded latencies. Longer ones count as this long.
 const LATENCY_MICROSECONDS_MAX: u64 = 600_000_000;
-/// The most different error texts that are counted separately. Further ones are counted together.
+/// The maximum number of distinct error texts that are counted separately. Further ones are counted together.
 const ERROR_TEXTS_MAX: usize = 20;
 
 /// The counters that all clients of a run share.
 pub(crate) struct RunStats {
     pub(crate) logged_in: AtomicU64,
     pub(crate) failed_logins: AtomicU64,
-    /// The number of sent stanzas that have an identity.
+    /// The number of sent stanzas that have a stanza tag.
     pub(crate) sent: AtomicU64,
-    /// The number of stanzas that arrived, summed over all receivers. A repeated one counts once.
+    /// The number of stanzas that arrived, summed over all receivers. A duplicate counts once.
     pub(crate) received: AtomicU64,
     /// The number of all stanzas read. While it does not change, nothing arrives.
     pub(crate) stanzas_read: AtomicU64,
@@ -34,7 +34,7 @@ pub(crate) struct RunStats {
     pub(crate) rejected: AtomicU64,
     /// The number of stanzas that were not acknowledged at the end. 0 without stream management.
     pub(crate) unacknowledged: AtomicU64,
-    /// How often clients of a failover run lost a connection and came back.
+    /// How often clients of a failover run lost a connection and reconnected.
     pub(crate) lost_connections: AtomicU64,
     pub(crate) reconnects: AtomicU64,
     /// How often clients waited for the server while they resumed their streams.
@@ -84,7 +84,7 @@ impl RunStats {
         self.record_anomaly(arrival);
     }
 
-    /// Counts what is wrong with an arrival, if anything is.
+    /// Counts an arrival that is out of order, a duplicate, or was never sent.
     pub(crate) fn record_anomaly(&self, arrival: ArrivalOrder) {
         let counter = match arrival {
             ArrivalOrder::InOrder => return,
@@ -102,13 +102,13 @@ impl RunStats {
 
     pub(crate) fn record_error(&self, error: &ClientError) {
         let mut errors = self.errors.lock();
-        let mut common = error.group_key();
+        let mut key = error.group_key();
         let mut text = error.to_string();
-        if errors.len() >= ERROR_TEXTS_MAX && !errors.contains_key(&common) {
-            common = "other errors".to_owned();
+        if errors.len() >= ERROR_TEXTS_MAX && !errors.contains_key(&key) {
+            key = "other errors".to_owned();
             text = "other errors".to_owned();
         }
-        errors.entry(common).or_insert((text, 0)).1 += 1;
+        errors.entry(key).or_insert((text, 0)).1 += 1;
     }
 
     pub(crate) fn errors(&self) -> BTreeMap<String, u64> {

@@ -119,7 +119,10 @@ impl LoadTarget {
 
     /// The target to which this account belongs.
     fn for_account(&self, account: u32) -> &Self {
-        self.remote.as_deref().filter(|_| account % 2 == 1).unwrap_or(self)
+        match self.remote.as_deref() {
+            Some(remote) if account % 2 == 1 => remote,
+            _ => self,
+        }
     }
 
     /// The index of the server at which the account logs in. Consecutive accounts use consecutive servers.
@@ -261,12 +264,12 @@ impl LoadTarget {
         let scram_client = ScramClient::new(hash, &user, nonce()?);
         send_auth(link, name, &scram_client.client_first());
         expect(link, "SASL SCRAM", "challenge", text).await?;
-        let answer = scram_client.client_final(&payload(text, "challenge")?, &password, &self.keys)?;
-        let response = BASE64.encode(&answer.message);
+        let client_final = scram_client.client_final(&payload(text, "challenge")?, &password, &self.keys)?;
+        let response = BASE64.encode(&client_final.message);
         let response = format!("<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>{response}</response>");
         link.raw_output().extend_from_slice(response.as_bytes());
         expect(link, "SASL SCRAM", "success", text).await?;
-        Ok(answer.verify(&payload(text, "success")?)?)
+        Ok(client_final.verify(&payload(text, "success")?)?)
     }
 
     /// Binds a resource (RFC 6120 7), then starts the session and stream management where needed. `text` contains the
@@ -300,7 +303,7 @@ impl LoadTarget {
             let max = max.unwrap_or_default();
             let enable = format!("<enable xmlns='urn:xmpp:sm:3' resume='true'{max}/>");
             link.raw_output().extend_from_slice(enable.as_bytes());
-            // XEP-0198 4: sent stanzas count from the request on, and received ones from the answer on.
+            // XEP-0198 4: sent stanzas count from the request on, and received ones from the response on.
             link.enable_stream_management(ack_every);
             link.read_nonza(text).await?;
             if element::name(text) != "enabled" {
@@ -308,8 +311,10 @@ impl LoadTarget {
             }
             link.reset_received_count();
             let is_resumable = matches!(element::attribute(text, "resume"), Some("true" | "1"));
-            let id = element::attribute(text, "id").filter(|_| is_resumable && self.resumption.is_some());
-            if let Some(id) = id {
+            if is_resumable
+                && self.resumption.is_some()
+                && let Some(id) = element::attribute(text, "id")
+            {
                 link.enable_resumption(id.to_owned());
             }
         }

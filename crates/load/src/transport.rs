@@ -65,7 +65,7 @@ impl LinkTransport {
         }
     }
 
-    /// The TLS version and cipher suite, once TLS stands.
+    /// The TLS version and cipher suite, once TLS is established.
     pub(crate) fn tls_name(&self) -> Option<String> {
         let stream = match self {
             Self::Tls(stream) => stream,

@@ -16,10 +16,10 @@ use crate::link::ClientError;
 use crate::scan::ElementScanner;
 use crate::transport::poll_read;
 
-/// The limit of bytes in the answer to the request that opens a WebSocket, and in a message.
+/// The size limits, in bytes, of the response to the opening handshake and of a message.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
-/// Room made for each read; a TLS record of the usual size fits.
+/// Bytes reserved for each read. A TLS record of the usual size fits.
 const READ_BYTES: usize = 4096;
 
 const TEXT: u8 = 0x1;
@@ -94,7 +94,7 @@ impl WebSocketClient {
             let before = into.len();
             self.unframe(into)?;
             if !self.framed.is_empty() {
-                // Sends the answer to a ping. If not all of it can be sent now, the rest goes with the next write.
+                // Sends the pong for a ping. If not all of it can be sent now, the rest is sent with the next write.
                 let _ = self.poll_flush(cx)?;
             }
             if into.len() > before || self.is_closed {

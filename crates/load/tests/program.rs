@@ -44,9 +44,9 @@ fn invalid_arguments_are_reported() {
         (&[&["chaos", "--insecure", "--traffic", "web"], &connect[..]].concat(), "needs --web"),
     ] {
         let output = run(arguments);
-        let told = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {told}");
-        assert!(told.contains(expected), "{arguments:?}: {told}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {stderr}");
+        assert!(stderr.contains(expected), "{arguments:?}: {stderr}");
     }
     assert_eq!(run(&["--version"]).status.code(), Some(0));
 }

@@ -1,6 +1,6 @@
-//! What the clients of a run did and saw. The traffic writes it, and the verdict and the reports read it.
+//! The record of the clients' actions and observations. The traffic writes it, and the verdict and reports read it.
 //!
-//! Accounts, devices, rooms, nodes, streams, stays and messages are named by their index.
+//! Accounts, devices, rooms, nodes, streams, occupant sessions and messages are identified by their index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -36,7 +36,7 @@ pub(crate) fn seconds(time: Millis) -> f64 {
     time as f64 / 1000.0
 }
 
-/// Where an account or a room is.
+/// The server that hosts an account or a room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HostingSite {
     Cluster,
@@ -62,25 +62,25 @@ pub(crate) struct ChaosDevice {
 pub(crate) struct ChaosRoom {
     pub(crate) jid: String,
     pub(crate) site: HostingSite,
-    /// The accounts that subscribe to it. Nobody enters such a room.
+    /// The accounts that subscribe to it. Nobody joins a room that has subscribers.
     pub(crate) subscribers: Vec<usize>,
 }
 
-/// A PubSub node of the cluster, whose notifications wait for their subscribers.
+/// A PubSub node of the cluster, whose notifications are kept for offline subscribers.
 #[derive(Clone, Debug)]
 pub(crate) struct ChaosNode {
     pub(crate) name: String,
     pub(crate) subscribers: Vec<RecipientAddress>,
 }
 
-/// A bare address, or with a device a full one.
+/// A bare address, or a full one if it has a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RecipientAddress {
     pub(crate) account: usize,
     pub(crate) device: Option<usize>,
 }
 
-/// Everybody and everything that takes part.
+/// All accounts, devices, rooms and nodes of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TrafficTopology {
     pub(crate) accounts: Vec<ChaosAccount>,
@@ -134,18 +134,18 @@ impl TrafficTopology {
         self.rooms.get(room).map_or(HostingSite::Cluster, |room| room.site)
     }
 
-    /// Returns whether the device is one of those that the address means.
+    /// Returns whether the address refers to the device, directly or through its account.
     pub(crate) fn is_addressed(&self, device: usize, recipient: RecipientAddress) -> bool {
         recipient.device.map_or(self.account_of(device) == recipient.account, |named| named == device)
     }
 }
 
-/// Where a message goes.
+/// The destination of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum MessageDestination {
     Chat(RecipientAddress),
     ChaosRoom(usize),
-    /// A private message to the occupant that this device is.
+    /// A private message to this device as an occupant of the room.
     Occupant {
         room: usize,
         device: usize,
@@ -153,7 +153,7 @@ pub(crate) enum MessageDestination {
     ChaosNode(usize),
 }
 
-/// A chat message, a message in a room, or a publication, with all that became of it.
+/// A chat message, a message in a room, or a publication, with its delivery history.
 #[derive(Clone, Debug)]
 pub(crate) struct TrackedMessage {
     /// The stream on which it was first sent.
@@ -162,16 +162,16 @@ pub(crate) struct TrackedMessage {
     pub(crate) sent: Millis,
     /// When the client sent it again, because it had no acknowledgement.
     pub(crate) resent: Vec<Millis>,
-    /// By stream management. A publication is acknowledged by its result.
+    /// When stream management acknowledged it. A publication is acknowledged by its result.
     pub(crate) acknowledged: Option<Millis>,
     pub(crate) errors: Vec<MessageRejection>,
     pub(crate) arrivals: Vec<MessageArrival>,
-    /// When a client got it in a page of its archive during the traffic, and on which stream. That delivers a message
-    /// which was still waiting.
+    /// When a client got it in a page of its archive during the traffic, and on which stream. That counts as the
+    /// delivery of a message that was still pending.
     pub(crate) pages: Vec<(Millis, usize)>,
 }
 
-/// An error that answered a message.
+/// An error that was returned for a message.
 #[derive(Clone, Debug)]
 pub(crate) struct MessageRejection {
     pub(crate) at: Millis,
@@ -180,14 +180,14 @@ pub(crate) struct MessageRejection {
     pub(crate) condition: String,
 }
 
-/// A message reached a client.
+/// The arrival of a message at a client.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MessageArrival {
     pub(crate) at: Millis,
     /// The number of arrivals before this one, in the whole run.
     pub(crate) order: u64,
     pub(crate) stream: usize,
-    /// For a message of a room: the client's stay there, if it had one at that time.
+    /// For a message of a room: the client's occupant session there, if it had one at that time.
     pub(crate) occupant_session: Option<usize>,
     pub(crate) is_carbon: bool,
     /// The number that the script has given it.
@@ -196,7 +196,7 @@ pub(crate) struct MessageArrival {
     pub(crate) archive_id: Option<String>,
 }
 
-/// A session of a device. It goes on when it is resumed.
+/// A session of a device. It continues across resumptions.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamRecord {
     pub(crate) device: usize,
@@ -208,7 +208,7 @@ pub(crate) struct StreamRecord {
     pub(crate) ended: Option<Millis>,
 }
 
-/// The time of a device in a room, from the room's confirmation on.
+/// An occupant session of a device. It begins when the room confirms the join.
 #[derive(Clone, Debug)]
 pub(crate) struct OccupancyRecord {
     pub(crate) device: usize,
@@ -241,7 +241,7 @@ pub(crate) const ITEMS_READ: usize = 500;
 #[derive(Clone, Debug)]
 pub(crate) struct ArchiveSnapshot {
     pub(crate) owner: ArchiveOwner,
-    /// When the first page was asked for.
+    /// When the first page was requested.
     pub(crate) read: Millis,
     /// Each message with its id in the archive.
     pub(crate) entries: Vec<(usize, String)>,
@@ -260,14 +260,14 @@ pub(crate) struct WebhookRecord {
     pub(crate) is_signed: bool,
 }
 
-/// A time in which a client waited for a login or an acknowledgement.
+/// An interval in which a client waited for a login or an acknowledgement.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WaitInterval {
     pub(crate) from: Millis,
     pub(crate) until: Millis,
 }
 
-/// A time in which a phone with push slept.
+/// An interval in which a phone with push slept.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SleepInterval {
     pub(crate) device: usize,
@@ -305,7 +305,7 @@ pub(crate) struct RunHistory {
     pub(crate) sleeps: Vec<SleepInterval>,
     /// For each account that has read its list of chats in the end: the unread count of each address.
     pub(crate) unread: BTreeMap<usize, BTreeMap<String, u64>>,
-    /// Devices that were not served when all was healed, and what they waited for.
+    /// Devices that were not served after all faults were healed, and what they waited for.
     pub(crate) unserved: Vec<(usize, String)>,
     pub(crate) resumptions: u64,
     pub(crate) pushes: u64,
@@ -331,16 +331,15 @@ impl RunHistory {
 
     /// Records a message, and returns its number.
     pub(crate) fn record_sent(&mut self, stream: usize, to: MessageDestination, sent: Millis) -> usize {
-        let (resent, errors, arrivals, pages) = Default::default();
         self.messages.push(TrackedMessage {
             stream,
             to,
             sent,
-            resent,
+            resent: Vec::new(),
             acknowledged: None,
-            errors,
-            arrivals,
-            pages,
+            errors: Vec::new(),
+            arrivals: Vec::new(),
+            pages: Vec::new(),
         });
         self.messages.len() - 1
     }
@@ -377,19 +376,19 @@ impl RunHistory {
         }
     }
 
-    /// Returns whether a stream or stay with this end was still there when the last messages were awaited.
+    /// Returns whether a stream or occupant session with this end outlasted the wait for the last messages.
     pub(crate) fn has_lasted(&self, ended: Option<Millis>) -> bool {
         ended.is_none_or(|ended| self.drained.is_some_and(|drained| ended > drained))
     }
 
     /// Returns whether the servers are known to have had no fault in this time, nor shortly before it.
     pub(crate) fn is_fault_free(&self, from: Millis, until: Millis) -> bool {
-        /// The time in which servers still take over accounts, reconnect and repeat, after a fault is healed.
+        /// The time in which servers still take over accounts, reconnect and retransmit, after a fault is healed.
         const GRACE_PERIOD: Millis = 15_000;
         let is_near = |fault: &FaultRecord| {
             fault.from <= until && fault.until.is_none_or(|end| from <= end + GRACE_PERIOD)
         };
-        // The faults of the user's own cluster are as unknown as its connections.
+        // For the user's own cluster, neither the reconnections nor the faults are known.
         self.reconnections.is_some()
             && !self.faults.iter().any(|fault| !fault.is_client_fault && is_near(fault))
     }

@@ -35,7 +35,7 @@ const ACKNOWLEDGED_ONE_IN: f64 = 10.0;
 const WITHOUT_CHATS_ONE_IN: f64 = 50.0;
 const ACKNOWLEDGED_MIN: u64 = 100;
 
-/// Makes a run, and prints its verdict. Returns whether it passed.
+/// Executes a run, and prints its verdict. Returns whether it passed.
 pub(crate) fn run(chaos_args: &ChaosArgs) -> Result<bool, String> {
     crate::process::raise_open_files_limit().map_err(|error| format!("open files: {error}"))?;
     let seed =
@@ -117,7 +117,7 @@ impl ChaosRun<'_> {
             );
             return Ok((self.run_traffic(servers, None, None).await?, Vec::new()));
         }
-        // The program before an upgrade may not know webhooks, and its format level has none.
+        // The version before an upgrade may not support webhooks, and its format level has none.
         let has_webhook = self.options.traffic().contains(&TrafficKind::Webhooks) && self.upgrade.is_none();
         let receiver = if has_webhook { Some(ChaosWebhookReceiver::new().await?) } else { None };
         let spec = self.testbed_spec(receiver.as_ref())?;
@@ -139,7 +139,10 @@ impl ChaosRun<'_> {
     fn testbed_spec(&self, receiver: Option<&ChaosWebhookReceiver>) -> Result<TestbedSpec, String> {
         let kinds = self.options.traffic();
         Ok(TestbedSpec {
-            program: self.upgrade.as_ref().map_or_else(|| self.options.program(), |it| Ok(it.old.clone()))?,
+            program: self
+                .upgrade
+                .as_ref()
+                .map_or_else(|| self.options.program(), |upgrade| Ok(upgrade.old.clone()))?,
             store: self.options.store,
             script: self.options.script()?,
             members: self.options.members(),
@@ -167,16 +170,17 @@ impl ChaosRun<'_> {
             tag: format!("chaos{:06x}", random::system_random()? >> 40),
             seed: self.seed,
             accounts: self.accounts,
-            push_service: receiver
-                .as_ref()
-                .map(|it| it.address)
-                .filter(|_| self.options.traffic().contains(&TrafficKind::Push)),
+            push_service: if self.options.traffic().contains(&TrafficKind::Push) {
+                receiver.as_ref().map(|receiver| receiver.address)
+            } else {
+                None
+            },
             // The format level before an upgrade has no subscribers.
             kinds: self
                 .options
                 .traffic()
                 .into_iter()
-                .filter(|it| *it != TrafficKind::Subscribers || self.upgrade.is_none())
+                .filter(|kind| *kind != TrafficKind::Subscribers || self.upgrade.is_none())
                 .collect(),
             interval: ((1000.0 * f64::from(self.options.clients) / self.options.rate()) as Millis)
                 .clamp(1, 1 << 32),

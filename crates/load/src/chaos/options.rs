@@ -13,9 +13,9 @@ use super::traffic::{self, ComponentEndpoint, ServerEndpoints, TargetServers};
 use super::upgrade::RollingUpgrade;
 use crate::common::{SecondsArg, certificates, resolve};
 
-/// The most messages of a run. The history keeps each, with about a kilobyte.
+/// The maximum number of messages in a run. The history keeps about a kilobyte for each.
 const MESSAGES_MAX: f64 = 5_000_000.0;
-/// The messages of one client in a second, by default.
+/// The default number of messages that one client sends per second.
 const RATE: f64 = 6.0;
 
 #[derive(Debug, Args)]
@@ -189,7 +189,9 @@ impl ChaosArgs {
         if let Some(late) = schedule.entries().iter().find(|entry| entry.at >= length) {
             return Err(format!("{} would begin after the traffic has ended; raise --minutes", late.name()));
         }
-        schedule.entries().iter().try_for_each(|entry| self.check_possible(entry.kind))?;
+        for entry in schedule.entries() {
+            self.check_possible(entry.kind)?;
+        }
         Ok((schedule, length))
     }
 
@@ -274,8 +276,9 @@ impl ChaosArgs {
         let needs_receiver = self
             .traffic
             .iter()
-            .find(|it| matches!(it, traffic::TrafficKind::Scripts | traffic::TrafficKind::Push));
-        if let Some(kind) = needs_receiver.filter(|_| !self.traffic.contains(&traffic::TrafficKind::Webhooks))
+            .find(|kind| matches!(kind, traffic::TrafficKind::Scripts | traffic::TrafficKind::Push));
+        if let Some(kind) = needs_receiver
+            && !self.traffic.contains(&traffic::TrafficKind::Webhooks)
         {
             return Err(format!("the traffic {} needs the traffic webhooks", name(kind)));
         }
@@ -316,16 +319,18 @@ impl ChaosArgs {
                 secret,
             })
         };
-        let other = own.other_domain.as_ref().filter(|_| kinds.contains(&traffic::TrafficKind::Federation));
-        let bot = own.component.as_ref().zip(own.component_secret.as_ref());
+        let other =
+            if kinds.contains(&traffic::TrafficKind::Federation) { own.other_domain.as_ref() } else { None };
+        let bot = if kinds.contains(&traffic::TrafficKind::Component) {
+            own.component.as_ref().zip(own.component_secret.as_ref())
+        } else {
+            None
+        };
         Ok(Some(TargetServers {
             cluster: server(domain, own.rooms_domain.clone(), &own.connect, &own.web)?,
             pubsub_domain: own.pubsub_domain.clone().unwrap_or_else(|| format!("pubsub.{domain}")),
             other: other.map(|domain| server(domain, None, &own.other_connect, &[])).transpose()?,
-            component: bot
-                .filter(|_| kinds.contains(&traffic::TrafficKind::Component))
-                .map(component)
-                .transpose()?,
+            component: bot.map(component).transpose()?,
             trusted: own.ca.as_deref().map(certificates).transpose()?,
             is_direct_tls: own.direct_tls,
             user: own.user.to_lowercase(),
@@ -333,7 +338,7 @@ impl ChaosArgs {
         }))
     }
 
-    /// The command that repeats the schedule. `None` for a cluster of the user's own.
+    /// The command that replays the schedule. `None` for the user's own cluster.
     pub(super) fn replay_command(&self, seed: u64) -> Option<String> {
         let list = |names: Vec<String>| Some(names.join(",")).filter(|names| !names.is_empty());
         let flags = [
@@ -359,7 +364,7 @@ fn name(kind: &traffic::TrafficKind) -> String {
     kind.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-/// A word for a shell.
+/// Quotes a word for a shell, if necessary.
 fn quoted(word: &str) -> String {
     let is_plain = word.chars().all(|character| character.is_alphanumeric() || "./_-".contains(character));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }

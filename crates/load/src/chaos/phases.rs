@@ -4,11 +4,11 @@ use super::history::{Millis, RunHistory, pause};
 use super::traffic::{TrafficPhase, TrafficState};
 use super::verdict;
 
-/// The least patience with the logins at the start, and the most with the cleanup at the end.
+/// The minimum timeout for the logins at the start, and the maximum one for the cleanup at the end.
 const SETUP_TIMEOUT: Millis = 30_000;
 
-/// Runs all phases, and returns the history. `faults` gets the start and the end of the traffic, and returns when all
-/// is healed. `under_load` gets the same, and the traffic goes on until it returns.
+/// Runs all phases, and returns the history. `faults` and `under_load` get the start and the end of the traffic.
+/// `faults` returns when all faults are healed. The traffic continues until `under_load` returns.
 pub(super) async fn run_phases(
     traffic: &TrafficState,
     length: Millis,
@@ -70,7 +70,7 @@ async fn run_phase(
     let mut last_progress = clock.now();
     let mut spent = 0;
     loop {
-        // A long history takes time to check, in which the clients stand still.
+        // Checking a long history takes time, and blocks the clients meanwhile.
         pause(200.max(4 * spent)).await;
         let now = clock.now();
         let unfinished = traffic.unfinished();

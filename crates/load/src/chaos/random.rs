@@ -1,4 +1,4 @@
-//! Random choices that a seed decides (SplitMix64).
+//! Seeded random choices (SplitMix64).
 
 use std::ops::Range;
 
@@ -40,7 +40,7 @@ impl SplitMix64 {
     }
 }
 
-/// A number from the system's generator, for what must differ between runs with the same seed.
+/// A number from the system's generator, for values that must differ between runs with the same seed.
 pub(crate) fn system_random() -> Result<u64, String> {
     getrandom::u64().map_err(|error| format!("no random numbers: {error}"))
 }

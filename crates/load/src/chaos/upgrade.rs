@@ -1,5 +1,5 @@
-//! `--upgrade-from`: the cluster begins with an older program. Under load it goes to the new one, back, and forth again,
-//! one member after the other. Then the upgrade is finished.
+//! `--upgrade-from`: the cluster begins with an older program. Under load it is upgraded, downgraded and upgraded
+//! again, one member after the other. Then the upgrade is finished.
 
 use std::path::{Path, PathBuf};
 
@@ -10,11 +10,11 @@ use super::random::SplitMix64;
 use super::testbed::{ChaosTestbed, StopMethod, TestbedServer};
 use super::traffic::TrafficState;
 
-/// The least time of traffic between two steps.
+/// The minimum time of traffic between two steps.
 const STEP_DELAY: Millis = 1_000;
 /// The time after which an old program that still runs has not refused to start.
 const REJECTION_TIMEOUT: Millis = 60_000;
-/// The part of the run that orders the steps. Clients and the schedule have the low numbers.
+/// The `part` of the random generator that orders the steps. Clients and the schedule have the low numbers.
 const RANDOM_PART: usize = usize::MAX;
 
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
@@ -53,7 +53,7 @@ impl UpgradeStep {
     }
 }
 
-/// The steps of a run. Members drain and are killed by turns, so each program takes over from each in both ways.
+/// The steps of a run. Drains and kills alternate, so each program takes over from each in both ways.
 fn steps(seed: u64, members: usize) -> Vec<UpgradeStep> {
     let mut split_mix = SplitMix64::new(seed, RANDOM_PART);
     let mut order: Vec<usize> = (1..=members).collect();
@@ -63,7 +63,9 @@ fn steps(seed: u64, members: usize) -> Vec<UpgradeStep> {
         split_mix.shuffle(&mut order);
         steps.extend(order.iter().zip(&mut stops).map(|(member, stop)| step(*member, stop)));
     }
-    if let Some(UpgradeStep::Upgrade(first, _)) = steps.first().copied().filter(|_| members > 1) {
+    if members > 1
+        && let Some(UpgradeStep::Upgrade(first, _)) = steps.first().copied()
+    {
         steps.insert(1, UpgradeStep::EarlyFinish(first));
     }
     steps.extend([
@@ -74,7 +76,7 @@ fn steps(seed: u64, members: usize) -> Vec<UpgradeStep> {
 }
 
 impl RollingUpgrade {
-    /// Carries out all steps. They are spread over the time from `start` to `end`, and take longer if they must.
+    /// Executes all steps. They are spread over the time from `start` to `end`, and take longer if they must.
     pub(super) async fn execute(
         &self,
         testbed: &ChaosTestbed,
@@ -175,10 +177,11 @@ async fn is_finished(member: &TestbedServer) -> Result<bool, String> {
 }
 
 async fn check_finished(member: &TestbedServer) -> Result<(), String> {
-    is_finished(member)
-        .await?
-        .then_some(())
-        .ok_or_else(|| "a member still has the old format level".to_owned())
+    if is_finished(member).await? {
+        Ok(())
+    } else {
+        Err("a member still has the old format level".to_owned())
+    }
 }
 
 /// Checks that a command has failed for this reason.

@@ -1,4 +1,4 @@
-//! One client of a failover run: it chats, loses its connection and comes back.
+//! One client of a failover run: it chats, loses its connection and reconnects.
 
 use parking_lot::Mutex;
 use std::io::Write;
@@ -12,10 +12,10 @@ use crate::resume::ResumeOutcome;
 use crate::run::LoadRun;
 use crate::stats::RunStats;
 
-/// The pause between two attempts to come back.
+/// The pause between two attempts to reconnect.
 const BACKOFF: Duration = Duration::from_millis(100);
-/// How often a client looks whether the run is over, which no event signals. The clients of a large run look less
-/// often: together, one of them in each `SHARED_POLL_INTERVAL`.
+/// How often a client polls whether the run is over, which no event signals. The clients of a large run poll less
+/// often: together, once in each `SHARED_POLL_INTERVAL`.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SHARED_POLL_INTERVAL: Duration = Duration::from_micros(250);
 
@@ -34,7 +34,7 @@ pub(super) struct FailoverClient<'a> {
     pub(super) quota: u64,
     pub(super) deadline: Option<Instant>,
     pub(super) link: ClientLink,
-    /// When the client asked for the acknowledgement that it still waits for.
+    /// When the client requested the acknowledgement that it still waits for.
     pub(super) ack_requested_at: Option<Instant>,
     /// The client's first stream ended and could not be resumed. Messages may arrive again if the client received
     /// them on the first stream and could not acknowledge them.
@@ -43,15 +43,15 @@ pub(super) struct FailoverClient<'a> {
     pub(super) disconnected_at: Option<Instant>,
 }
 
-/// Sends the initial presence and asks for an acknowledgement of it.
+/// Sends the initial presence and requests an acknowledgement of it.
 pub(super) fn send_presence(link: &mut ClientLink) {
     link.begin_stanza().extend_from_slice(b"<presence/>");
     link.end_stanza();
     link.request_final_ack();
 }
 
-/// How long a client has waited for an acknowledgement without reading anything. The time before it asked does not
-/// count: a client that seldom gets a message reads nothing for minutes.
+/// How long a client has waited for an acknowledgement without reading anything. The time before its request does not
+/// count: a client that rarely gets a message reads nothing for minutes.
 fn silence(requested_at: Option<Instant>, last_read: Instant, now: Instant) -> Duration {
     requested_at
         .map_or(Duration::ZERO, |requested_at| now.saturating_duration_since(requested_at.max(last_read)))
@@ -59,7 +59,7 @@ fn silence(requested_at: Option<Instant>, last_read: Instant, now: Instant) -> D
 
 impl FailoverClient<'_> {
     /// Chats until the quota is reached and all messages have arrived. After each loss of its connection the client
-    /// comes back.
+    /// reconnects.
     pub(super) async fn work(&mut self) -> Result<(), ClientError> {
         let result = loop {
             match self.chat().await {
@@ -108,13 +108,13 @@ impl FailoverClient<'_> {
         }
     }
 
-    /// When the client must go on if it reads nothing. A message that is overdue waits for an acknowledgement.
+    /// When the client must wake up if it reads nothing. A message that is overdue waits for an acknowledgement.
     fn next_wakeup(&self, now: Instant) -> Instant {
         let look = now + POLL_INTERVAL.max(SHARED_POLL_INTERVAL * self.params.clients);
         if self.next_due > now { look.min(self.next_due) } else { look }
     }
 
-    /// Measures the time between a request for an acknowledgement and the answer on the same connection.
+    /// Measures the time between a request for an acknowledgement and the response on the same connection.
     fn record_ack_latency(&mut self, now: Instant) {
         if self.link.is_ack_awaited() {
             self.ack_requested_at.get_or_insert(now);
@@ -264,7 +264,7 @@ impl FailoverClient<'_> {
         }
     }
 
-    /// Goes on with the next connection. If the stream was not resumed, the client sends its presence and the
+    /// Continues on the new connection. If the stream was not resumed, the client sends its presence and the
     /// unacknowledged messages again.
     fn on_reconnected(&mut self, lost: Instant, how: ResumeOutcome, stayed_away: bool) {
         RunStats::add(&self.run.stats.reconnects, 1);

@@ -10,7 +10,7 @@ use super::FailoverTracker;
 use super::tracker::{EXAMPLES_MAX, FailoverState};
 use crate::report::LatencyPercentiles;
 
-/// How clients lost their connections and came back.
+/// A report of how clients lost their connections and reconnected.
 #[derive(Debug, Serialize)]
 pub(crate) struct FailoverReport {
     /// The number of clients that lost their connection, and how often connections were lost.
@@ -31,7 +31,7 @@ pub(crate) struct FailoverReport {
     back_milliseconds: Option<LatencyPercentiles>,
     /// The time from the loss of a client's connection until all stanzas that it had sent were acknowledged.
     settled_milliseconds: Option<LatencyPercentiles>,
-    /// The time from a request for an acknowledgement to the answer on the same connection, since the first loss. It
+    /// The time from a request for an acknowledgement to the response on the same connection, since the first loss. It
     /// also shows the waiting of clients that kept their connection while another member was lost.
     acknowledged_milliseconds: Option<LatencyPercentiles>,
     /// The time from the first loss of any connection until the first client was settled as in
@@ -39,7 +39,7 @@ pub(crate) struct FailoverReport {
     first_success_milliseconds: Option<f64>,
     last_success_milliseconds: Option<f64>,
     unavailable: UnavailablePresenceStats,
-    /// For each client that lost its connection: how it came back, each time.
+    /// For each client that lost its connection: the outcome of each reconnection.
     returns: BTreeMap<String, Vec<&'static str>>,
     losses: BTreeMap<String, u64>,
     failed_attempts: BTreeMap<String, u64>,
@@ -47,16 +47,16 @@ pub(crate) struct FailoverReport {
     missed: Vec<String>,
 }
 
-/// The unavailable presence that contacts received of clients.
+/// Statistics of the unavailable presence that contacts received about clients.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 struct UnavailablePresenceStats {
-    /// Of clients that stayed away.
+    /// The notifications about clients that stayed away.
     away: NotificationCounts,
-    /// Of other clients whose stream was not resumed.
+    /// The notifications about other clients whose stream was not resumed.
     afresh: NotificationCounts,
-    /// The number received of clients that resumed their stream. It should be 0.
+    /// The number of notifications about clients that resumed their stream. It should be 0.
     of_resumed: u64,
-    /// The number received of clients that never lost their connection. It should be 0.
+    /// The number of notifications about clients that never lost their connection. It should be 0.
     of_others: u64,
     /// The number of pairs of a client and a contact where the client is available, but the contact received
     /// unavailable last.
@@ -113,28 +113,28 @@ impl FailoverReport {
 
 impl UnavailablePresenceStats {
     fn new(state: &FailoverState) -> Self {
-        let is_new_stream = |who: &&String| !state.away.contains(*who);
+        let is_new_stream = |jid: &&String| !state.away.contains(*jid);
         // A client that starts another stream may receive an unavailable presence of a contact before the available
         // one. So its own observations are not counted.
         let is_kept = |to: &str| !state.away.contains(to) && !state.new_streams.contains(to);
-        let output = || state.unavailable.iter().filter(|((_, to), _)| is_kept(to));
+        let notifications = || state.unavailable.iter().filter(|((_, to), _)| is_kept(to));
         let count = |is_one: &dyn Fn(&str) -> bool| {
-            output().filter(|((from, _), _)| is_one(from)).map(|(_, count)| count).sum()
+            notifications().filter(|((from, _), _)| is_one(from)).map(|(_, count)| count).sum()
         };
         let is_wrong = |from: &str, count: u64| {
             count > 1 || !state.away.contains(from) && !state.new_streams.contains(from)
         };
-        let wrong = output().filter(|((from, _), count)| is_wrong(from, **count));
+        let wrong = notifications().filter(|((from, _), count)| is_wrong(from, **count));
         let examples = wrong.map(|((from, to), count)| format!("{count} x {from} to {to}"));
-        let is_resumed = |who: &str| {
-            state.affected.contains(who) && !state.away.contains(who) && !state.new_streams.contains(who)
+        let is_resumed = |jid: &str| {
+            state.affected.contains(jid) && !state.away.contains(jid) && !state.new_streams.contains(jid)
         };
-        let is_there = |who: &str| !state.away.contains(who) || state.reconnects.contains_key(who);
+        let is_there = |jid: &str| !state.away.contains(jid) || state.reconnects.contains_key(jid);
         Self {
             away: NotificationCounts::new(state, state.away.iter()),
             afresh: NotificationCounts::new(state, state.new_streams.iter().filter(is_new_stream)),
             of_resumed: count(&is_resumed),
-            of_others: count(&|who| !state.affected.contains(who)),
+            of_others: count(&|jid| !state.affected.contains(jid)),
             examples: examples.take(EXAMPLES_MAX).collect(),
             last: state.last_unavailable.iter().filter(|(from, _)| is_there(from)).count(),
         }
@@ -143,19 +143,19 @@ impl UnavailablePresenceStats {
 
 impl NotificationCounts {
     fn new<'a>(state: &FailoverState, clients: impl Iterator<Item = &'a String>) -> Self {
-        let mut output = Self::default();
+        let mut counts = Self::default();
         for from in clients {
-            output.clients += 1;
+            counts.clients += 1;
             for to in state.contacts_to_notify(from) {
-                output.expected += 1;
+                counts.expected += 1;
                 match state.unavailable.get(&(from.clone(), to.to_owned())) {
-                    None => output.never += 1,
-                    Some(1) => output.once += 1,
-                    Some(_) => output.repeatedly += 1,
+                    None => counts.never += 1,
+                    Some(1) => counts.once += 1,
+                    Some(_) => counts.repeatedly += 1,
                 }
             }
         }
-        output
+        counts
     }
 }
 
@@ -202,8 +202,12 @@ impl fmt::Display for FailoverReport {
             out,
             "                   {of_resumed} of clients that resumed, {of_others} of others, {last} for good"
         )?;
-        examples.iter().try_for_each(|example| writeln!(out, "                   {example}"))?;
-        self.missed.iter().try_for_each(|missed| writeln!(out, "  missed           {missed}"))?;
+        for example in examples {
+            writeln!(out, "                   {example}")?;
+        }
+        for missed in &self.missed {
+            writeln!(out, "  missed           {missed}")?;
+        }
         for (title, texts) in [("loss", &self.losses), ("attempt", &self.failed_attempts)] {
             for (text, count) in texts {
                 writeln!(out, "  {title:<16} {count} x {text}")?;
@@ -262,18 +266,12 @@ mod tests {
             tell(from, to, false);
         }
         tell("b", "c", true);
-        let away_max = NotificationCounts { clients: 1, expected: 3, once: 1, never: 1, repeatedly: 1 };
+        let away = NotificationCounts { clients: 1, expected: 3, once: 1, never: 1, repeatedly: 1 };
         let examples =
             vec!["2 x a@x to c@x".to_owned(), "1 x b@x to c@x".to_owned(), "1 x c@x to d@x".to_owned()];
         let none = UnavailablePresenceStats::default();
-        let expected = UnavailablePresenceStats {
-            away: away_max,
-            of_resumed: 1,
-            of_others: 1,
-            last: 1,
-            examples,
-            ..none
-        };
+        let expected =
+            UnavailablePresenceStats { away, of_resumed: 1, of_others: 1, last: 1, examples, ..none };
         let report = FailoverReport::new(&tracker);
         assert_eq!(report.unavailable, expected);
         tell("a", "d", false);

@@ -17,9 +17,9 @@ use crate::target::ResumptionPolicy;
 
 /// The upper limit of recorded times. Longer times count as this long.
 const MICROSECONDS_MAX: u64 = 3_600_000_000;
-/// The most different error texts that are counted separately. Further ones are counted together.
+/// The maximum number of different error texts that are counted separately. Further ones are counted together.
 const ERROR_TEXTS_MAX: usize = 20;
-/// The most examples that are kept of one kind of mistake.
+/// The maximum number of examples that are kept of one kind of error.
 pub(super) const EXAMPLES_MAX: usize = 20;
 
 /// How clients behave when they lose their connection.
@@ -29,7 +29,7 @@ pub(crate) struct ReconnectPolicy {
     pub(crate) resumption: ResumptionPolicy,
     /// The longest time that a client stays away.
     pub(crate) away_max: Duration,
-    /// The time after which an attempt to come back has failed.
+    /// The time after which an attempt to reconnect has failed.
     pub(crate) attempt_timeout: Duration,
     /// The time after which a client gives up, if all attempts failed.
     pub(crate) give_up_timeout: Duration,
@@ -53,7 +53,7 @@ pub(super) struct FailoverState {
     /// The clients that lost a connection.
     pub(super) affected: BTreeSet<String>,
     pub(super) away: BTreeSet<String>,
-    /// For each client that lost its connection: how it came back, each time.
+    /// For each client that lost its connection: the outcome of each reconnection.
     pub(super) reconnects: BTreeMap<String, Vec<&'static str>>,
     /// The clients whose stream could not be resumed, so that they started another one.
     pub(super) new_streams: BTreeSet<String>,
@@ -63,12 +63,12 @@ pub(super) struct FailoverState {
     pub(super) impossible_h: u64,
     pub(super) resent: u64,
     pub(super) duplicates: u64,
-    /// Times since the client lost its connection, in microseconds: `back` until it has a stream again, `settled`
-    /// until all stanzas that it had sent are acknowledged.
+    /// Times since the client lost its connection, in microseconds: `reconnect_times` until it has a stream again,
+    /// `settled` until all stanzas that it had sent are acknowledged.
     pub(super) reconnect_times: Histogram<u64>,
     pub(super) settled: Histogram<u64>,
-    /// The time from a request for an acknowledgement to the answer on the same connection, in microseconds. Recorded
-    /// since the first loss of a connection.
+    /// The time from a request for an acknowledgement to the response on the same connection, in microseconds.
+    /// Recorded since the first loss of a connection.
     pub(super) acknowledged: Histogram<u64>,
     /// The time from the first loss of any connection until a client was settled as in `settled`: the first client,
     /// and the last.
@@ -86,7 +86,7 @@ pub(super) struct FailoverState {
     is_settled: bool,
     /// Examples of messages that did not arrive.
     pub(super) missed: Vec<String>,
-    /// The errors by which connections were lost and attempts to come back failed, each with its number.
+    /// The errors by which connections were lost and attempts to reconnect failed, each with its count.
     pub(super) losses: BTreeMap<String, u64>,
     pub(super) failed_attempts: BTreeMap<String, u64>,
 }
@@ -214,7 +214,7 @@ impl FailoverTracker {
         state.last_success = since_first;
     }
 
-    /// Records an acknowledgement that came on the connection on which the client asked for it.
+    /// Records an acknowledgement that was received on the connection on which the client requested it.
     pub(super) fn record_ack(&self, requested_at: Instant) {
         let mut state = self.state();
         if state.first_lost.is_some() {

@@ -43,7 +43,7 @@ fn contacts(plan: &SeedPlan, number: u32) -> Vec<String> {
     mesh.filter(|other| *other != number).map(|other| plan.account(other)).collect()
 }
 
-/// A message from each partner in turn, and the answer to it.
+/// A message from each partner in turn, and the reply to it.
 fn conversations(
     plan: &SeedPlan,
     own: &str,

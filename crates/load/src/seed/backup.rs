@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 const BUFFER_BYTES: usize = 1 << 20;
 /// The time between two progress lines in a log. On a terminal, the line changes every second.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// The id of a log entry is its time in milliseconds, followed by a counter of so many bits.
+/// The id of a log entry is its time in milliseconds, followed by a counter of this many bits.
 const COUNTER_BITS: u32 = 10;
 
 /// An account (`u`), a room (`r`), a node (`n`) or a service (`s`), with its address.
@@ -24,7 +24,7 @@ pub(super) struct SeedMessage {
     /// Milliseconds since 1970.
     pub(super) at: u64,
     pub(super) contact: String,
-    /// The attributes that say how the message came, such as `way='out'`.
+    /// The attributes that describe the message's direction, such as `way='out'`.
     pub(super) direction: String,
     pub(super) message: String,
 }
@@ -108,7 +108,8 @@ impl<W: Write> SeedBackupWriter<W> {
                 "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='{at}' {direction} archive='1'>\
                  {message}</log:entry>"
             );
-            let id = *last.insert(at << COUNTER_BITS);
+            let id = at << COUNTER_BITS;
+            last = Some(id);
             self.write_row(&SeedBackupLine::SeedMessage {
                 kind,
                 owner,
@@ -123,7 +124,7 @@ impl<W: Write> SeedBackupWriter<W> {
         self.write_row(&SeedBackupLine::Tail { kind, owner, id })
     }
 
-    /// Says that a service's directory has so many public rooms or nodes, with all their indexes.
+    /// Writes the state of a service's directory: it has `count` public rooms or nodes, and all indexes are built.
     pub(super) fn write_directory(&mut self, of: SeedOwner, count: u32) -> io::Result<()> {
         let state = format!(r#"{{"v":1,"all":{count},"public":{count},"is_built":true,"built_to":null}}"#);
         self.write_record(of, "directory", "state", &state)

@@ -67,7 +67,7 @@ pub(crate) struct SeedArgs {
     quiet: bool,
 }
 
-/// The domain is written into addresses, XML and JSON as it is.
+/// Validates the domain, which is written into addresses, XML and JSON without escaping.
 fn domain(text: &str) -> Result<String, &'static str> {
     let is_label = |label: &str| {
         (1..64).contains(&label.len())
@@ -77,7 +77,7 @@ fn domain(text: &str) -> Result<String, &'static str> {
     is_domain.then(|| text.to_ascii_lowercase()).ok_or("only ASCII letters, digits, - and . are possible")
 }
 
-/// SASLprep leaves such a password as it is.
+/// Validates the password. It must be one that SASLprep leaves unchanged.
 fn password(text: &str) -> Result<String, &'static str> {
     if text.contains("{}") {
         return Err("all accounts have the same password, so {} is not possible");
@@ -120,7 +120,7 @@ struct SeedPlan<'a> {
 }
 
 impl SeedPlan<'_> {
-    /// The address of an account. Numbers beyond the last account begin with the first one again.
+    /// The address of an account. Numbers beyond the last account wrap around to the first.
     fn account(&self, number: u32) -> String {
         format!("load{}@{}", number % self.options.accounts, self.options.domain)
     }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use super::SeedPlan;
 use super::backup::{SeedBackupWriter, SeedOwner};
 
-/// The items that a node keeps.
+/// The maximum number of items that a node keeps.
 const ITEMS_MAX: u32 = 10;
 
 pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {

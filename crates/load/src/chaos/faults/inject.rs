@@ -8,7 +8,7 @@ use crate::chaos::testbed::{
 };
 use crate::chaos::traffic::{ConnectionFault, TrafficState};
 
-/// The time for which a flapping partition is there, and then gone.
+/// The time for which a flapping partition stays in place, and then stays healed.
 const FLAP_INTERVAL: Millis = 1_000;
 const SLOW_NETWORK: NetworkImpairment = NetworkImpairment::Delay(200);
 const SLOW_DATABASE: NetworkImpairment = NetworkImpairment::Delay(50);
@@ -145,7 +145,7 @@ async fn inject_into_database(
     nodes.inject_fault(node_fault, duration, (&testbed.network, testbed.members().len() + 1)).await
 }
 
-/// Stops the servers, and starts them again after the time.
+/// Stops the servers, and starts them again after `duration`.
 async fn restart(servers: &[&TestbedServer], stop: StopMethod, duration: Millis) -> Result<(), String> {
     let mut turns = Vec::new();
     for server in servers {
@@ -155,7 +155,9 @@ async fn restart(servers: &[&TestbedServer], stop: StopMethod, duration: Millis)
         server.stop(stop).await;
     }
     pause(duration).await;
-    servers.iter().try_for_each(|server| server.start())?;
+    for server in servers {
+        server.start()?;
+    }
     for server in servers {
         server.wait_ready().await?;
     }

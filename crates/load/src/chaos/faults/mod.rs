@@ -15,7 +15,7 @@ use super::history::{FaultRecord, Millis};
 use super::testbed::ChaosTestbed;
 use super::traffic::TrafficState;
 
-/// Carries out the schedule, whose times count from `start`, and returns when all is healed.
+/// Executes the schedule, whose times count from `start`, and returns when all faults are healed.
 ///
 /// A fault that takes longer than planned delays those that were planned after its end. Faults that could only begin
 /// after `end` are left out.

@@ -10,10 +10,10 @@ use crate::chaos::history::{Millis, seconds};
 use crate::chaos::random::SplitMix64;
 use crate::chaos::testbed::StoreKind;
 
-/// The calm time before each fault, and the fault's duration, in tenths of a second. Most faults outlast a lease.
+/// The idle time before each fault, and the fault's duration, in tenths of a second. Most faults outlast a lease.
 const IDLE_GAP: Range<u64> = 20..40;
 const DURATION: Range<u64> = 30..80;
-/// The further time that is left free after a fault of a database's node, for its replacement and its return.
+/// The additional idle time after a fault of a database node, for the failover and the node's return.
 const NODE_RECOVERY: Millis = 15_000;
 /// The latest time and the longest duration in a file, in seconds.
 const SECONDS_MAX: f64 = 86_400.0;
@@ -21,11 +21,11 @@ const SECONDS_MAX: f64 = 86_400.0;
 /// One planned fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ScheduledFault {
-    /// Since the traffic began.
+    /// The start of the fault, counted from the start of the traffic.
     pub(crate) at: Millis,
     pub(crate) kind: FaultKind,
     pub(crate) duration: Millis,
-    /// From 1 on. It is 1 for kinds without a member.
+    /// The number of the member, from 1. It is 1 for kinds without a member.
     pub(crate) member: usize,
 }
 
@@ -155,7 +155,7 @@ impl FaultSchedule {
         &self.0
     }
 
-    /// When the last fault is healed.
+    /// The time at which the last fault is healed.
     pub(crate) fn end(&self) -> Millis {
         self.0.iter().map(|entry| entry.at + entry.duration).max().unwrap_or(0)
     }

@@ -64,7 +64,9 @@ impl HtmlReport<'_> {
     fn write_violations(&self, out: &mut Formatter<'_>) -> fmt::Result {
         for outcome in self.0.verdict.checks.iter().filter(|outcome| outcome.violations > 0) {
             writeln!(out, "<h2 class='bad'>{} {}</h2>", outcome.violations, outcome.check.labels().0)?;
-            outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "<p>{kind}: {count}</p>"))?;
+            for (kind, count) in &outcome.kinds {
+                writeln!(out, "<p>{kind}: {count}</p>")?;
+            }
             for example in &outcome.examples {
                 writeln!(
                     out,
@@ -74,10 +76,10 @@ impl HtmlReport<'_> {
                 )?;
             }
         }
-        self.0
-            .remarks
-            .iter()
-            .try_for_each(|remark| writeln!(out, "<h2>Remark</h2><pre>{}</pre>", escape(remark)))
+        for remark in &self.0.remarks {
+            writeln!(out, "<h2>Remark</h2><pre>{}</pre>", escape(remark))?;
+        }
+        Ok(())
     }
 
     fn write_tables(&self, out: &mut Formatter<'_>) -> fmt::Result {
@@ -146,7 +148,7 @@ impl<'a> TimelineChart<'a> {
         LEFT + WIDTH * second / self.seconds
     }
 
-    /// Where a fault's name begins, so that it ends within the chart.
+    /// The x coordinate at which a fault's name begins, so that it ends within the chart.
     fn name_x(&self, second: f64, name: &str) -> f64 {
         self.x(second).min(LEFT + WIDTH - CHARACTER_WIDTH * name.len() as f64)
     }
@@ -160,11 +162,11 @@ impl<'a> TimelineChart<'a> {
         for (fault, row) in self.report.verdict.faults.iter().zip(&self.rows) {
             let left = self.x(fault.at_seconds);
             let top = ROW_HEIGHT * *row as f64 + 13.0;
-            let index =
+            let geometry =
                 format!("x='{left:.1}' y='{top}' width='{:.1}'", WIDTH * fault.lasted_seconds / self.seconds);
             writeln!(
                 out,
-                "<rect class='band' {index} height='{}'/><rect class='fault' {index} height='3'/>",
+                "<rect class='band' {geometry} height='{}'/><rect class='fault' {geometry} height='3'/>",
                 self.latency - top
             )?;
             writeln!(
@@ -231,13 +233,14 @@ impl<'a> TimelineChart<'a> {
                 continue;
             };
             let y = self.latency - PLOT_HEIGHT * (time.max(1) as f64).log10().min(steps) / steps;
-            write!(path, "{}{:.1} {y:.1}", std::mem::replace(&mut pen, 'L'), self.x(index as f64 + 0.5))?;
+            write!(path, "{pen}{:.1} {y:.1}", self.x(index as f64 + 0.5))?;
+            pen = 'L';
         }
         Ok(path)
     }
 }
 
-/// The title of a plot, and its lines at equal distances, from the lowest on.
+/// Writes the title of a plot, and its evenly spaced grid lines, beginning with the lowest.
 fn write_axis(out: &mut Formatter<'_>, title: &str, bottom: f64, labels: &[String]) -> fmt::Result {
     writeln!(out, "<text class='title' x='{LEFT}' y='{}'>{title}</text>", bottom - PLOT_HEIGHT - 7.0)?;
     for (index, label) in labels.iter().enumerate() {
@@ -248,7 +251,7 @@ fn write_axis(out: &mut Formatter<'_>, title: &str, bottom: f64, labels: &[Strin
     Ok(())
 }
 
-/// The next of 1, 2, 5, 10, 20, and so on.
+/// Rounds up to the next of 1, 2, 5, 10, 20, and so on.
 fn round_up(number: f64) -> f64 {
     let power = 10_f64.powf(number.max(1.0).log10().floor());
     [1.0, 2.0, 5.0]

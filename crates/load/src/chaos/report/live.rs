@@ -1,4 +1,4 @@
-//! The live view, on the standard error output. A terminal gets a picture that is redrawn, anything else gets lines.
+//! The live view, on standard error. A terminal gets a chart that is redrawn, and any other output gets lines.
 
 use std::convert::Infallible;
 use std::io::{IsTerminal, Write};
@@ -6,7 +6,7 @@ use std::io::{IsTerminal, Write};
 use crate::chaos::history::{Millis, RunHistory, pause, seconds};
 use crate::chaos::traffic::{TrafficPhase, TrafficState};
 
-/// The seconds that the picture shows.
+/// The number of seconds that the chart shows.
 const WIDTH: usize = 60;
 /// Without a terminal: the seconds between two lines, if nothing else changes.
 const LINE_INTERVAL: usize = 10;
@@ -30,7 +30,8 @@ pub(crate) async fn show_live(traffic: &TrafficState, length: Millis) -> Infalli
             .filter(|fault| fault.until.is_none())
             .map(|fault| fault.name.as_str())
             .collect();
-        let rate = history.arrivals - std::mem::replace(&mut arrivals, history.arrivals);
+        let rate = history.arrivals - arrivals;
+        arrivals = history.arrivals;
         samples.push((rate, !faults.is_empty()));
         let doing = if faults.is_empty() { activity(phase).to_owned() } else { faults.join(", ") };
         let time =

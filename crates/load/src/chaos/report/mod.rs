@@ -1,4 +1,4 @@
-//! What the user sees: the live view, and the verdict as text, JSON and HTML.
+//! The output for the user: the live view, and the verdict as text, JSON and HTML.
 
 mod html;
 mod live;
@@ -21,7 +21,7 @@ pub(super) struct ChaosReport {
     #[serde(flatten)]
     pub(super) verdict: ChaosVerdict,
     seed: u64,
-    /// The command that repeats the schedule.
+    /// The command that replays the schedule.
     repeat: Option<String>,
     seconds: f64,
     clients: usize,

@@ -13,10 +13,14 @@ impl fmt::Display for TextReport<'_> {
         for outcome in &verdict.checks {
             for example in &outcome.examples {
                 writeln!(out, "\n{}: {}", outcome.check.labels().0, example.what)?;
-                example.life.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
+                for line in &example.life {
+                    writeln!(out, "  {line}")?;
+                }
             }
         }
-        report.remarks.iter().try_for_each(|remark| writeln!(out, "\nremark: {remark}"))?;
+        for remark in &report.remarks {
+            writeln!(out, "\nremark: {remark}")?;
+        }
         if !verdict.faults.is_empty() {
             writeln!(out, "\n{:34} {:>8} {:>8} {:>18}", "fault", "at", "lasted", "all served after")?;
         }
@@ -42,7 +46,9 @@ impl fmt::Display for TextReport<'_> {
         for outcome in &verdict.checks {
             let (name, counted) = outcome.check.labels();
             writeln!(out, "{name:24} {:6}  of {} {counted}", outcome.violations, outcome.checked)?;
-            outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "{count:31}  {kind}"))?;
+            for (kind, count) in &outcome.kinds {
+                writeln!(out, "{count:31}  {kind}")?;
+            }
         }
         if verdict.lost_but_archived + verdict.doubled_by_sender > 0 {
             let archived = verdict.lost_but_archived;

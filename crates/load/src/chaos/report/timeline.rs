@@ -12,7 +12,7 @@ pub(super) struct TimelineSample {
     pub(super) latency_p99_ms: Option<Millis>,
 }
 
-/// From the start of the traffic to its end, or to the last arrival if that is later.
+/// Returns a sample for each second from the start of the traffic to its end, or to the last arrival if that is later.
 pub(super) fn from_history(history: &RunHistory) -> Vec<TimelineSample> {
     let sample = |at: Millis| (at.saturating_sub(history.traffic.start) / 1000) as usize;
     let mut latencies = vec![Vec::new(); sample(history.traffic.end)];

@@ -19,7 +19,7 @@ pub(super) const WEBHOOK_SECRET_FILE: &str = "webhook.secret";
 /// Several threads in each member, also on a small machine. Older programs do not know the setting.
 pub(super) const THREADS: &str = "[runtime]\nthreads = 3\n";
 
-/// Where one server listens, and where the proxies in front of it do.
+/// The addresses of one server, and of the proxies in front of it.
 pub(super) struct ServerAddresses {
     pub(super) clients: SocketAddr,
     pub(super) web: SocketAddr,
@@ -90,7 +90,7 @@ format = "json"
     )
 }
 
-/// The further settings of a tested server. Without the URL of a database, it is a single one.
+/// The additional settings of a server under test. Without a database URL, it is a single server.
 pub(super) fn member(name: &str, at: &ServerAddresses, engine: &str, url: Option<String>) -> String {
     let ServerAddresses { components, link, gossip, advertised, .. } = at;
     let common = format!(
@@ -146,7 +146,7 @@ pub(super) fn script(receiver: SocketAddr) -> String {
     )
 }
 
-/// The cluster's app for push notifications. Each of them counts the unread messages.
+/// The cluster's app for push notifications. Each notification counts the unread messages.
 pub(super) const PUSH_APP: &str = r#"[[push_app]]
 name = "chaos"
 service = "webpush"
@@ -157,7 +157,7 @@ private_addresses = true
 
 "#;
 
-/// A new key for that app, in PEM.
+/// Generates a key for the push app, in PEM.
 pub(super) fn push_key() -> Result<String, String> {
     let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &SystemRandom::new());
     let key = STANDARD.encode(key.map_err(|_| "cannot make a key for push")?);

@@ -12,7 +12,7 @@ use super::nodes::DatabaseCluster;
 use super::postgres::TestbedPostgres;
 
 pub(super) const PASSWORD_FILE: &str = "database.password";
-/// The most hosts in the database's URL. Each member has a proxy for each.
+/// The maximum number of hosts in the database's URL. Each member has one proxy per host.
 pub(super) const HOSTS_MAX: usize = 3;
 
 /// The kinds of database. One of several nodes has the name of its script.

@@ -26,7 +26,7 @@ impl DiskImage {
     pub(crate) fn is_supported() -> bool {
         let unshares = || Command::new("unshare").args(["--mount", "true"]).output();
         File::options().write(true).open("/dev/loop-control").is_ok()
-            && unshares().is_ok_and(|it| it.status.success())
+            && unshares().is_ok_and(|output| output.status.success())
     }
 
     /// Makes an empty disk for this folder.
@@ -43,7 +43,7 @@ impl DiskImage {
         self.folder.with_extension("image")
     }
 
-    /// The arguments of `unshare` that run the program behind them with this disk. The mount ends with that program.
+    /// The arguments of `unshare` that mount this disk for the program that follows them. The mount ends with it.
     pub(super) fn mount_arguments(&self) -> Vec<PathBuf> {
         let words = ["--mount", "sh", "-c", MOUNT, "mount"].map(PathBuf::from);
         words.into_iter().chain([self.image(), self.folder.clone()]).collect()
@@ -53,9 +53,10 @@ impl DiskImage {
     pub(super) async fn cut_power(&self, kill: impl Future<Output = ()>) -> Result<(), String> {
         let image = self.image();
         let copy = self.folder.with_extension("copy");
-        let changed =
-            || image.metadata().and_then(|it| it.modified()).map_err(|error| failed(&image, &error));
-        // A sync that the server has begun still writes. A copy made meanwhile would show no single moment.
+        let changed = || {
+            image.metadata().and_then(|metadata| metadata.modified()).map_err(|error| failed(&image, &error))
+        };
+        // A sync that the server has begun still writes. A copy made meanwhile would not be a consistent snapshot.
         loop {
             let before = changed()?;
             process::run(&self.guard, Command::new("cp").arg("--sparse=always").args([&image, &copy]))

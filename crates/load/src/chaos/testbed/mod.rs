@@ -42,7 +42,7 @@ use super::traffic::{self, ComponentEndpoint, TargetServers};
 /// The time after which a process that does not start or stop has failed.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// What a run needs.
+/// The parameters of a testbed.
 pub(crate) struct TestbedSpec {
     pub(crate) program: PathBuf,
     pub(crate) store: StoreKind,
@@ -54,9 +54,9 @@ pub(crate) struct TestbedSpec {
     pub(crate) has_component: bool,
     /// The address and the secret of a webhook.
     pub(crate) webhook: Option<(SocketAddr, String)>,
-    /// True if a script asks that receiver too.
+    /// True if the cluster has a script, which also sends requests to the webhook's receiver.
     pub(crate) has_script: bool,
-    /// True if the cluster sends push notifications there.
+    /// True if the cluster sends push notifications to the webhook's receiver.
     pub(crate) has_push_app: bool,
     pub(crate) has_standby: bool,
     pub(crate) shifts_clocks: bool,
@@ -65,7 +65,7 @@ pub(crate) struct TestbedSpec {
 
 pub(crate) struct ChaosTestbed {
     members: Vec<TestbedServer>,
-    /// A member that only runs while it is told to.
+    /// A member that only runs on demand.
     pub(crate) spare: TestbedServer,
     other: Option<TestbedServer>,
     pub(crate) database: TestbedDatabase,
@@ -104,15 +104,19 @@ impl ChaosTestbed {
             None if spec.store.is_embedded() => TestbedDatabase::Embedded,
             None => {
                 let installation = PostgresInstallation::find()?;
-                if let Some(server_binary) = installation.missing_for_standby().filter(|_| spec.has_standby) {
-                    return Err(format!("the fault database-failover needs {server_binary} of PostgreSQL"));
+                if spec.has_standby
+                    && let Some(program) = installation.missing_for_standby()
+                {
+                    return Err(format!("the fault database-failover needs {program} of PostgreSQL"));
                 }
                 let postgres = TestbedPostgres::start(installation, guard, layout.database, spec.has_standby);
                 TestbedDatabase::Single(Box::new(postgres.await?))
             }
         };
         let mut members = configure(&server_binary, &layout, &servers, (spec, &database)).await?;
-        let (other, spare) = members.pop().zip(members.pop()).ok_or("there are no members")?;
+        let other = members.pop();
+        let spare = members.pop();
+        let (other, spare) = other.zip(spare).ok_or("there are no members")?;
         let pid_files = members.iter().chain([&spare]).map(|member| member.file("pid")).collect();
         let network = layout
             .start_proxies(clock, &database, pid_files)
@@ -120,7 +124,9 @@ impl ChaosTestbed {
         let other = spec.has_other_server.then_some(other);
         let testbed = Self { members, spare, other, database, network, remarks: RefCell::default() };
         let running = || testbed.members.iter().chain(&testbed.other);
-        running().try_for_each(TestbedServer::start)?;
+        for server in running() {
+            server.start()?;
+        }
         for server in running() {
             server.wait_first_ready().await?;
         }
@@ -149,7 +155,7 @@ impl ChaosTestbed {
         self.members.get(number.wrapping_sub(1)).ok_or_else(|| format!("there is no member {number}"))
     }
 
-    /// The hosts of the database, as ends of connections.
+    /// The hosts of the database, as network endpoints.
     pub(crate) fn database_hosts(&self) -> impl Iterator<Item = NetworkEndpoint> {
         (0..self.database.hosts().len()).map(NetworkEndpoint::Database)
     }
@@ -162,9 +168,9 @@ impl ChaosTestbed {
         self.members.iter().chain([&self.spare]).chain(&self.other)
     }
 
-    /// Starts servers again that end by themselves. It returns only with an error.
+    /// Restarts servers that exit by themselves. It returns only with an error.
     pub(crate) async fn supervise(&self) -> String {
-        /// A server that ends more often will not recover.
+        /// A server that exits more often will not recover.
         const ENDS_MAX: usize = 50;
         let mut ends = 0;
         loop {
@@ -203,7 +209,9 @@ impl ChaosTestbed {
     /// Copies the logs of all processes into the folder.
     pub(crate) fn save_logs(&self, folder: &Path) -> Result<(), String> {
         for log in self.servers().map(|server| server.file("log")).chain(self.database.logs()) {
-            if let Some(name) = log.file_name().filter(|_| log.exists()) {
+            if let Some(name) = log.file_name()
+                && log.exists()
+            {
                 std::fs::copy(&log, folder.join(name))
                     .map_err(|error| format!("{}: {error}", folder.display()))?;
             }

@@ -1,7 +1,7 @@
 //! The network between members, database and second server. All their connections pass through proxies here, which
 //! can cut and slow them without root.
 //!
-//! A cut holds the bytes of a TCP connection back, and drops datagrams. So it looks like a real one: nobody is told.
+//! A cut holds the bytes of a TCP connection back, and drops datagrams. As with a real one, neither side is notified.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ use crate::chaos::history::{Millis, RunClock, pause};
 /// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NetworkEndpoint {
-    /// From 1 on.
+    /// A member, numbered from 1.
     Member(usize),
     /// A host of the database's URL, from 0 on.
     Database(usize),
@@ -39,7 +39,7 @@ pub(crate) enum NetworkImpairment {
     LoseGossip,
 }
 
-/// What happens to the data that goes in one direction.
+/// An impairment of the data that is sent in one direction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NetworkRule {
     pub(crate) from: NetworkEndpoint,
@@ -66,7 +66,7 @@ impl NetworkRule {
     }
 }
 
-/// The rules of each fault that lasts.
+/// The rules of each active fault.
 #[derive(Default)]
 struct ActiveNetworkRules(BTreeMap<usize, Vec<NetworkRule>>);
 
@@ -95,7 +95,7 @@ impl ActiveNetworkRules {
     }
 }
 
-/// Who opens the connections of a proxy.
+/// The endpoint that opens the connections of a proxy.
 #[derive(Clone)]
 pub(super) enum ConnectionInitiator {
     Known(NetworkEndpoint),
@@ -134,16 +134,22 @@ impl ProxyNetwork {
         let handle = runtime.handle().clone();
         let (alive, dropped) = oneshot::channel();
         std::thread::Builder::new().name("network".to_owned()).spawn(move || runtime.block_on(dropped))?;
-        let (rules, faults, reconnections) = Default::default();
-        Ok(Self { runtime: handle, rules, faults, clock, reconnections, _alive: alive })
+        Ok(Self {
+            runtime: handle,
+            rules: watch::Sender::default(),
+            faults: AtomicUsize::default(),
+            clock,
+            reconnections: Arc::default(),
+            _alive: alive,
+        })
     }
 
-    /// Puts the rules in force for this time.
+    /// Applies the rules for `duration`.
     pub(crate) async fn apply_for(&self, rules: Vec<NetworkRule>, duration: Millis) {
         self.apply_during(rules, pause(duration)).await;
     }
 
-    /// Puts the rules in force until the future is ready.
+    /// Applies the rules until the future is ready.
     pub(super) async fn apply_during<T>(&self, rules: Vec<NetworkRule>, lasts: impl Future<Output = T>) -> T {
         let fault = self.faults.fetch_add(1, Ordering::Relaxed) + 1;
         self.set_rules(fault, rules);
@@ -154,10 +160,12 @@ impl ProxyNetwork {
 
     /// Replaces the rules of one fault.
     pub(super) fn set_rules(&self, fault: usize, rules: Vec<NetworkRule>) {
-        self.rules.send_modify(|all| drop(all.0.insert(fault, rules)));
+        self.rules.send_modify(|all| {
+            all.0.insert(fault, rules);
+        });
     }
 
-    /// When a connection between the two servers began or ended.
+    /// The times at which a connection between the two servers began or ended.
     pub(crate) fn reconnections(&self) -> Vec<Millis> {
         self.reconnections.lock().clone()
     }
@@ -195,7 +203,7 @@ impl ProxyNetwork {
         Ok(())
     }
 
-    /// Relays the gossip for one member, from 1 on. `members` has the address at which each member itself listens.
+    /// Relays the gossip for one member, numbered from 1. `members` has the address at which each member listens.
     pub(super) fn relay_gossip(
         &self,
         at: SocketAddr,
@@ -270,7 +278,7 @@ async fn serve(
     .map(drop)
 }
 
-/// Copies one direction of a connection. Also its end waits for a cut to heal.
+/// Copies one direction of a connection. During a cut, the end of the connection is held back too.
 async fn pump(
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,

@@ -34,7 +34,7 @@ impl ReplicaRole {
     }
 }
 
-/// What happens to a node.
+/// A fault of a database node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeFault {
     /// All its processes are killed. It starts again without waiting for a replacement.
@@ -54,7 +54,7 @@ pub(crate) struct DatabaseCluster {
     /// In the order of the URL's hosts.
     names: Vec<String>,
     pub(super) url: DatabaseUrl,
-    /// The database survives the loss of one node, so faults take turns.
+    /// Serializes the faults, because the database survives the loss of only one node.
     fault_lock: Mutex<()>,
 }
 
@@ -78,8 +78,8 @@ impl DatabaseCluster {
             .collect()
     }
 
-    /// Harms the node that has the role. That lasts for the time, and until another node has taken the role. Returns
-    /// when all nodes work again. `members` counts the spare one too.
+    /// Injects the fault into the node that has the role. It lasts for `duration`, and until another node has taken the
+    /// role. Returns when all nodes work again. `members` counts the spare one too.
     pub(crate) async fn inject_fault(
         &self,
         (fault, role): (NodeFault, ReplicaRole),
@@ -95,14 +95,14 @@ impl DatabaseCluster {
         };
         let is_killed = matches!(fault, NodeFault::Restart | NodeFault::Kill);
         if is_killed {
-            // They hang first, so that none notices the end of another.
+            // The processes are frozen first, so that none notices the end of another.
             for pid in frozen.keys() {
                 process::send_signal(*pid, Signal::KILL);
             }
         }
         let is_cut = matches!(fault, NodeFault::Cut | NodeFault::CutFromMembers);
         let is_replaced = !matches!(fault, NodeFault::Restart | NodeFault::CutFromMembers);
-        let host = self.names.iter().position(|name| *name == node).filter(|_| is_cut);
+        let host = if is_cut { self.names.iter().position(|name| *name == node) } else { None };
         let cut = |host| {
             (1..=members).flat_map(move |one| {
                 NetworkRule::both(
@@ -199,7 +199,8 @@ pub(super) struct DatabaseUrl {
 impl DatabaseUrl {
     fn parse(url: &str) -> Option<Self> {
         let (login, index) = url.split_once('@')?;
-        let ((head, password), (hosts, database)) = login.rsplit_once(':').zip(index.split_once('/'))?;
+        let (head, password) = login.rsplit_once(':')?;
+        let (hosts, database) = index.split_once('/')?;
         let hosts: Vec<SocketAddr> = hosts.split(',').map(|host| host.parse().ok()).collect::<Option<_>>()?;
         let [head, password, database] = [head, password, database].map(str::to_owned);
         (hosts.len() <= HOSTS_MAX).then_some(Self { head, password, hosts, database })

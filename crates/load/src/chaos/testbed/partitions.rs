@@ -1,4 +1,4 @@
-//! The proxies behind `scripts/cluster partition`: the same network, for a cluster that is run by hand.
+//! The proxies behind `scripts/cluster partition`: the testbed's network, for a cluster that is run by hand.
 
 use std::io;
 use std::net::SocketAddr;

@@ -70,7 +70,7 @@ pub(crate) struct TestbedPostgres {
     installation: PostgresInstallation,
     guard: Rc<CleanupGuard>,
     password: String,
-    /// The primary server, and the standby. Faults take turns by this lock.
+    /// The primary server, and the standby. The lock serializes the faults.
     instances: Mutex<(PostgresInstance, PostgresInstance)>,
     /// The address of the primary server, to which the proxies lead.
     pub(super) primary: watch::Sender<Vec<SocketAddr>>,
@@ -225,7 +225,7 @@ impl TestbedPostgres {
     pub(crate) async fn freeze(&self, duration: Millis) -> Result<(), String> {
         let (primary, _) = &*self.instances.lock().await;
         let Some(first) = primary.process.as_ref().map(GuardedProcess::id) else { return Ok(()) };
-        // The first process hangs before its children are listed, so that it starts no more.
+        // The parent process is frozen before its children are listed, so that it starts no more.
         let parent = FrozenProcess::new(&self.guard, first);
         let children: Vec<_> =
             process::children(first).into_iter().map(|pid| FrozenProcess::new(&self.guard, pid)).collect();
@@ -254,7 +254,7 @@ impl TestbedPostgres {
         self.launch(primary).await
     }
 
-    /// The standby takes over after the time. Then the old primary becomes its standby.
+    /// Stops the primary, and promotes the standby after `duration`. Then the old primary becomes its standby.
     pub(crate) async fn fail_over(&self, duration: Millis) -> Result<(), String> {
         let (primary, standby) = &mut *self.instances.lock().await;
         self.await_standby(primary).await?;

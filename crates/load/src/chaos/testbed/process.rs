@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::chaos::history::pause;
 
-/// Waits for the end of its input, which also comes if this program is killed. Then it sends the signals of the last
+/// Waits until its input is closed, which also happens if this program is killed. Then it sends the signals of the last
 /// line, each written as `SIGNAL:PID`, has the database's script stop its nodes, and deletes the folder.
 const CLEANUP_SCRIPT: &str = r#"
 trap '' INT TERM HUP
@@ -130,7 +130,7 @@ impl GuardedProcess {
         }
     }
 
-    /// How the process ended. `None` while it runs.
+    /// The exit status of the process. `None` while it runs.
     pub(super) fn status(&mut self) -> Option<ExitStatus> {
         let status = self.child.try_wait().ok().flatten()?;
         self.guard.set_exit_signal(self.id(), self.kill_signal.signal().1, false);
@@ -165,7 +165,7 @@ impl Drop for GuardedProcess {
     }
 }
 
-/// A process that hangs until this value is dropped.
+/// A process that is frozen until this value is dropped.
 pub(super) struct FrozenProcess(u32, Rc<CleanupGuard>);
 
 impl FrozenProcess {
@@ -184,8 +184,10 @@ impl Drop for FrozenProcess {
 }
 
 pub(super) fn send_signal(process: u32, signal: Signal) {
-    // It fails only if the process has ended.
-    let _ = process.try_into().ok().and_then(Pid::from_raw).map(|pid| kill_process(pid, signal));
+    if let Some(pid) = process.try_into().ok().and_then(Pid::from_raw) {
+        // It fails only if the process has ended.
+        let _ = kill_process(pid, signal);
+    }
 }
 
 /// The children of a process.

@@ -55,9 +55,9 @@ pub(crate) struct TestbedServer {
     /// Also the name of its files.
     pub(super) name: String,
     program: Rc<ServerBinary>,
-    /// The file with which it starts next.
+    /// The executable for its next start.
     path: RefCell<PathBuf>,
-    /// Where it answers `/ready`.
+    /// The address at which it serves `/ready`.
     http: SocketAddr,
     /// The disk with its data, if the run cuts the power.
     disk: Option<DiskImage>,
@@ -88,7 +88,7 @@ impl TestbedServer {
         self.program.guard.folder.join(format!("{}.{extension}", self.name))
     }
 
-    /// Faults that meet at one server take turns.
+    /// Takes the lock that serializes the faults of this server.
     pub(crate) async fn fault_lock(&self) -> MutexGuard<'_, ()> {
         self.fault_lock.lock().await
     }
@@ -163,7 +163,7 @@ impl TestbedServer {
         Ok(())
     }
 
-    /// Like `ready`, for the first start: it fails as soon as the process ends.
+    /// Waits until clients can log in after the first start. It fails as soon as the process exits.
     pub(super) async fn wait_first_ready(&self) -> Result<(), String> {
         let ended = async {
             loop {
@@ -186,7 +186,7 @@ impl TestbedServer {
         process.terminate().await;
     }
 
-    /// Ends the server, takes from its disk all that it has not synced, and starts it again after this time.
+    /// Kills the server, discards all data that it has not synced, and starts it again after `duration`.
     pub(crate) async fn cut_power(&self, duration: Millis) -> Result<(), String> {
         let _turn = self.fault_lock().await;
         let disk = self.disk.as_ref().ok_or("the server has no disk of its own")?;
@@ -220,7 +220,7 @@ impl TestbedServer {
         Ok(())
     }
 
-    /// Makes the time of day wrong by these seconds, for a while.
+    /// Shifts the server's wall clock by `seconds`, for `duration`.
     pub(crate) async fn shift_clock(&self, seconds: i64, duration: Millis) -> Result<(), String> {
         set_clock(&self.file("clock"), seconds)?;
         pause(duration).await;

@@ -32,8 +32,8 @@ impl PortAllocator {
     }
 }
 
-/// The index of the file with the id of the process that has opened this connection. All members connect from
-/// 127.0.0.1, so only the kernel's tables tell them apart.
+/// Returns the index of the pid file whose process has opened this connection. All members connect from 127.0.0.1, so
+/// only the kernel's tables distinguish them.
 pub(super) fn owner((from, to): (SocketAddr, SocketAddr), pid_files: &[PathBuf]) -> Option<usize> {
     let ends = format!("{} {}", proc_net_address(from)?, proc_net_address(to)?);
     // A table that changes while it is read may lack a line.

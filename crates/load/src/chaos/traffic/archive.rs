@@ -4,7 +4,7 @@ use super::{TrafficState, inbox, stanzas};
 use crate::chaos::history::{ArchiveOwner, ArchiveSnapshot, Millis};
 use crate::element;
 
-/// The time after which a page is asked for again.
+/// The time after which the request for a page is retried.
 const RETRY_TIMEOUT: Millis = 15_000;
 /// The pause after an error.
 const ERROR_DELAY: Millis = 1_000;
@@ -42,8 +42,17 @@ impl ArchiveFetcher {
         } else {
             ArchiveReadState::FindingStart
         };
-        let (query_id, page, entries, error) = Default::default();
-        Self { owner, state, after: None, query_id, queries: 0, due: 0, page, entries, error }
+        Self {
+            owner,
+            state,
+            after: None,
+            query_id: String::new(),
+            queries: 0,
+            due: 0,
+            page: Vec::new(),
+            entries: Vec::new(),
+            error: String::new(),
+        }
     }
 
     /// Begins to read all that this run added.
@@ -78,8 +87,11 @@ impl ArchiveFetcher {
     pub(super) fn on_result(&mut self, traffic: &TrafficState, result: &str) {
         let is_ours = element::attribute(result, "queryid") == Some(&self.query_id);
         let is_error = element::descendant_attribute(result, "message", "type") == Some("error");
-        let entry = inbox::number(traffic, result).zip(element::attribute(result, "id").map(str::to_owned));
-        self.page.extend(entry.filter(|_| is_ours && !is_error));
+        if is_ours && !is_error {
+            let entry =
+                inbox::number(traffic, result).zip(element::attribute(result, "id").map(str::to_owned));
+            self.page.extend(entry);
+        }
     }
 
     /// Handles an iq, which may end a page.

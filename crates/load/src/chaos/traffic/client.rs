@@ -1,4 +1,4 @@
-//! One phone or laptop: what it does in each phase of a run.
+//! One phone or laptop, and its behaviour in each phase of a run.
 
 use std::rc::Rc;
 
@@ -15,13 +15,13 @@ use crate::chaos::random::SplitMix64;
 use crate::element;
 use crate::link::ClientError;
 
-/// A client looks this often for what is due.
+/// The interval at which a client checks for work that is due.
 const TICK_INTERVAL: Millis = 100;
-/// It writes no new message while so many stanzas are not acknowledged.
+/// A client sends no new message while this many stanzas are unacknowledged.
 const WINDOW: u32 = 32;
-/// The time between two moves of a client: it sleeps, logs in anew, leaves a room, or asks its archive.
+/// The time between two actions of a client: it sleeps, logs in anew, leaves a room, or queries its archive.
 const ACTION_INTERVAL: std::ops::Range<Millis> = 3_000..15_000;
-/// The time for which it is then away.
+/// The time for which a client stays offline or out of a room after an action.
 const AWAY: std::ops::Range<Millis> = 300..3_000;
 /// A phone with push sleeps until it is woken, but no longer than this.
 const SLEEP_MAX: Millis = 25_000;
@@ -29,7 +29,7 @@ const SLEEP_MAX: Millis = 25_000;
 /// The id of a query for the latest messages.
 const RECENT: &str = "recent";
 
-/// Why a client is without a connection.
+/// The reason why a client has no connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DisconnectReason {
     Lost,
@@ -93,13 +93,14 @@ impl ChaosClient {
             self.traffic.report(self.role.device, self.traffic.phase(), Some("a login".to_owned()));
             self.disconnect(reason).await;
             if reason == DisconnectReason::Logout && self.phase == Some(TrafficPhase::Leave) {
-                return self.traffic.report(self.role.device, TrafficPhase::Leave, None);
+                self.traffic.report(self.role.device, TrafficPhase::Leave, None);
+                return;
             }
             self.stay_offline(reason).await;
         }
     }
 
-    /// Begins a new stream. Chats without an acknowledgement are sent again: the server knows them by their origin
+    /// Begins a new stream. Chats without an acknowledgement are sent again: the server recognises them by their origin
     /// ids. Messages for rooms are not, because the client is no occupant now.
     fn begin_stream(&mut self, unacknowledged: Vec<UnackedMessage>) {
         self.end_stream();
@@ -132,7 +133,7 @@ impl ChaosClient {
         }
     }
 
-    /// Works until the client goes away, or loses its connection.
+    /// Runs until the client disconnects, or loses its connection.
     async fn run_connected(&mut self) -> Result<DisconnectReason, ClientError> {
         loop {
             self.read()?;
@@ -171,7 +172,8 @@ impl ChaosClient {
         {
             stream.acknowledged = arrivals;
         }
-        self.receipt = self.receipt.or(link.ack_sent_after.take().map(|sent| (sent, history.arrivals)));
+        let new_receipt = link.ack_sent_after.take().map(|sent| (sent, history.arrivals));
+        self.receipt = self.receipt.or(new_receipt);
     }
 
     fn on_stanza(&mut self, text: &str) {
@@ -181,7 +183,9 @@ impl ChaosClient {
                 inbox::record_page(traffic, self.stream, result);
             }
             ("message", Some(result)) => {
-                self.readers.iter_mut().for_each(|reader| reader.on_result(traffic, result))
+                for reader in &mut self.readers {
+                    reader.on_result(traffic, result);
+                }
             }
             ("message", None) if element::descendant(text, "entry").is_some() => {
                 inbox::record_unread(traffic, self.role.account, text);
@@ -212,7 +216,9 @@ impl ChaosClient {
                 match (self.requests.on_response(text), history.streams.get_mut(self.stream)) {
                     (Some(IqPurpose::Carbons), Some(stream)) => stream.ready = Some(now),
                     (Some(IqPurpose::Publication(message)), _) => history.record_ack(message, now),
-                    (Some(IqPurpose::Unread), _) => _ = history.unread.entry(self.role.account).or_default(),
+                    (Some(IqPurpose::Unread), _) => {
+                        history.unread.entry(self.role.account).or_default();
+                    }
                     (Some(IqPurpose::Items(node, read)), _) => {
                         drop(history);
                         inbox::record_items(traffic, node, read, text);
@@ -229,12 +235,15 @@ impl ChaosClient {
         let plan = &self.traffic.plan;
         let DeviceRole { account, device, is_phone, .. } = &self.role;
         let has_push = *is_phone && self.traffic.topology.account_site(*account) == HostingSite::Cluster;
-        let direct = plan.push_service.filter(|_| account % 2 == 0);
-        let direct =
-            direct.map(|service| stanzas::web_push(verb, &plan.servers.cluster.domain, service, *device));
-        let by_component =
-            || plan.servers.component.as_ref().map(|it| stanzas::push(verb, &it.domain, *device));
-        direct.or_else(by_component).filter(|_| has_push)
+        if !has_push {
+            return None;
+        }
+        if account % 2 == 0
+            && let Some(service) = plan.push_service
+        {
+            return Some(stanzas::web_push(verb, &plan.servers.cluster.domain, service, *device));
+        }
+        plan.servers.component.as_ref().map(|component| stanzas::push(verb, &component.domain, *device))
     }
 
     /// Begins the phase of the run, if it is new.
@@ -317,7 +326,7 @@ impl ChaosClient {
         None
     }
 
-    /// Does what a person does at this moment.
+    /// Simulates the user: applies a pending connection fault, sends the messages that are due, and takes an action.
     fn act(&mut self, now: Millis) -> Option<DisconnectReason> {
         match self.traffic.statuses.get(self.role.device)?.cut.take() {
             _ if self.phase != Some(TrafficPhase::Talk) => return None,
@@ -330,7 +339,8 @@ impl ChaosClient {
         self.next_message = self.next_message.max(now.saturating_sub(TICK_INTERVAL));
         while self.next_message <= now {
             self.next_message += self.random.within(1..2 * self.traffic.plan.interval);
-            if let Some(to) = self.choose_address().filter(|_| self.connection.link.unacknowledged() < WINDOW)
+            if let Some(to) = self.choose_address()
+                && self.connection.link.unacknowledged() < WINDOW
             {
                 self.send_message(to, now);
             }
@@ -385,9 +395,8 @@ impl ChaosClient {
             _ => {
                 // Few partners, so that the messages of a conversation follow each other closely.
                 let partner = (account + 1 + self.random.below(3)) % traffic.plan.accounts;
-                let device = Some(self.random.below(6))
-                    .filter(|choice| *choice < 2)
-                    .map(|choice| 2 * partner + choice);
+                let choice = self.random.below(6);
+                let device = (choice < 2).then_some(2 * partner + choice);
                 (TrafficKind::Chats, MessageDestination::Chat(RecipientAddress { account: partner, device }))
             }
         };
@@ -410,12 +419,12 @@ impl ChaosClient {
         match self.random.below(10) {
             0..3 if plan.has(TrafficKind::Reentry) => {
                 let until = if self.random.below(3) == 0 { now + self.random.within(AWAY) } else { now };
-                let seat = self.random.below(self.room_sessions.len());
-                let presence = self.room_sessions.get_mut(seat)?.leave(&self.traffic, until)?;
+                let index = self.random.below(self.room_sessions.len());
+                let presence = self.room_sessions.get_mut(index)?.leave(&self.traffic, until)?;
                 self.connection.send(&presence);
             }
             3 if plan.has(TrafficKind::Logins) => return Some(DisconnectReason::Crash),
-            // A closed stream finishes its publications, so a repeat would be a new one (`docs/nodes.md`).
+            // A closed stream finishes its publications, so a retry would be a new one (`docs/nodes.md`).
             4 if plan.has(TrafficKind::Logins) && !self.requests.is_publishing() => {
                 return Some(DisconnectReason::Logout);
             }
@@ -453,9 +462,11 @@ impl ChaosClient {
         }
     }
 
-    /// Tells the run what the client waits for, and whom it sees. Returns whether its last phase is finished.
+    /// Reports what the client waits for, and the occupants that it sees. Returns whether its last phase is finished.
     fn report(&self) -> bool {
-        let (traffic, device, Some(phase)) = (&*self.traffic, self.role.device, self.phase) else {
+        let traffic = &*self.traffic;
+        let device = self.role.device;
+        let Some(phase) = self.phase else {
             return false;
         };
         if phase == TrafficPhase::Part {
@@ -515,6 +526,8 @@ impl ChaosClient {
             until: traffic.now(),
             is_woken: status.has_push.get(),
         };
-        traffic.history.borrow_mut().sleeps.extend(awaits_push.then_some(sleep));
+        if awaits_push {
+            traffic.history.borrow_mut().sleeps.push(sleep);
+        }
     }
 }

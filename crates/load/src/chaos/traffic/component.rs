@@ -1,5 +1,5 @@
-//! A component (XEP-0114) that chats with the people of the cluster, and is the push service of their phones. Nothing
-//! acknowledges its messages, so they may be lost. But they must not be doubled or change their order.
+//! A component (XEP-0114) that chats with the cluster's users, and is the push service of their phones. Nothing
+//! acknowledges its messages, so they may be lost. But they must not be duplicated or reordered.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use crate::transport::LinkTransport;
 
 /// The time for a login, and the silence after which the component drops its connection.
 const SILENCE_TIMEOUT: Millis = 15_000;
-/// After this silence it pings the server.
+/// The component pings the server after this much silence.
 const PING_DELAY: Millis = 2_000;
 
 pub(super) async fn run_component(traffic: Rc<TrafficState>, component: ComponentEndpoint, device: usize) {
@@ -91,7 +91,8 @@ impl ChaosComponent<'_> {
             if now > last_read + SILENCE_TIMEOUT {
                 return Err(ClientError::Silent(SILENCE_TIMEOUT / 1000));
             }
-            if now > last_read + PING_DELAY && !std::mem::replace(&mut has_pinged, true) {
+            if now > last_read + PING_DELAY && !has_pinged {
+                has_pinged = true;
                 let from = escape(self.domain);
                 let to = escape(&traffic.plan.servers.cluster.domain);
                 let ping = format!(
@@ -128,7 +129,7 @@ impl ChaosComponent<'_> {
         }
     }
 
-    /// The link itself answers pings and the publications of push.
+    /// Records the messages and pushes that were received. The link itself responds to pings and push publications.
     fn read(&mut self) -> Result<(), ClientError> {
         let traffic = self.traffic;
         let mut text = String::new();

@@ -1,4 +1,4 @@
-//! A client's connection: it logs in at any member that answers, resumes its stream, and records which messages the
+//! A client's connection: it logs in at any member that responds, resumes its stream, and records which messages the
 //! server has acknowledged, and how long the client waited.
 
 use std::collections::VecDeque;
@@ -16,12 +16,12 @@ use crate::resume::{ResumeOutcome, SuspendedClientStream};
 use crate::target::LoadTarget;
 use crate::transport::LinkTransport;
 
-/// The time for the first attempt to log in. Each attempt that runs out gets more, for a slow machine.
+/// The timeout of the first login attempt. It grows with each attempt that times out, for a slow machine.
 const LOGIN_TIMEOUT: Millis = 4_000;
 const LOGIN_TIMEOUT_MAX: Millis = 30_000;
-/// A client that has read nothing for this time asks for an acknowledgement.
+/// A client that has read nothing for this time requests an acknowledgement.
 const PROBE_DELAY: Millis = 1_000;
-/// It drops a connection that is silent for this time. Outside the faults it is more patient.
+/// A client drops a connection that is silent for this time. Phases without faults have the longer timeout.
 const SILENCE_TIMEOUT: Millis = 6_000;
 const FAULT_FREE_SILENCE_TIMEOUT: Millis = 30_000;
 /// Shorter waits are not recorded.
@@ -176,7 +176,7 @@ impl ResumingConnection {
         }
     }
 
-    /// The client is served, or goes away by its own will.
+    /// Ends the current wait, because the client was served or disconnects voluntarily.
     pub(super) fn end_wait(&mut self) {
         let until = self.traffic.now();
         let wait = self

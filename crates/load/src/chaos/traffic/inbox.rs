@@ -6,7 +6,8 @@ use crate::chaos::history::{
 };
 use crate::element;
 
-/// Records a message stanza that arrived on this stream. `occupant_session_in` gives the client's present stay in a room.
+/// Records a message stanza that arrived on this stream. `occupant_session_in` returns the client's current occupant
+/// session in a room.
 pub(super) fn record(
     traffic: &TrafficState,
     stream: usize,
@@ -82,7 +83,7 @@ pub(super) fn record_unread(traffic: &TrafficState, account: usize, message: &st
     traffic.history.borrow_mut().unread.entry(account).or_default().extend(entry);
 }
 
-/// Records the items in the answer of a node.
+/// Records the items in the response of a node.
 pub(super) fn record_items(traffic: &TrafficState, node: usize, read: Millis, response: &str) {
     let items = std::iter::successors(element::descendant(response, "item"), |rest| {
         element::descendant(rest, "item")

@@ -1,5 +1,5 @@
-//! The traffic: people with a phone and a laptop, and a component. They write what they do and see into the history.
-//! They know nothing of faults, and judge nothing.
+//! The traffic: users with a phone and a laptop, and a component. They record their actions and observations in the
+//! history. They know nothing of faults, and check nothing.
 
 mod archive;
 mod client;
@@ -29,17 +29,17 @@ use super::history::{Millis, RunClock, RunHistory, TrafficTopology};
 pub(crate) enum TrafficPhase {
     /// Clients log in, and create rooms and nodes.
     Create,
-    /// They enter the rooms, and subscribe to the nodes.
+    /// Clients join the rooms, and subscribe to the nodes.
     Join,
-    /// They write, come and go.
+    /// Clients send messages, disconnect and reconnect.
     Talk,
-    /// They stay online, and wait for what is under way.
+    /// Clients stay online, and wait for the messages in flight.
     Drain,
-    /// They read all archives.
+    /// Clients read all archives.
     Read,
-    /// Some end their streams and return without entering their rooms. The others must see them go.
+    /// Some clients end their streams and log in again without joining their rooms. The others must see them leave.
     Part,
-    /// They delete the rooms and nodes, and log out.
+    /// Clients delete the rooms and nodes, and log out.
     Leave,
 }
 
@@ -54,12 +54,12 @@ pub(crate) enum ConnectionFault {
     Crash,
 }
 
-/// What a device tells the run, and what it is told.
+/// The state through which a device and the run communicate.
 #[derive(Default)]
 struct DeviceStatus {
     /// The last phase for which the device has nothing more to do.
     done: Cell<Option<TrafficPhase>>,
-    /// What it waits for otherwise.
+    /// A description of what the device waits for, if it has not finished the phase.
     waiting_for: RefCell<String>,
     cut: Cell<Option<ConnectionFault>>,
     has_push: Cell<bool>,
@@ -142,7 +142,7 @@ impl TrafficState {
         self.clock.now()
     }
 
-    /// Notes what the device waits for in this phase. `None`: it has finished.
+    /// Records what the device waits for in this phase. `None` means that it has finished.
     fn report(&self, device: usize, phase: TrafficPhase, waiting_for: Option<String>) {
         if let Some(status) = self.statuses.get(device) {
             status.done.set(waiting_for.is_none().then_some(phase));

@@ -1,13 +1,13 @@
-//! Keeps writers from running away from the slowest reader of a room or node.
+//! Keeps writers from getting too far ahead of the slowest reader of a room or node.
 //!
-//! A server keeps only so much for a reader who is behind, as its manual says. Without this brake, a slow machine would
-//! reach those limits, and the verdict would blame the server.
+//! A server buffers only a limited amount for a reader who is behind, as its manual says. Without this backpressure, a
+//! slow machine would reach those limits, and the verdict would blame the server.
 
 use std::collections::{BTreeMap, HashMap};
 
 use crate::chaos::history::{MessageDestination, TrafficTopology};
 
-/// The most messages by which a reader may be behind.
+/// The maximum number of messages by which a reader may be behind.
 const LAG_MAX: u64 = 100;
 
 pub(super) struct TopicPacer {

@@ -1,4 +1,4 @@
-//! Who takes part in the traffic, at which servers, and in which role.
+//! The participants of the traffic, their servers, and their roles.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicUsize;
@@ -14,7 +14,7 @@ use crate::scram::ScramKeyCache;
 use crate::target::{LoadTarget, MechanismChoice, ResumptionPolicy};
 use crate::tls::{TrustPolicy, connector};
 
-/// The accounts that share a room, and a node.
+/// The number of accounts that share a room, and a node.
 const GROUP_SIZE: usize = 6;
 
 /// A kind of traffic.
@@ -85,7 +85,7 @@ pub(crate) struct TargetServers {
 /// The traffic of a run.
 pub(crate) struct TrafficPlan {
     pub(crate) servers: TargetServers,
-    /// The tag of this run. It tells its messages, rooms and nodes from those of earlier runs.
+    /// The tag of this run. It distinguishes its messages, rooms and nodes from those of earlier runs.
     pub(crate) tag: String,
     pub(crate) seed: u64,
     pub(crate) accounts: usize,
@@ -103,7 +103,7 @@ enum TransportKind {
     Bosh,
 }
 
-/// What one phone or laptop does.
+/// The role of one phone or laptop in the traffic.
 #[derive(Clone, Debug)]
 pub(super) struct DeviceRole {
     pub(super) device: usize,
@@ -130,7 +130,10 @@ impl TargetServers {
     }
 
     fn at(&self, site: HostingSite) -> &ServerEndpoints {
-        self.other.as_ref().filter(|_| site == HostingSite::OtherServer).unwrap_or(&self.cluster)
+        match &self.other {
+            Some(other) if site == HostingSite::OtherServer => other,
+            _ => &self.cluster,
+        }
     }
 
     fn localpart(&self, account: usize) -> String {
@@ -147,7 +150,7 @@ impl TrafficPlan {
         self.kinds.contains(&kind)
     }
 
-    /// The cast, and the role of each of its devices but the component, which is the last.
+    /// Returns the topology, and the role of each of its devices but the component, which is the last.
     pub(super) fn topology(&self) -> (TrafficTopology, Vec<DeviceRole>) {
         let mut topology = TrafficTopology::default();
         let mut roles = Vec::new();
@@ -162,18 +165,16 @@ impl TrafficPlan {
                     2 if has_web => TransportKind::Bosh,
                     _ => TransportKind::Tcp,
                 };
-                let (rooms, owned_rooms, subscribed_room, published_node, node_subscription) =
-                    Default::default();
                 let role = DeviceRole {
                     device: roles.len(),
                     account,
                     is_phone,
                     transport,
-                    rooms,
-                    owned_rooms,
-                    subscribed_room,
-                    published_node,
-                    node_subscription,
+                    rooms: Vec::new(),
+                    owned_rooms: Vec::new(),
+                    subscribed_room: None,
+                    published_node: None,
+                    node_subscription: None,
                 };
                 let nickname = format!("{}-{}", self.servers.localpart(account), role.resource());
                 topology.devices.push(ChaosDevice {
@@ -245,15 +246,17 @@ impl TrafficPlan {
             group.iter_mut().filter(|role| topology.account_site(role.account) == HostingSite::Cluster)
         {
             role.subscribed_room = Some(room);
-            role.owned_rooms.extend(subscribers.is_empty().then_some(room));
-            subscribers.extend((!role.is_phone).then_some(role.account));
+            if subscribers.is_empty() {
+                role.owned_rooms.push(room);
+            }
+            if !role.is_phone {
+                subscribers.push(role.account);
+            }
         }
         let jid = format!("{}-{room}@{}", self.tag, self.servers.cluster.rooms_domain);
-        topology.rooms.extend((!subscribers.is_empty()).then_some(ChaosRoom {
-            jid,
-            site: HostingSite::Cluster,
-            subscribers,
-        }));
+        if !subscribers.is_empty() {
+            topology.rooms.push(ChaosRoom { jid, site: HostingSite::Cluster, subscribers });
+        }
     }
 
     /// Adds a node. The first laptop publishes. Each phone subscribes, for itself or for its account.
@@ -272,7 +275,7 @@ impl TrafficPlan {
         topology.nodes.push(ChaosNode { name: format!("{}-{node}", self.tag), subscribers });
     }
 
-    /// How the device of this role logs in.
+    /// Returns the login settings for the device of this role.
     pub(super) fn target(&self, role: &DeviceRole) -> Result<LoadTarget, String> {
         let servers = &self.servers;
         let server = servers.at(servers.site(role.account));

@@ -19,12 +19,12 @@ use super::{TrafficState, stanzas};
 use crate::chaos::history::{WebhookRecord, pause};
 use crate::chaos::random::system_random;
 
-/// One in so many requests is refused. The next one is accepted, but its connection ends without an answer.
+/// One in so many requests is refused. The next one is accepted, but its connection ends without a response.
 const REJECTED_ONE_IN: u64 = 200;
-/// The size of a request. The server's are far smaller.
+/// The maximum size of a request. The server's are far smaller.
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
 
-/// See the module.
+/// An HTTP server that receives the cluster's webhook events and its Web Push notifications.
 pub(crate) struct ChaosWebhookReceiver {
     listener: TcpListener,
     pub(crate) address: SocketAddr,
@@ -63,7 +63,7 @@ impl ChaosWebhookReceiver {
         loop {
             match receiver.listener.accept().await {
                 Ok((socket, _)) => {
-                    drop(connections.spawn_local(receiver.clone().serve(socket, traffic.clone())))
+                    connections.spawn_local(receiver.clone().serve(socket, traffic.clone()));
                 }
                 Err(_) => pause(100).await,
             }
@@ -81,7 +81,8 @@ impl ChaosWebhookReceiver {
                 socket.write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n").await.ok()?;
                 continue;
             }
-            let turn = self.requests.replace(self.requests.get() + 1) % REJECTED_ONE_IN;
+            let turn = self.requests.get() % REJECTED_ONE_IN;
+            self.requests.set(self.requests.get() + 1);
             if turn == 0 {
                 socket.write_all(b"HTTP/1.1 503 Not Now\r\nContent-Length: 0\r\n\r\n").await.ok()?;
                 continue;
@@ -106,28 +107,27 @@ impl ChaosWebhookReceiver {
     fn record(&self, webhook_post: &WebhookPost, traffic: &TrafficState) {
         let body: Value = serde_json::from_slice(&webhook_post.body).unwrap_or_default();
         let is_signed = self.is_signed(webhook_post);
-        let events =
-            body.get("events").and_then(Value::as_array).into_iter().flatten().map(|webhook_record| {
-                let text = |path| webhook_record.pointer(path).and_then(Value::as_str);
-                // The label is the text of a message, or of an item's only element.
-                let of_item = || text("/data/xml")?.split(['>', '<']).nth(2);
-                WebhookRecord {
-                    at: traffic.now(),
-                    id: text("/id").unwrap_or_default().to_owned(),
-                    kind: text("/type").unwrap_or_default().to_owned(),
-                    account: text("/data/account").map(str::to_owned),
-                    message: text("/data/body")
-                        .or_else(of_item)
-                        .and_then(|it| stanzas::parse_label(traffic, it)),
-                    is_signed,
-                }
-            });
+        let events = body.get("events").and_then(Value::as_array).into_iter().flatten().map(|event| {
+            let text = |path| event.pointer(path).and_then(Value::as_str);
+            // The label is the text of a message, or of an item's only element.
+            let of_item = || text("/data/xml")?.split(['>', '<']).nth(2);
+            WebhookRecord {
+                at: traffic.now(),
+                id: text("/id").unwrap_or_default().to_owned(),
+                kind: text("/type").unwrap_or_default().to_owned(),
+                account: text("/data/account").map(str::to_owned),
+                message: text("/data/body")
+                    .or_else(of_item)
+                    .and_then(|label| stanzas::parse_label(traffic, label)),
+                is_signed,
+            }
+        });
         traffic.history.borrow_mut().events.get_or_insert_default().extend(events);
     }
 }
 
 impl WebhookPost {
-    /// `None` if the connection ends first.
+    /// Reads one request. `None` if the connection ends first.
     async fn read(socket: &mut BufReader<TcpStream>) -> Option<Self> {
         let mut socket = socket.take(REQUEST_BYTES_MAX);
         let mut request = Self::default();

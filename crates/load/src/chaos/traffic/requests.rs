@@ -1,5 +1,5 @@
-//! The requests of a client that have no result yet. A member that dies may lose a request or its answer, so each is
-//! repeated with the same id, as `docs/nodes.md` tells publishers to do.
+//! The requests of a client that have no result yet. A member that dies may lose a request or its response, so each is
+//! retried with the same id, as `docs/nodes.md` tells publishers to do.
 
 use super::inbox;
 use super::stanzas::IqTemplate;
@@ -8,7 +8,7 @@ use crate::element;
 
 /// The time after which a request is sent again.
 const RETRY_TIMEOUT: Millis = 4_000;
-/// The server recognises a repeated publication for two minutes. A client gives up well before.
+/// The server recognises a retried publication for two minutes. A client gives up well before.
 const PUBLICATION_TIME_MAX: Millis = 60_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(super) enum IqPurpose {
     Cleanup,
     /// The publication of this message.
     Publication(usize),
-    /// Reads the items of this node, which began at that time.
+    /// Reads the items of this node. The time is when the reading began.
     Items(usize, Millis),
     /// Reads the unread counts.
     Unread,
@@ -67,7 +67,7 @@ impl OutstandingIqs {
         self.pending.iter().any(|request| matches!(request.purpose, IqPurpose::Publication(_)))
     }
 
-    /// The stanzas to send now, each with its purpose if it is a repeat.
+    /// The stanzas to send now, each with its purpose if it is a retry.
     pub(super) fn take_due(&mut self, now: Millis) -> Vec<(String, Option<IqPurpose>)> {
         self.pending.retain(|request| {
             !matches!(request.purpose, IqPurpose::Publication(_))
@@ -94,7 +94,10 @@ impl OutstandingIqs {
             _ => false,
         };
         request.error = Some(inbox::condition(iq).to_owned());
-        is_done.then(|| self.pending.remove(index).purpose)
+        if !is_done {
+            return None;
+        }
+        Some(self.pending.remove(index).purpose)
     }
 
     /// Describes what the client is waiting for, if anything.

@@ -1,4 +1,4 @@
-//! A client's place in one room (XEP-0045): it enters, leaves, and keeps the list of occupants.
+//! A client's state in one room (XEP-0045): it joins, leaves, and keeps the list of occupants.
 
 use std::collections::BTreeSet;
 
@@ -7,17 +7,17 @@ use super::{TrafficState, inbox};
 use crate::chaos::history::{MessageDestination, Millis, OccupancyRecord, OccupantListSnapshot};
 use crate::element::{self, escape};
 
-/// The time after which a client asks again to enter, without an answer and after an error.
+/// The times after which a client retries a join: without a response, and after an error.
 const RETRY_TIMEOUT: Millis = 5_000;
 const ERROR_DELAY: Millis = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JoinState {
-    /// The client is out, and enters at that time.
+    /// The client is not in the room, and joins at that time.
     Out {
         until: Option<Millis>,
     },
-    /// It has asked to enter, and asks again at that time.
+    /// The client has requested to join, and retries at that time.
     Entering {
         due: Millis,
     },
@@ -30,7 +30,7 @@ pub(super) struct RoomSession {
     pub(super) room: usize,
     device: usize,
     state: JoinState,
-    /// Counts the client's wishes to enter. The room's answer has the wish's id, which tells it from answers to earlier ones.
+    /// Counts the client's joins. The room's response has the id of its join, which distinguishes it from earlier ones.
     join_attempts: u64,
     occupants: BTreeSet<String>,
     error: String,
@@ -46,7 +46,7 @@ impl RoomSession {
         if let JoinState::In { occupant_session } = self.state { Some(occupant_session) } else { None }
     }
 
-    /// Sets when a client that is out enters. `None`: never.
+    /// Sets when a client that is not in the room joins it. `None` means never.
     pub(super) fn enter_at(&mut self, time: Option<Millis>) {
         if let JoinState::Out { until } = &mut self.state {
             *until = time;
@@ -78,7 +78,7 @@ impl RoomSession {
         Some(format!("<presence to='{}' type='unavailable'/>", self.address(traffic)))
     }
 
-    /// The client's stream has ended, and with it the stay. It enters again on the next stream.
+    /// Ends the occupant session because the client's stream has ended. The client joins again on the next stream.
     pub(super) fn end_with_stream(&mut self, traffic: &TrafficState) {
         if !matches!(self.state, JoinState::Out { .. }) {
             self.end(traffic, None, 0);
@@ -116,9 +116,11 @@ impl RoomSession {
             (Some("unavailable"), JoinState::In { .. }) if is_own => {
                 self.end(traffic, Some(format!("the status codes {}", status_codes(text))), now)
             }
-            // The end of an earlier stay. The list so far belongs to that stay.
+            // The end of an earlier occupant session. The list so far belongs to that session.
             (Some("unavailable"), _) if is_own => self.occupants.clear(),
-            (Some("unavailable"), _) => drop(self.occupants.remove(nickname)),
+            (Some("unavailable"), _) => {
+                self.occupants.remove(nickname);
+            }
             (None, state) => {
                 self.occupants.insert(nickname.to_owned());
                 if is_own && is_answer && matches!(state, JoinState::Entering { .. }) {
@@ -129,14 +131,13 @@ impl RoomSession {
         }
     }
 
-    /// Handles a message, which may be an error from this room. A room that was lost in a crash tells nobody. Its
-    /// occupants learn it from the error for their next message, and enter again (XEP-0045 7.4, XEP-0410 1).
+    /// Handles a message, which may be an error from this room. A room that was lost in a crash notifies nobody. Its
+    /// occupants learn it from the error for their next message, and join again (XEP-0045 7.4, XEP-0410 1).
     pub(super) fn on_error(&mut self, traffic: &TrafficState, text: &str) {
-        let Some(occupant_session) =
-            self.occupant_session().filter(|_| element::attribute(text, "type") == Some("error"))
-        else {
+        let Some(occupant_session) = self.occupant_session() else { return };
+        if element::attribute(text, "type") != Some("error") {
             return;
-        };
+        }
         let is_of_this_stay = |number: usize| {
             let history = traffic.history.borrow();
             history.messages.get(number).zip(history.occupant_sessions.get(occupant_session)).is_some_and(
@@ -169,7 +170,7 @@ impl RoomSession {
         self.error.clear();
     }
 
-    /// Whom the client sees, if it is in the room.
+    /// The occupants that the client sees, if it is in the room.
     pub(super) fn occupant_list(&self) -> Option<OccupantListSnapshot> {
         self.occupant_session().map(|_| OccupantListSnapshot {
             device: self.device,

@@ -78,8 +78,8 @@ pub(super) fn push(verb: &str, service: &str, device: usize) -> IqTemplate {
     )
 }
 
-/// The same with the cluster's app for Web Push. The URL ends with the number of the device. Nobody decrypts the
-/// notifications, so the key is the base point of its curve.
+/// Enables or disables push through the cluster's app for Web Push. The URL ends with the number of the device. Nobody
+/// decrypts the notifications, so the key is the base point of its curve.
 pub(super) fn web_push(verb: &str, domain: &str, service: SocketAddr, device: usize) -> IqTemplate {
     const KEY: &str =
         "BGsX0fLhLEJH-Lzm5WOkQPJ3A32BLeszoPShOUXYmMKWT-NC4v4af5uO5-tKfA-eFivOM1drMV7Oy7ZAaDe_UfU";
@@ -102,7 +102,7 @@ pub(super) fn subscribe_to_room(room: &str, nickname: &str) -> IqTemplate {
     IqTemplate::set(Some(room.to_owned()), payload)
 }
 
-/// Asks for the unread counts of all chats (XEP-0430).
+/// Requests the unread counts of all chats (XEP-0430).
 pub(super) fn unread_counts() -> IqTemplate {
     IqTemplate {
         kind: "get",
@@ -124,7 +124,7 @@ fn to_room(room: &str, command: &str) -> IqTemplate {
     IqTemplate::set(Some(room.to_owned()), format!("<query xmlns='{MUC}#owner'>{command}</query>"))
 }
 
-/// Creates a node whose notifications wait for subscribers that are offline.
+/// Creates a node whose notifications are kept for subscribers that are offline.
 pub(super) fn create_node(traffic: &TrafficState, node: usize) -> IqTemplate {
     let command = format!(
         "<create node='{}'/><configure><x xmlns='jabber:x:data' type='submit'>\
@@ -147,7 +147,7 @@ pub(super) fn subscribe(traffic: &TrafficState, node: usize, jid: &str) -> IqTem
     )
 }
 
-/// The item has no id, so a repeat that the server does not recognise becomes a second item.
+/// Publishes a message. The item has no id, so a retry that the server does not recognise becomes a second item.
 pub(super) fn publication(traffic: &TrafficState, node: usize, message: usize) -> IqTemplate {
     let node = traffic.topology.node_name(node);
     let label = label(traffic, message);
@@ -157,7 +157,7 @@ pub(super) fn publication(traffic: &TrafficState, node: usize, message: usize) -
     to_service(traffic, "", &command)
 }
 
-/// Asks for the newest items of a node.
+/// Requests the newest items of a node.
 pub(super) fn items(traffic: &TrafficState, node: usize) -> IqTemplate {
     let command = format!("<items node='{}' max_items='{ITEMS_READ}'/>", traffic.topology.node_name(node));
     IqTemplate { kind: "get", ..to_service(traffic, "", &command) }
@@ -168,7 +168,7 @@ fn to_service(traffic: &TrafficState, suffix: &str, command: &str) -> IqTemplate
     IqTemplate::set(to, format!("<pubsub xmlns='{PUBSUB}{suffix}'>{command}</pubsub>"))
 }
 
-/// Asks for a page of an archive (XEP-0313). `set` has the elements of XEP-0059.
+/// Requests a page of an archive (XEP-0313). `set` has the elements of XEP-0059.
 pub(super) fn archive_page(room: Option<&str>, query_id: &str, set: &str) -> IqTemplate {
     let payload = format!(
         "<query xmlns='urn:xmpp:mam:2' queryid='{query_id}'><set xmlns='http://jabber.org/protocol/rsm'>{set}</set></query>"

@@ -25,7 +25,7 @@ fn due(history: &RunHistory, message: &TrackedMessage) -> Vec<(&'static str, Opt
     local.map(|(kind, account)| (kind, Some(account))).collect()
 }
 
-/// What an event says. Its id must always stand for the same.
+/// The kind, message and account of an event. Events with the same id must have the same subject.
 fn subject(webhook_record: &WebhookRecord) -> (&str, Option<usize>, Option<&str>) {
     (&webhook_record.kind, webhook_record.message, webhook_record.account.as_deref())
 }
@@ -69,14 +69,14 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
             continue;
         }
         let Some(message) = number.and_then(|number| history.messages.get(number)) else { continue };
-        // A refused message that its client sends again is a new one, and another server's repeat is stored again.
+        // A refused message that its client resends is a new one, and another server's retransmission is stored again.
         let is_refused = !message.errors.is_empty();
         if ids.insert(subject(webhook_record), id).is_some() {
             let is_permitted = kind != "message.sent"
                 && may_duplicate(history, message, HostingSite::Cluster, webhook_record.at);
             expect(is_refused || is_permitted, "came before with another id");
         } else if !is_refused && kind != "message.offline" {
-            // `message.offline` has no such order. It is made when a device turns out to be away.
+            // `message.offline` has no such order. It is emitted when a device turns out to be offline.
             let before = latest.insert((kind, conversation(message)), *number);
             expect(before.flatten() <= *number, "came behind that of a later message of the same client");
         }

@@ -106,8 +106,8 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
             let is_permitted = || may_duplicate(history, message, site, arrival.at);
             findings.expect_once(is_repeat, is_permitted, number, || format!("{jid} got it twice"));
 
-            // Messages that waited for an earlier stream may come behind newer ones, because the archive shows their
-            // order. No archive has notifications.
+            // Messages that were pending for an earlier stream may arrive after newer ones, because the archive shows
+            // their order. No archive has notifications.
             let (latest, reader, is_judged) =
                 if let (MessageDestination::ChaosNode(_), HostingSite::Cluster) = (message.to, site) {
                     let is_first = earlier.iter().all(|earlier| history.device_of(earlier.stream) != device);
@@ -128,7 +128,8 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
     }
 }
 
-/// Such a message has no single place, and an occupant may have been there only for its repeat.
+/// Returns whether a room's message arrived with two archive ids. It then has no single position, and an occupant may
+/// have been there only for the duplicate.
 fn is_in_room_twice(message: &TrackedMessage) -> bool {
     let mut ids = message.arrivals.iter().filter_map(|arrival| arrival.archive_id.as_ref());
     matches!(message.to, MessageDestination::ChaosRoom(_))
@@ -145,7 +146,7 @@ fn check_errors(history: &RunHistory, number: usize, message: &TrackedMessage, f
         }
         MessageDestination::ChaosNode(_) => HostingSite::Cluster,
     };
-    // A message that may be repeated on its way has an outcome for each time.
+    // A message that may be duplicated in transit has an outcome for each copy.
     let may_repeat = may_duplicate(history, message, recipient, last.at);
     let holds =
         !is_delivered(history, message) || (may_repeat && !matches!(message.to, MessageDestination::Chat(_)));
@@ -185,7 +186,7 @@ fn has_cause(history: &RunHistory, message: &TrackedMessage, until: Millis) -> b
         }
 }
 
-/// Messages with the same key keep their order.
+/// Returns the key of the message's conversation. Messages with the same key keep their order.
 pub(super) fn conversation(message: &TrackedMessage) -> (usize, MessageDestination) {
     match message.to {
         MessageDestination::Chat(to) => {
@@ -195,8 +196,9 @@ pub(super) fn conversation(message: &TrackedMessage) -> (usize, MessageDestinati
     }
 }
 
-/// A new stream may get again what the client has not acknowledged on the old one. But the message must have the same
-/// archive id, by which a client recognises it. A fault can also make a server forget the last acknowledgements.
+/// Returns whether the later arrival is a duplicate of the earlier one. A new stream may receive again what the client
+/// has not acknowledged on the old one. But the message must have the same archive id, by which a client recognises it.
+/// A fault can also make a server forget the last acknowledgements.
 fn is_duplicate(history: &RunHistory, earlier: &MessageArrival, later: &MessageArrival) -> bool {
     let has_other_id =
         earlier.archive_id.as_ref().zip(later.archive_id.as_ref()).is_some_and(|(a, b)| a != b);
@@ -208,8 +210,8 @@ fn is_duplicate(history: &RunHistory, earlier: &MessageArrival, later: &MessageA
         || (has_other_id && history.account_of(earlier.stream) == history.account_of(later.stream))
 }
 
-/// Returns whether the promise permits that the message is at `end` twice by the time `until`. The cluster may repeat
-/// what it sends to a component. Servers repeat a message only on a new connection, or after a takeover.
+/// Returns whether the promise permits that the message reaches `end` twice by the time `until`. The cluster may
+/// retransmit to a component. Servers retransmit a message only on a new connection, or after a takeover.
 pub(super) fn may_duplicate(
     history: &RunHistory,
     message: &TrackedMessage,
@@ -245,7 +247,7 @@ fn has_reached(history: &RunHistory, message: &TrackedMessage, recipient: Recipi
     streams.any(|stream| history.topology.is_addressed(history.device_of(stream), recipient))
 }
 
-/// Returns whether a recipient got the message. A chat for a device that is away may go to another one of its account.
+/// Returns whether a recipient got the message. A chat for an offline device may go to another one of its account.
 pub(super) fn is_delivered(history: &RunHistory, message: &TrackedMessage) -> bool {
     let account = match message.to {
         MessageDestination::Chat(to) => to.account,

@@ -1,4 +1,4 @@
-//! The verdict: a pure function of the history. It judges the promise of `docs/promise.md`, and nothing that the
+//! The verdict: a pure function of the history. It checks the promise of `docs/promise.md`, and nothing that the
 //! manual leaves open. Each rule names what it permits.
 
 mod archives;
@@ -23,7 +23,7 @@ use super::history::{
     ArchiveOwner, HostingSite, MessageDestination, Millis, RunHistory, TrackedMessage, seconds,
 };
 
-/// The violations of one check that are shown in full. All are counted.
+/// The number of violations of one check that are shown in full. All are counted.
 const EXAMPLES_MAX: usize = 4;
 
 /// One part of the promise.
@@ -88,7 +88,7 @@ impl InvariantCheck {
     }
 }
 
-/// What the verdict asks for besides the promise.
+/// The requirements of the verdict besides the promise.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct VerdictThresholds {
     /// A run with fewer acknowledged messages proves nothing.
@@ -102,11 +102,11 @@ pub(crate) struct ChaosVerdict {
     pub(crate) passed: bool,
     pub(crate) deliveries: u64,
     pub(crate) messages: BTreeMap<&'static str, MessageKindCounts>,
-    /// Repeats between servers and to the component, which the promise permits.
+    /// Duplicates between servers and to the component, which the promise permits.
     pub(crate) permitted_repeats: u64,
     /// Lost deliveries that the client can fetch from an archive. Stentor promises more, but the XEPs do not.
     pub(crate) lost_but_archived: u64,
-    /// Doubles of messages that their sender sent again. Stentor recognises these, but XEP-0198 permits them.
+    /// Duplicates of messages that their sender sent again. Stentor recognises these, but XEP-0198 permits them.
     pub(crate) doubled_by_sender: u64,
     pub(crate) checks: Vec<InvariantResult>,
     pub(crate) faults: Vec<FaultRecovery>,
@@ -140,7 +140,7 @@ pub(crate) struct InvariantViolation {
     pub(crate) life: Vec<String>,
 }
 
-/// Judges a run that has ended.
+/// Evaluates a run that has ended.
 pub(crate) fn evaluate(history: &RunHistory, thresholds: &VerdictThresholds) -> ChaosVerdict {
     let mut findings = CheckFindings::default();
     messages::check_due(history, &mut findings);
@@ -225,7 +225,9 @@ impl CheckFindings {
         archive: ArchiveOwner,
         what: impl FnOnce() -> String,
     ) {
-        self.missed.extend((!has_it).then_some((message, archive)));
+        if !has_it {
+            self.missed.push((message, archive));
+        }
         self.expect(InvariantCheck::Lost, has_it, Some(message), what);
     }
 
@@ -242,18 +244,21 @@ impl CheckFindings {
         self.expect(InvariantCheck::Doubled, !is_duplicate || is_excused, Some(message), what);
     }
 
-    /// The examples are the first violation of each kind of message.
+    /// Returns the result of one check. Its examples are the first violation of each kind of message.
     fn outcome(&self, check: InvariantCheck, history: &RunHistory) -> InvariantResult {
         let checked = self.checked.get(&check).copied().unwrap_or(0);
         let mut result =
             InvariantResult { check, checked, violations: 0, kinds: BTreeMap::new(), examples: Vec::new() };
         for (_, number, what) in self.violations.iter().filter(|(of, ..)| *of == check) {
             result.violations += 1;
-            let is_new_kind = number.and_then(|number| history.messages.get(number)).is_none_or(|message| {
-                let count = result.kinds.entry(kind(history, message)).or_default();
-                *count += 1;
-                *count == 1
-            });
+            let is_new_kind = match number.and_then(|number| history.messages.get(number)) {
+                Some(message) => {
+                    let count = result.kinds.entry(kind(history, message)).or_default();
+                    *count += 1;
+                    *count == 1
+                }
+                None => true,
+            };
             if is_new_kind && result.examples.len() < EXAMPLES_MAX {
                 let life = number.map(|number| trace::message_trace(history, number)).unwrap_or_default();
                 result.examples.push(InvariantViolation { what: what.clone(), life });
@@ -321,7 +326,7 @@ fn check_evidence(
     thresholds: &VerdictThresholds,
     findings: &mut CheckFindings,
 ) {
-    /// Fewer messages of a kind may mostly be refused by chance.
+    /// If a kind has fewer messages, most of them may be refused by chance.
     const SAMPLE_MIN: u64 = 20;
     let accepted: u64 =
         messages.values().map(|counts| counts.acknowledged.saturating_sub(counts.refused)).sum();

@@ -16,7 +16,7 @@ pub(crate) struct FaultRecovery {
     pub(crate) served_after_seconds: f64,
 }
 
-/// Every client must be served again in the end. The time is only judged if the user has set a limit.
+/// Every client must be served again in the end. The time is only checked if the user has set a limit.
 pub(super) fn check(
     history: &RunHistory,
     thresholds: &VerdictThresholds,
@@ -56,7 +56,9 @@ pub(super) fn check(
         }
         recoveries.push(recovery);
     }
-    if let Some(most) = thresholds.recovery_max.filter(|_| history.faults.is_empty()) {
+    if history.faults.is_empty()
+        && let Some(most) = thresholds.recovery_max
+    {
         for wait in &history.waits {
             let from = history.display_seconds(wait.from);
             let length = wait.until - wait.from;

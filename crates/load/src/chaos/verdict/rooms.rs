@@ -1,5 +1,5 @@
-//! The rules for rooms: an occupant stays until it leaves, gets all that is said meanwhile in the room's order, and
-//! sees who else is there.
+//! The rules for rooms: an occupant stays until it leaves, gets all messages of that time in the room's order, and
+//! sees the other occupants.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -8,8 +8,8 @@ use crate::chaos::history::{
     ArchiveOwner, HostingSite, MessageArrival, MessageDestination, RunHistory, TrackedMessage,
 };
 
-/// An occupant gets each message that was sent after it had entered, and that the room passed on to anybody. A stay
-/// that ended may lack the last messages, but none that the room's archive has before one that arrived.
+/// An occupant gets each message that was sent after it had joined, and that the room passed on to anybody. An occupant
+/// session that ended may lack the last messages, but none that the room's archive has before one that arrived.
 pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
     for room in 0..history.topology.rooms.len() {
         let occupant_sessions: Vec<_> = history
@@ -40,7 +40,7 @@ pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
             {
                 let has_later =
                     || place.zip(reached.get(index)).is_some_and(|(place, reached)| place <= reached);
-                // Nobody waits for a message without an acknowledgement, so it can come after the last stays.
+                // Nobody waits for an unacknowledged message, so it can arrive after the last occupant sessions.
                 let first = message.arrivals.iter().map(|arrival| arrival.at).min();
                 let is_late = message.acknowledged.is_none()
                     && first.zip(occupant_session.ended).is_some_and(|(first, ended)| first > ended);
@@ -68,12 +68,14 @@ pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
     for room in 0..history.topology.rooms.len() {
         let mut latest = HashMap::new();
         for (number, message) in in_order(history, room) {
-            // A repeat says nothing about the order, also if it arrives in a later stay.
+            // A duplicate says nothing about the order, even if it arrives in a later occupant session.
             let mut devices = HashSet::new();
             for arrival @ MessageArrival { occupant_session, order, stream, .. } in &message.arrivals {
-                let is_first = devices.insert(history.device_of(*stream))
-                    && !repeats_for_an_earlier_stream(history, message, arrival);
-                let Some(occupant_session) = occupant_session.filter(|_| is_first) else { continue };
+                let is_new_device = devices.insert(history.device_of(*stream));
+                if !is_new_device || repeats_for_an_earlier_stream(history, message, arrival) {
+                    continue;
+                }
+                let Some(occupant_session) = *occupant_session else { continue };
                 let (before, other) = latest.insert(occupant_session, (*order, number)).unwrap_or_default();
                 let jid = history.topology.device_jid(history.device_of(*stream));
                 let what = || format!("{jid} got it before message {other}, which the room has first");
@@ -95,7 +97,7 @@ fn repeats_for_an_earlier_stream(
         && history.streams.get(arrival.stream).is_some_and(|stream| message.sent < stream.began)
 }
 
-/// The messages of the room's archive, with their numbers. Those that it has twice have no single place.
+/// The messages of the room's archive, with their numbers. Duplicates are left out, as they have no single position.
 pub(super) fn in_order(history: &RunHistory, room: usize) -> Vec<(usize, &TrackedMessage)> {
     let archives = history.archives.iter().filter(|archive| archive.owner == ArchiveOwner::ChaosRoom(room));
     let numbers: Vec<usize> =
@@ -106,7 +108,7 @@ pub(super) fn in_order(history: &RunHistory, room: usize) -> Vec<(usize, &Tracke
     once.filter_map(|number| Some((number, history.messages.get(number)?))).collect()
 }
 
-/// In the end, each occupant sees exactly those who are in the room.
+/// In the end, each occupant sees exactly the occupants that are in the room.
 pub(super) fn check_occupants(history: &RunHistory, findings: &mut CheckFindings) {
     let topology = &history.topology;
     for view in &history.occupant_lists {
@@ -130,7 +132,7 @@ pub(super) fn check_occupants(history: &RunHistory, findings: &mut CheckFindings
     }
 }
 
-/// No room removes an occupant whose stream goes on.
+/// No room removes an occupant whose stream continues.
 pub(super) fn check_removals(history: &RunHistory, findings: &mut CheckFindings) {
     for occupant_session in &history.occupant_sessions {
         findings.expect(InvariantCheck::ThrownOut, occupant_session.removal.is_none(), None, || {

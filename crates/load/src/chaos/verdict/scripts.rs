@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::{CheckFindings, InvariantCheck};
 use crate::chaos::history::{HostingSite, MessageDestination, RunHistory, TrackedMessage};
 
-/// The script. A message's number ends its id. The service answers with nothing.
+/// The script. A message's id ends with its number. The service's response is empty.
 pub(crate) const SCRIPT: &str = r#"
 local function number(message)
     return tonumber((message.id or ""):match("%-(%d+)$") or "")
@@ -39,11 +39,13 @@ pub(super) fn is_rejected(history: &RunHistory, number: usize, message: &Tracked
     is_scripted(history, message) && number % 50 == 7
 }
 
-/// Each other message has one count, and its sender has no more counts than messages.
+/// Each message that the script accepts has one count, and its sender has no more counts than messages.
 pub(super) fn check(history: &RunHistory, findings: &mut CheckFindings) {
     let mut counted = HashMap::new();
     let mut sent = HashMap::<usize, u64>::new();
-    for (number, message) in history.messages.iter().enumerate().filter(|(_, it)| is_scripted(history, it)) {
+    for (number, message) in
+        history.messages.iter().enumerate().filter(|(_, message)| is_scripted(history, message))
+    {
         let mut expect = |holds, what: &str| {
             findings.expect(InvariantCheck::Scripts, holds, Some(number), || what.to_owned())
         };

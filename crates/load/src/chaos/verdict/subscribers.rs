@@ -11,10 +11,13 @@ const UNREAD_MAX: u64 = 999;
 
 /// Some device of each subscriber gets each message that the room has passed on to anybody.
 pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
-    for (number, message) in history.messages.iter().enumerate().filter(|(_, it)| !it.arrivals.is_empty()) {
+    for (number, message) in
+        history.messages.iter().enumerate().filter(|(_, message)| !message.arrivals.is_empty())
+    {
         let MessageDestination::ChaosRoom(room) = message.to else { continue };
         for account in history.topology.room_subscribers(room) {
-            let has_it = message.arrivals.iter().any(|it| history.account_of(it.stream) == *account);
+            let has_it =
+                message.arrivals.iter().any(|arrival| history.account_of(arrival.stream) == *account);
             let what = || format!("the subscriber {} did not get it", history.topology.account_jid(*account));
             findings.expect_delivery(has_it, number, ArchiveOwner::ChaosRoom(room), what);
         }
@@ -43,7 +46,7 @@ pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
     }
 }
 
-/// The unread messages of a chat are those in its archive behind the account's own last one.
+/// The unread messages of a chat are those in its archive after the account's own last one.
 pub(super) fn check_unread(history: &RunHistory, findings: &mut CheckFindings) {
     let topology = &history.topology;
     for (account, listed) in &history.unread {
@@ -53,7 +56,11 @@ pub(super) fn check_unread(history: &RunHistory, findings: &mut CheckFindings) {
         };
         // A chat has no count to compare if a message arrived while the lists were read.
         let mut expected = BTreeMap::<&str, Option<u64>>::new();
-        let entries = history.archives.iter().filter(|it| is_read_by(it.owner)).flat_map(|it| &it.entries);
+        let entries = history
+            .archives
+            .iter()
+            .filter(|archive| is_read_by(archive.owner))
+            .flat_map(|archive| &archive.entries);
         for message in entries.filter_map(|(number, _)| history.messages.get(*number)) {
             let sender = history.account_of(message.stream);
             let chat = match message.to {
@@ -63,11 +70,13 @@ pub(super) fn check_unread(history: &RunHistory, findings: &mut CheckFindings) {
                 }
                 MessageDestination::Occupant { .. } | MessageDestination::ChaosNode(_) => continue,
             };
-            let is_late = message.arrivals.iter().any(|it| Some(it.at) > history.drained);
+            let is_late = message.arrivals.iter().any(|arrival| Some(arrival.at) > history.drained);
             let count = expected.entry(chat).or_insert(Some(0));
-            *count = count
-                .filter(|_| !is_late)
-                .map(|count| if sender == *account { 0 } else { UNREAD_MAX.min(count + 1) });
+            *count = if is_late {
+                None
+            } else {
+                count.map(|count| if sender == *account { 0 } else { UNREAD_MAX.min(count + 1) })
+            };
         }
         for (chat, count) in expected.into_iter().filter_map(|(chat, count)| Some((chat, count?))) {
             let jid = topology.account_jid(*account);

@@ -1,4 +1,4 @@
-//! A small history without a violation, and each kind of violation planted in it.
+//! A small history without a violation, and each kind of violation injected into it.
 
 use super::*;
 use crate::chaos::history::*;
@@ -19,9 +19,9 @@ const INCOMING: usize = 3;
 const OUTGOING: usize = 6;
 const GROUPCHAT: usize = 9;
 const ITEM: usize = 12;
-/// Archives, beside those with the numbers of their accounts.
+/// The index of the room's archive. The archives of accounts have the numbers of their accounts.
 const ROOM_ARCHIVE: usize = 3;
-/// The stay of Bob's laptop.
+/// The occupant session of Bob's laptop.
 const OCCUPANT_SESSION: usize = 1;
 
 fn topology() -> TrafficTopology {
@@ -115,13 +115,13 @@ fn miss(history: &mut RunHistory, message: usize, stream: usize) {
     history.messages[message].arrivals.retain(|arrival| arrival.stream != stream);
 }
 
-/// The message arrives behind all others.
+/// Makes the message arrive after all others.
 fn delay(history: &mut RunHistory, message: usize, stream: usize) {
     miss(history, message, stream);
     arrive(history, message, stream);
 }
 
-/// The message leaves no trace.
+/// Removes the message from all arrivals, and from all archives but the sender's.
 fn lose(history: &mut RunHistory, message: usize) {
     history.messages[message].arrivals.clear();
     let mut archives = history.archives.iter_mut();
@@ -132,7 +132,7 @@ fn lose(history: &mut RunHistory, message: usize) {
     }
 }
 
-/// A member dies while the messages are under way.
+/// Adds a fault: a member dies while the messages are in flight.
 fn kill(history: &mut RunHistory) {
     history.faults.push(FaultRecord {
         name: "kill".to_owned(),
@@ -142,7 +142,7 @@ fn kill(history: &mut RunHistory) {
     });
 }
 
-/// The message is refused because of a fault.
+/// Makes the message be refused because of a fault.
 fn reject(history: &mut RunHistory, message: usize) {
     kill(history);
     let message = &mut history.messages[message];
@@ -174,7 +174,7 @@ fn good_history_passes() {
     assert_eq!((missing_deliveries(&good()), wrong_occupants(&good())), (0, 0));
 }
 
-/// Checks the good history with all its events, after `inject` has changed them.
+/// Checks the valid history with all its events, after `inject` has changed them.
 #[track_caller]
 fn check_events(expected: &[InvariantCheck], inject: impl FnOnce(&mut Vec<WebhookRecord>)) {
     let due = [
@@ -265,7 +265,8 @@ fn ended_stream_or_stay_may_lack_only_its_last_messages() {
     }
 }
 
-/// The stays end after the run has waited for the last messages. The room has one more, without an acknowledgement.
+/// The occupant sessions end after the run has waited for the last messages. The room has one more message, without an
+/// acknowledgement.
 #[test]
 fn ended_stay_may_lack_only_a_later_message() {
     for (arrival, expected) in
@@ -345,7 +346,9 @@ fn acknowledged_message_comes_again_only_after_a_fault() {
             history.streams[BOB_PHONE].acknowledged = history.arrivals;
             let stream = history.begin_stream(BOB_PHONE, 25);
             arrive(history, CHAT, stream);
-            has_fault.then(|| kill(history));
+            if has_fault {
+                kill(history);
+            }
         });
     }
 }
@@ -393,8 +396,8 @@ fn subscriber_gets_each_message_in_order() {
             history.topology.rooms[0].subscribers = vec![ANN, BOB];
             history.occupant_sessions = vec![];
             history.occupant_lists = vec![];
-            for it in history.messages.iter_mut().flat_map(|it| &mut it.arrivals) {
-                it.occupant_session = None;
+            for arrival in history.messages.iter_mut().flat_map(|message| &mut message.arrivals) {
+                arrival.occupant_session = None;
             }
             let counts =
                 |room| [("ann".to_owned(), 3), ("eve".to_owned(), 3), ("room".to_owned(), room)].into();
@@ -405,7 +408,8 @@ fn subscriber_gets_each_message_in_order() {
     check(&[], |_| {});
     check(&[InvariantCheck::Lost], |history| miss(history, GROUPCHAT + 2, BOB_LAPTOP));
     check(&[InvariantCheck::Lost], |history| {
-        [GROUPCHAT, GROUPCHAT + 2].into_iter().for_each(|it| arrive(history, it, BOB_PHONE))
+        arrive(history, GROUPCHAT, BOB_PHONE);
+        arrive(history, GROUPCHAT + 2, BOB_PHONE);
     });
     check(&[InvariantCheck::OutOfOrder], |history| delay(history, GROUPCHAT, BOB_LAPTOP));
     check(&[InvariantCheck::Doubled], |history| arrive(history, GROUPCHAT + 2, BOB_LAPTOP));

@@ -1,4 +1,4 @@
-//! The life of one message, as lines for a person who looks for the cause of a violation.
+//! The trace of one message, as lines for a person who looks for the cause of a violation.
 
 use super::archives;
 use crate::chaos::history::{MessageArrival, MessageDestination, Millis, RunHistory, TrackedMessage};
@@ -60,7 +60,7 @@ fn form(arrival: &MessageArrival) -> String {
     format!("{what}{delayed}{id}")
 }
 
-/// The faults of this time, and the streams and stays concerned that began or ended in it.
+/// The faults of this interval, and the relevant streams and occupant sessions that began or ended in it.
 fn nearby_events(
     history: &RunHistory,
     message: &TrackedMessage,
@@ -74,7 +74,7 @@ fn nearby_events(
         events.push((fault.from, format!("-- fault: {}", fault.name)));
         events.extend(fault.until.map(|end| (end, format!("-- healed: {}", fault.name))));
     }
-    // The stays of those who did not get a message of a room, or got it more than once.
+    // The occupant sessions that did not get a message of a room, or got it more than once.
     for (number, occupant_session) in
         history.occupant_sessions.iter().enumerate().filter(|(_, occupant_session)| {
             message.to == MessageDestination::ChaosRoom(occupant_session.room)
