@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 /// RFC 6120 13.7.1.4: id-on-xmppAddr.
 const XMPP_ADDR: [u64; 9] = [1, 3, 6, 1, 5, 5, 7, 8, 5];
 
-/// An authority that issues certificates to users.
+/// A CA that issues certificates to users.
 pub struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
@@ -30,7 +30,7 @@ pub struct UserCertificate {
 }
 
 impl TestCa {
-    /// An authority with a new key.
+    /// Creates a CA with a new key.
     pub fn generate() -> Self {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::default();
@@ -40,12 +40,12 @@ impl TestCa {
         Self { issuer: Issuer::new(params, key), pem }
     }
 
-    /// Writes the authority's own certificate.
+    /// Writes the CA's own certificate.
     pub fn write(&self, path: &Path) {
         fs::write(path, &self.pem).expect("written");
     }
 
-    /// Writes a list of revoked certificates. It is valid until this year.
+    /// Writes a certificate revocation list that is valid until the year `until`.
     pub fn write_crl(&self, path: &Path, serials: &[u64], until: i32) {
         let revoked = |serial: &u64| RevokedCertParams {
             serial_number: SerialNumber::from(*serial),

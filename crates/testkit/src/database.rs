@@ -119,9 +119,9 @@ impl TestDatabase {
         let output = child.stdout.take().ok_or("no output")?;
         BufReader::new(output).read_line(&mut line).map_err(|e| e.to_string())?;
         let parts = line.trim_end().strip_prefix(engine.names().1).and_then(|rest| {
-            let (user, place) = rest.split_once('@')?;
+            let (user, location) = rest.split_once('@')?;
             let (user, password) = user.split_once(':')?;
-            let (address, name) = place.split_once('/')?;
+            let (address, name) = location.split_once('/')?;
             Some(((user.to_owned(), name.to_owned()), password.to_owned(), address.parse().ok()?))
         });
         let Some(((user, name), password, address)) = parts else {

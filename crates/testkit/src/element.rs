@@ -61,13 +61,13 @@ impl TestElement {
     }
 
     /// Returns whether the element contains everything that `pattern` contains, on the same levels. Other content is
-    /// ignored, except the attributes in `DECISIVE`.
+    /// ignored, except the attributes in `SIGNIFICANT_ATTRIBUTES`.
     pub fn matches(&self, pattern: &Self) -> bool {
         let mut wanted = pattern.attributes.iter().map(|(name, value)| (&**name, Some(&**value)));
-        let mut decisive = SIGNIFICANT_ATTRIBUTES.iter().map(|name| (*name, pattern.attribute(name)));
+        let mut significant = SIGNIFICANT_ATTRIBUTES.iter().map(|name| (*name, pattern.attribute(name)));
         self.name == pattern.name
             && wanted.all(|(name, value)| self.attribute(name) == value)
-            && decisive.all(|(name, value)| self.attribute(name) == value)
+            && significant.all(|(name, value)| self.attribute(name) == value)
             && (pattern.text.is_empty() || self.text == pattern.text)
             && pattern.children.iter().all(|wanted| self.children.iter().any(|child| child.matches(wanted)))
     }

@@ -1,4 +1,4 @@
-//! Starts servers for the tests in `crates/server/tests` and `cluster-tests`, and speaks with them.
+//! Starts servers for the tests in `crates/server/tests` and `cluster-tests`, and connects clients to them.
 //!
 //! | a test needs | it takes |
 //! |---|---|

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use crate::client::TIMEOUT;
 
-/// The status and the body of the answer.
+/// Sends a GET request. Returns the status and the body of the response.
 pub fn get(address: SocketAddr, path: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 /// Gets a request with its head, and returns a status and a body. With `None`, the service hangs.
 type MockHandler = Box<dyn Fn(&str) -> Option<(u16, String)> + Send>;
 
-/// It runs until the process ends.
+/// A mock HTTP service. It runs until the process ends.
 pub struct MockService {
     /// Its address, with a path.
     pub url: String,
@@ -15,7 +15,7 @@ pub struct MockService {
 }
 
 impl MockService {
-    /// It hangs until it is told how to answer.
+    /// Starts the service. Requests hang until a response is configured.
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}/auth", listener.local_addr().expect("an address"));
@@ -30,12 +30,12 @@ impl MockService {
         Self { url, state }
     }
 
-    /// Answers further requests by this function.
+    /// Handles all further requests with this function.
     pub fn respond_with(&self, handler: impl Fn(&str) -> Option<(u16, String)> + Send + 'static) {
         self.state.lock().expect("no panic").0 = Box::new(handler);
     }
 
-    /// Gives all further requests this answer.
+    /// Sends this response to all further requests.
     pub fn respond_always(&self, status: u16, body: &str) {
         let body = body.to_owned();
         self.respond_with(move |_| Some((status, body.clone())));
@@ -47,19 +47,19 @@ impl MockService {
     }
 }
 
-/// The status zero closes the connection without an answer.
+/// Serves one request. The status zero closes the connection without a response.
 fn serve(mut socket: &TcpStream, state: &Mutex<(MockHandler, Vec<String>)>) -> Option<()> {
     let mut reader = BufReader::new(socket);
     let head: Vec<_> =
-        reader.by_ref().lines().map_while(Result::ok).take_while(|it| !it.is_empty()).collect();
+        reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut request = format!("{}\n\n", head.first().and(Some(head.join("\n")))?);
     reader.by_ref().take(length.unwrap_or(0)).read_to_string(&mut request).ok()?;
     let mut state = state.lock().expect("no panic");
-    let handler = state.0(&request);
+    let response = state.0(&request);
     state.1.push(request);
     drop(state);
-    match handler {
+    match response {
         None => reader.read_to_end(&mut Vec::new()).ok().map(drop),
         Some((0, _)) => None,
         Some((status, body)) => {

@@ -126,23 +126,23 @@ pub fn last_lines(text: &str, count: usize) -> String {
 /// A free local address. Its port is outside the range from which the system assigns ports to connections. So it
 /// stays free until the test uses it, even minutes later.
 pub fn free_address() -> io::Result<SocketAddr> {
-    static ASKED: AtomicU32 = AtomicU32::new(0);
+    static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     // Processes that run at the same time start with different ports.
     let first = std::process::id().wrapping_mul(PORT_STRIDE);
     let mut tries = (0..PORTS.len()).map(|_| {
-        let number = first.wrapping_add(ASKED.fetch_add(1, Ordering::Relaxed)) % PORTS.len() as u32;
+        let number = first.wrapping_add(ATTEMPTS.fetch_add(1, Ordering::Relaxed)) % PORTS.len() as u32;
         TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + number as u16))?.local_addr()
     });
     tries.find(Result::is_ok).unwrap_or_else(|| Err(io::ErrorKind::AddrInUse.into()))
 }
 
-/// Calls `poll` repeatedly until it returns an answer. `None` if there is none after `deadline`.
+/// Calls `poll` repeatedly until it returns a value. `None` if there is none after `deadline`.
 pub fn poll_until<T>(deadline: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     let end = Instant::now() + deadline;
     let (_alive, nothing) = mpsc::channel::<()>();
     loop {
-        if let Some(response) = poll() {
-            return Some(response);
+        if let Some(value) = poll() {
+            return Some(value);
         }
         if Instant::now() >= end {
             return None;

@@ -44,12 +44,13 @@ pub(crate) fn serve(
 pub fn stentor(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = in_folder(&built_program("stentor").expect("it compiles"), folder);
     command.args(arguments).envs(THREADS).env("STENTOR__FEDERATION__ENABLED", "false");
-    command
-        .envs(["LISTEN__C2S", "LISTEN__C2S_TLS", "WEB__LISTEN"].map(|it| (format!("STENTOR__{it}"), "[]")));
+    command.envs(
+        ["LISTEN__C2S", "LISTEN__C2S_TLS", "WEB__LISTEN"].map(|name| (format!("STENTOR__{name}"), "[]")),
+    );
     command
 }
 
-/// Runs such a command to its end.
+/// Runs the program with these arguments in `folder`, and waits for it to exit.
 pub fn run(folder: &Path, arguments: &[&str]) -> Output {
     stentor(folder, arguments).output().expect("it runs")
 }
@@ -68,7 +69,7 @@ pub struct ServerProcess {
     lines: Arc<Mutex<Vec<String>>>,
     /// Collects the lines. It ends with the log.
     reader: JoinHandle<()>,
-    /// The number of lines that the test has gone through.
+    /// The number of lines that the test has consumed.
     lines_read: usize,
 }
 
@@ -86,8 +87,11 @@ impl ServerProcess {
         let log = BufReader::new(process.child().stderr.take().expect("it is piped"));
         let lines = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&lines);
-        let keep = move |line| shared.lock().expect("no panic").push(line);
-        let reader = std::thread::spawn(move || log.lines().map_while(Result::ok).for_each(keep));
+        let reader = std::thread::spawn(move || {
+            for line in log.lines().map_while(Result::ok) {
+                shared.lock().expect("no panic").push(line);
+            }
+        });
         Self { process, lines, reader, lines_read: 0 }
     }
 

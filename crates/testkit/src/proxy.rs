@@ -53,12 +53,12 @@ impl FaultProxy {
             ProxyControl { server, is_up: true, hold_from: None, cuts: 0, last_cut: CutMode::BothSides };
         let (control, watched) = watch::channel(first);
         let held = HeldBytes::default();
-        let keeping = Arc::clone(&held);
+        let shared_held = Arc::clone(&held);
         // The thread ends when the channel closes, which is when this proxy is dropped.
         thread::spawn(move || {
             runtime.block_on(async {
                 if let Ok(listener) = TcpListener::from_std(listener) {
-                    accept(listener, watched, keeping).await;
+                    accept(listener, watched, shared_held).await;
                 }
             });
         });
@@ -97,8 +97,8 @@ impl FaultProxy {
         self.held.lock().clone()
     }
 
-    /// Forwards the data that was held back on those connections where it contains the text of [`FaultProxy::hold_from`].
-    /// The other connections that were held back stay silent for good. Later connections still wait.
+    /// Forwards the held data on those connections where it contains the text of [`FaultProxy::hold_from`]. The other
+    /// connections that were held back stay silent for good. Later connections still wait.
     pub fn release_held(&self) {
         self.control.send_modify(|control| control.hold_from = None);
     }
@@ -165,7 +165,9 @@ async fn pass(
             let read = from_client.read(&mut bytes).await?;
             let bytes = bytes.get(..read).unwrap_or_default();
             let hold_from = control.borrow().hold_from;
-            if let Some(first) = hold_from.filter(|first| try_hold(bytes, first, held)) {
+            if let Some(first) = hold_from
+                && try_hold(bytes, first, held)
+            {
                 let is_late = contains(bytes, first);
                 if control.wait_for(|control| is_late && control.hold_from.is_none()).await.is_err() {
                     return Ok(());
@@ -187,11 +189,11 @@ async fn pass(
 /// Stores `bytes` if data is already held back, or if they contain `first`. Returns whether they were stored.
 fn try_hold(bytes: &[u8], first: &[u8], held: &HeldBytes) -> bool {
     let mut held = held.lock();
-    let try_hold = !held.is_empty() || contains(bytes, first);
-    if try_hold {
+    let should_hold = !held.is_empty() || contains(bytes, first);
+    if should_hold {
         held.extend(bytes);
     }
-    try_hold
+    should_hold
 }
 
 fn contains(bytes: &[u8], text: &[u8]) -> bool {

@@ -1,4 +1,4 @@
-//! SCRAM-SHA-256 (RFC 7677) for a client that can also make mistakes. `crates/auth/tests/it/oracle.rs` compares our
+//! SCRAM-SHA-256 (RFC 7677) for a client that can also misbehave. `crates/auth/tests/it/oracle.rs` compares our
 //! SCRAM with another implementation.
 
 use parking_lot::Mutex;

@@ -1,13 +1,13 @@
 //! The resources that a server uses before a test, and the check that it uses no more after the test's clients have
-//! left. A server that several rows of a test share is checked after each.
+//! left. A server that several cases of a test share is checked after each.
 
 use super::{CheckedServer, address, scaled_count, wait_for};
 use crate::client::TestClient;
 use crate::metrics::values;
 
 /// Limit on the memory that may stay in use: caches, records of addresses, and memory that the allocator keeps. With
-/// the number of connections of S022, the allocator keeps much. `connection_load.rs` checks that further connections add
-/// nothing.
+/// the number of connections of S022, the allocator keeps much. `connection_load.rs` checks that further connections
+/// add nothing.
 const RETAINED_BYTES_MAX: u64 = 24 * 1_024 * 1_024;
 /// Files of the store, or connections to it, that may have been opened in the meantime.
 const FILES_MAX: usize = 24;
@@ -20,7 +20,7 @@ const HOSTS: usize = 6;
 /// The entity that stores the audit log. Each command that changes something loads it.
 const REGISTRY: usize = 1;
 
-/// A client that logs in after the last row, and must be served.
+/// A client that logs in after the last test case, and must be served.
 const AFTER: &str = "after@example.org/phone";
 
 /// The resources that a server used at the start.
@@ -67,7 +67,7 @@ impl ResourceBaseline {
         assert!(kept < scaled_count(1, 16) as u64 * RETAINED_BYTES_MAX, "{kept} bytes are left behind");
     }
 
-    /// Checks a server after its last row.
+    /// Checks a server after its last test case.
     pub(super) fn assert_restored(&self, server: &CheckedServer) {
         server.ensure_account("after@example.org");
         TestClient::online(server, address("after"), AFTER).echo_headline(AFTER);

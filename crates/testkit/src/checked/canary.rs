@@ -28,24 +28,24 @@ impl CanaryClient {
         let mut client = TestClient::online(server, address("healthy"), CANARY_JID);
         let latencies = Arc::new(Mutex::new(Vec::new()));
         let should_stop = Arc::new(AtomicBool::new(false));
-        let taken = Arc::clone(&latencies);
-        let ends = Arc::clone(&should_stop);
+        let thread_latencies = Arc::clone(&latencies);
+        let thread_should_stop = Arc::clone(&should_stop);
         let thread = std::thread::spawn(move || {
-            while !ends.load(Ordering::Relaxed) {
+            while !thread_should_stop.load(Ordering::Relaxed) {
                 let begun = Instant::now();
                 client.echo_headline(CANARY_JID);
-                taken.lock().push(begun.elapsed());
+                thread_latencies.lock().push(begun.elapsed());
                 std::thread::park_timeout(Duration::from_millis(2));
             }
         });
-        let mut healthy =
+        let mut canary =
             Self { latencies, should_stop, thread: Some(thread), baseline_latency: Duration::ZERO };
-        healthy.baseline_latency = healthy.wait_for_messages(100);
-        healthy
+        canary.baseline_latency = canary.wait_for_messages(100);
+        canary
     }
 
-    /// Waits until the client has sent this number of messages since the last call. Returns the time within which 99
-    /// of 100 arrived. The time is only printed, because it depends on the machine.
+    /// Waits until the client has sent this number of messages since the last call. Returns the 99th percentile of
+    /// their latency. It is only printed, because it depends on the machine.
     pub fn wait_for_messages(&self, count: usize) -> Duration {
         let latencies = || self.latencies.lock();
         let is_over = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);

@@ -22,7 +22,7 @@ impl TestClient {
         Self::connect_tls_with(server, from, setup.connection())
     }
 
-    /// Like `direct`, with a TLS connection that the caller has prepared.
+    /// Connects with TLS from the first byte, using a TLS connection that the caller has prepared.
     pub fn connect_tls_with(
         server: &CheckedServer,
         from: IpAddr,

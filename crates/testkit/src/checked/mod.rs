@@ -146,8 +146,8 @@ impl CheckedServer {
         let restored = self.command(&["restore", export]);
         assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
         let again = self.command(&["restore", export]);
-        let told = String::from_utf8_lossy(&again.stderr);
-        assert!(!again.status.success() && told.contains("already has accounts"), "{told}");
+        let stderr = String::from_utf8_lossy(&again.stderr);
+        assert!(!again.status.success() && stderr.contains("already has accounts"), "{stderr}");
         Self::run(Arc::clone(&self.folder), Arc::clone(&self.ca), self.settings.clone())
     }
 
@@ -184,7 +184,7 @@ impl CheckedServer {
         self.folder.path()
     }
 
-    /// The authority that issues certificates to users of `example.org`.
+    /// The CA that issues certificates to users of `example.org`.
     pub fn ca(&self) -> &TestCa {
         &self.ca
     }
@@ -331,9 +331,10 @@ fn stentor(folder: &Path, arguments: &[&str]) -> Command {
 pub const CONFIGURATION: &str = include_str!("stentor.toml");
 
 /// A local address for one test. The server counts connections and failures by address, so tests must not share one.
-pub fn address(row: &str) -> IpAddr {
+pub fn address(test_name: &str) -> IpAddr {
     let mut text = String::from("127.");
-    let hash = row.bytes().fold(7_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(u32::from(byte)));
+    let hash =
+        test_name.bytes().fold(7_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(u32::from(byte)));
     let [a, b, c, _] = hash.to_le_bytes();
     let _ = write!(text, "{}.{}.{}", a.max(1), b, c.clamp(1, 254));
     text.parse().expect("an address")

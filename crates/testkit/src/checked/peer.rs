@@ -16,7 +16,7 @@ pub fn header(domain: &str) -> String {
     )
 }
 
-/// A stream on which the domain was proved. `first` is sent before the proof.
+/// Opens a stream and authenticates the domain. `first` is sent before the authentication.
 pub fn authenticated_stream(server: &CheckedServer, setup: &TestTlsConfig, first: &str) -> TestClient {
     let mut peer = TestClient::connect_as_peer(server, address("peer"), setup);
     let header = header(DOMAIN);

@@ -14,18 +14,18 @@ pub fn start() -> CheckedServer {
     ])
 }
 
-/// Sends a request on a new connection, and returns the whole answer.
+/// Sends a request on a new connection, and returns the whole response.
 pub fn exchange(server: &CheckedServer, request: &[u8]) -> String {
     let mut socket = TcpStream::connect(server.web.expect("a public port")).expect("it listens");
     socket.set_read_timeout(Some(TIMEOUT)).expect("a socket");
-    // The server may answer and close before it has read everything.
+    // The server may respond and close before it has read everything.
     let _ = socket.write_all(request);
     let mut response = Vec::new();
     let _ = socket.read_to_end(&mut response);
     String::from_utf8_lossy(&response).into_owned()
 }
 
-/// The status code of an answer.
+/// The status code of a response.
 pub fn status(response: &str) -> &str {
     response.split(' ').nth(1).unwrap_or_default()
 }

@@ -91,12 +91,12 @@ impl TestClient {
     /// Waits for the next stanza.
     ///
     /// # Errors
-    /// The stream has ended, or no stanza came in time.
+    /// The stream has ended, or no stanza arrived in time.
     pub fn receive(&mut self) -> Result<TestElement, String> {
         self.take(TestElement::parse)
     }
 
-    /// The next stanza. `None` if none comes within `timeout`.
+    /// The next stanza. `None` if none arrives within `timeout`.
     ///
     /// # Errors
     /// The stream has ended.
@@ -125,7 +125,7 @@ impl TestClient {
         self.try_take(take)?.ok_or_else(|| "nothing more came".to_owned())
     }
 
-    /// Like the function above, but returns `None` if nothing comes before the socket's timeout.
+    /// Reads until `take` finds a result. Returns `None` if nothing arrives before the socket's timeout.
     fn try_take<T>(
         &mut self,
         take: impl Fn(&str) -> Result<Option<(T, &str)>, String>,

@@ -1,5 +1,5 @@
-//! A client that can send anything, valid or not. It reads the server's answers as text, and panics if they do not
-//! come. `elements.rs` reads them as elements, and returns errors, for tests in which connections are lost.
+//! A client that can send anything, valid or not. It reads the server's responses as text, and panics if they do not
+//! arrive. `elements.rs` reads them as elements, and returns errors, for tests in which connections are lost.
 
 mod elements;
 mod tls;
@@ -101,7 +101,7 @@ impl TestClient {
         Ok(())
     }
 
-    /// Binds a resource. Returns the answer.
+    /// Binds a resource. Returns the response.
     pub fn bind(&mut self, resource: &str) -> String {
         self.send(&format!(
             "<iq type='set' id='bind'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'>\
@@ -117,7 +117,7 @@ impl TestClient {
         attribute(&enabled, "id").unwrap_or_else(|| panic!("no id: {enabled}"))
     }
 
-    /// Sends a ping, whose answer comes after all earlier stanzas. Returns everything that arrived before it.
+    /// Sends a ping, whose response follows all earlier stanzas. Returns everything that arrived before it.
     pub fn sync(&mut self) -> String {
         self.send("<iq type='get' id='settle-7'><ping xmlns='urn:xmpp:ping'/></iq>");
         let before = self.read_until("settle-7");
@@ -174,7 +174,7 @@ impl TestClient {
 
     /// Reads until the connection ends, and returns everything read.
     pub fn read_to_end(&mut self) -> String {
-        while self.read_more().is_ok_and(|input| input > 0) {}
+        while self.read_more().is_ok_and(|count| count > 0) {}
         String::from_utf8_lossy(&std::mem::take(&mut self.input)).into_owned()
     }
 
@@ -228,7 +228,7 @@ impl TestClient {
     /// True if the server sends stream features before it closes.
     pub fn gets_features(&mut self) -> bool {
         while memmem::find(&self.input, b"</stream:features>").is_none() {
-            if !self.read_more().is_ok_and(|input| input > 0) {
+            if !self.read_more().is_ok_and(|count| count > 0) {
                 return false;
             }
         }
@@ -238,13 +238,13 @@ impl TestClient {
     /// Reads once from the connection.
     fn read_more(&mut self) -> io::Result<usize> {
         let mut buffer = [0; 64 * 1024];
-        let input = match &mut self.transport {
+        let count = match &mut self.transport {
             ClientSocket::Plain(socket) => socket.read(&mut buffer),
             ClientSocket::ClientTlsStream(stream) => stream.read(&mut buffer),
             ClientSocket::Closed => Ok(0),
         }?;
-        self.input.extend_from_slice(&buffer[..input]);
-        Ok(input)
+        self.input.extend_from_slice(&buffer[..count]);
+        Ok(count)
     }
 
     /// The connection, which must have TLS.
@@ -271,13 +271,13 @@ impl TestClient {
     }
 }
 
-/// Sends a request, and returns its answer without other stanzas. Without an address, it goes to the own account.
+/// Sends an IQ request, and returns its response without other stanzas. An empty `to` means the client's own account.
 pub fn send_iq(client: &mut TestClient, to: &str, kind: &str, payload: &str) -> String {
     let to = if to.is_empty() { String::new() } else { format!(" to='{to}'") };
     client.send(&format!("<iq type='{kind}' id='asked'{to}>{payload}</iq>"));
     let all = client.read_until("id='asked'") + &client.read_until(">");
     let response = all.rsplit("<iq").next().unwrap().to_owned();
-    // An answer without a payload has no end tag.
+    // A response without a payload has no end tag.
     if response.ends_with("/>") { response } else { response + &client.read_until("</iq>") }
 }
 

@@ -16,7 +16,7 @@ pub struct TestTlsConfig {
     pub alpn: Vec<Vec<u8>>,
     /// Its own certificate, with the key.
     pub certificate: Option<(CertificateDer<'static>, Arc<PrivateKeyDer<'static>>)>,
-    /// The authority that must have signed the server's certificate. Without one, any is accepted.
+    /// The CA that must have signed the server's certificate. Without one, any certificate is accepted.
     pub ca: Option<CertificateDer<'static>>,
     /// The versions that it offers.
     pub versions: &'static [&'static rustls::SupportedProtocolVersion],

@@ -20,14 +20,14 @@ pub(super) fn create(folder: &Path) -> Result<CertificateFiles, Box<dyn Error>> 
     let mut ca = CertificateParams::default();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca.distinguished_name.push(DnType::CommonName, "Authority of one test run");
-    let authority_key = KeyPair::generate()?;
-    let root = ca.self_signed(&authority_key)?;
+    let ca_key = KeyPair::generate()?;
+    let root = ca.self_signed(&ca_key)?;
     let key = KeyPair::generate()?;
     // If TLS starts with the first byte, @xmpp/client checks the certificate for the address that it connects to, not
     // for the domain.
     let mut leaf = CertificateParams::new(vec![DOMAIN.to_owned(), Ipv4Addr::LOCALHOST.to_string()])?;
     leaf.distinguished_name.push(DnType::CommonName, DOMAIN);
-    let leaf = leaf.signed_by(&key, &Issuer::new(ca, authority_key))?;
+    let leaf = leaf.signed_by(&key, &Issuer::new(ca, ca_key))?;
 
     let files = ["authority.pem", "chain.pem", "key.pem"].map(|name| folder.join(name));
     let contents = [root.pem(), leaf.pem() + &root.pem(), key.serialize_pem()];

@@ -112,7 +112,7 @@ impl TestCluster {
         })
     }
 
-    /// Copies the authority's certificate, the gossip keys, and the member's own certificate and key to a member.
+    /// Copies the CA certificate, the gossip keys, and the member's own certificate and key to a member.
     pub fn copy_all_keys(&self, folder: &str, name: &str) -> Result<(), String> {
         self.copy_files(folder, name, &["authority.crt", "gossip.keys"])?;
         self.copy_member_keys(folder, name)
@@ -123,8 +123,8 @@ impl TestCluster {
         self.copy_files(folder, name, &[&format!("{name}.crt"), &format!("{name}.key")])
     }
 
-    /// Replaces the certificate of the host by one of another authority, in the same files. Returns the path of a
-    /// copy of the former authority's certificate.
+    /// Replaces the certificate of the host by one from another CA, in the same files. Returns the path of a copy of
+    /// the former CA certificate.
     pub fn renew_host_certificate(&self) -> Result<PathBuf, String> {
         let before = self.folder.path().join("authority-before.pem");
         fs::copy(&self.files.ca, &before).map_err(|e| e.to_string())?;
@@ -132,7 +132,7 @@ impl TestCluster {
         Ok(before)
     }
 
-    /// The folder with a member's certificate and key, the authority's certificate and the gossip keys.
+    /// The folder with a member's certificate and key, the CA certificate and the gossip keys.
     pub fn key_folder(&self, name: &str) -> PathBuf {
         self.member(name).folder.join("cluster")
     }
@@ -344,15 +344,15 @@ impl TestCluster {
     }
 }
 
-/// A test that fails by an error shows only that. The members' warnings mostly name the cause.
+/// Prints the members' last warnings. They usually name the cause if a test fails with nothing but an error.
 impl Drop for TestCluster {
     fn drop(&mut self) {
         for member in &self.members {
             let log = self.full_log(member.name);
             let warnings: Vec<_> =
-                log.lines().filter(|it| it.contains("WARN") || it.contains("ERROR")).collect();
-            for it in process::last_lines(&warnings.join("\n"), 10).lines() {
-                println!("{}: {it}", member.name);
+                log.lines().filter(|line| line.contains("WARN") || line.contains("ERROR")).collect();
+            for line in process::last_lines(&warnings.join("\n"), 10).lines() {
+                println!("{}: {line}", member.name);
             }
         }
     }

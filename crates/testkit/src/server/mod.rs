@@ -27,7 +27,7 @@ pub trait TestServer: Sync {
         self.address(tls)
     }
 
-    /// The PEM file of the authority that signed the server's certificate.
+    /// The PEM file of the CA that signed the server's certificate.
     fn ca_file(&self) -> &Path;
 
     /// The server's log file.

@@ -1,4 +1,4 @@
-//! `docs/security.md` names attacks by numbers. Each number must stand beside a test.
+//! `docs/security.md` identifies attacks by number. Each number must appear next to a test.
 
 use std::collections::BTreeSet;
 

@@ -189,17 +189,17 @@ fn crates_depend_downwards() {
     for package in members() {
         let name = short(&package.name);
         let Some(allowed) = allowed_dependencies(name) else {
-            broken.push(format!("{name} is not in MAY_NEED"));
+            broken.push(format!("{name} is not in ALLOWED_DEPENDENCIES"));
             continue;
         };
         for dependency in package.dependencies.iter().filter(|needed| ours.contains(needed.name.as_str())) {
             let needed = short(&dependency.name);
             // For its tests, a crate may use every crate that it already depends on indirectly.
             let is_for_tests = dependency.kind == DependencyKind::Development;
-            let tests_may = is_for_tests
+            let is_allowed_for_tests = is_for_tests
                 && (transitive_dependencies(name).contains(needed)
                     || ALLOWED_DEV_DEPENDENCIES.contains(&(name, needed)));
-            if !allowed.contains(&needed) && !tests_may {
+            if !allowed.contains(&needed) && !is_allowed_for_tests {
                 broken.push(format!("{name} needs {needed}"));
             }
         }
@@ -228,13 +228,13 @@ fn dependency_paths(package: &str) -> Vec<Vec<String>> {
         .expect("cargo is there");
     assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
     let tree = String::from_utf8(tree.stdout).expect("names are UTF-8");
-    let mut way: Vec<String> = Vec::new();
+    let mut chain: Vec<String> = Vec::new();
     let lines = tree.lines().map(|line| {
         let mut words = line.split(' ');
         let depth = words.next().and_then(|depth| depth.parse().ok()).expect("a line begins with its depth");
-        way.truncate(depth);
-        way.push(words.next().expect("then the name").to_owned());
-        way.clone()
+        chain.truncate(depth);
+        chain.push(words.next().expect("then the name").to_owned());
+        chain.clone()
     });
     lines.collect()
 }
@@ -244,14 +244,15 @@ fn dependency_paths(package: &str) -> Vec<Vec<String>> {
 fn the_pure_are_pure_in_all_they_need() {
     let is_impure =
         |name: &str| IMPURE.iter().any(|impure| name == *impure || name.starts_with(&format!("{impure}-")));
-    let is_given = |way: &Vec<String>| matches!(way.as_slice(), [.., by, needed] if NOT_IMPURE.contains(&(needed.as_str(), by.as_str())));
+    let is_exempt = |chain: &Vec<String>| matches!(chain.as_slice(), [.., by, needed] if NOT_IMPURE.contains(&(needed.as_str(), by.as_str())));
     let mut broken = Vec::new();
     for name in PURE {
-        let ways = dependency_paths(&format!("stentor-{name}"));
-        assert_eq!(ways[0], [format!("stentor-{name}")], "cargo tree begins with the package");
-        let impure =
-            ways.iter().filter(|way| way.last().is_some_and(|last| is_impure(last)) && !is_given(way));
-        broken.extend(impure.map(|way| way.join(" -> ")));
+        let chains = dependency_paths(&format!("stentor-{name}"));
+        assert_eq!(chains[0], [format!("stentor-{name}")], "cargo tree begins with the package");
+        let impure = chains
+            .iter()
+            .filter(|chain| chain.last().is_some_and(|last| is_impure(last)) && !is_exempt(chain));
+        broken.extend(impure.map(|chain| chain.join(" -> ")));
     }
     assert_none("a pure crate needs a package that is not", &broken);
 }
@@ -260,8 +261,8 @@ fn the_pure_are_pure_in_all_they_need() {
 #[ignore = "needs cargo"]
 fn impurity_is_seen() {
     // The rule above assumes that the tree shows indirect dependencies of a crate that does I/O. This checks it.
-    let ways = dependency_paths("stentor-runtime");
-    assert!(ways.iter().any(|way| way.len() > 2 && way.last().is_some_and(|last| last == "tokio")));
+    let chains = dependency_paths("stentor-runtime");
+    assert!(chains.iter().any(|chain| chain.len() > 2 && chain.last().is_some_and(|last| last == "tokio")));
 }
 
 #[test]
@@ -272,9 +273,9 @@ fn the_pure_name_nothing_impure() {
         if text.path.ends_with("/main.rs") {
             continue;
         }
-        let may_tell = text.crate_name() == Some("sim");
+        let may_print = text.crate_name() == Some("sim");
         for (number, line) in text.code().production {
-            let names = IMPURE_NAMES.iter().filter(|name| !(may_tell && **name == "println!"));
+            let names = IMPURE_NAMES.iter().filter(|name| !(may_print && **name == "println!"));
             for name in names.filter(|name| line.contains(**name)) {
                 broken.push(format!("{}:{number}: {name}", text.path));
             }

@@ -1,4 +1,4 @@
-//! The core tells facts, and features listen. These tests keep the listeners apart from the core.
+//! The core emits facts, and features listen to them. These tests keep the listeners separate from the core.
 
 use crate::assert_none;
 use crate::repository::{RepositoryFile, rust_files};
@@ -19,15 +19,15 @@ fn code(file: &RepositoryFile) -> String {
     file.code().production.into_iter().map(|(_, line)| line).collect::<Vec<_>>().join("\n")
 }
 
-/// The lines of these files that `predicate` picks, each with its place.
+/// The lines of these files that match `predicate`, each prefixed with its location.
 fn lines_where(
     texts: impl Iterator<Item = &'static RepositoryFile>,
     predicate: impl Fn(&RepositoryFile, &str) -> bool,
 ) -> Vec<String> {
     let mut found = Vec::new();
     for file in texts {
-        let meant = file.code().production.into_iter().filter(|(_, line)| predicate(file, line));
-        found.extend(meant.map(|(number, line)| format!("{}:{number}: {}", file.path, line.trim())));
+        let matching = file.code().production.into_iter().filter(|(_, line)| predicate(file, line));
+        found.extend(matching.map(|(number, line)| format!("{}:{number}: {}", file.path, line.trim())));
     }
     found
 }
@@ -36,18 +36,18 @@ fn is_identifier_char(character: char) -> bool {
     character.is_alphanumeric() || character == '_'
 }
 
-/// The text before and after each place where `word` stands as a whole word.
+/// The text before and after each occurrence of `word` as a whole word.
 fn around<'a>(code: &'a str, word: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-    let places = code.match_indices(word).map(move |(at, _)| (&code[..at], &code[at + word.len()..]));
-    places.filter(|(before, after)| {
+    let occurrences = code.match_indices(word).map(move |(at, _)| (&code[..at], &code[at + word.len()..]));
+    occurrences.filter(|(before, after)| {
         !before.ends_with(is_identifier_char) && !after.starts_with(is_identifier_char)
     })
 }
 
-/// True if the line names the type. A variant of `Key` and a word in a string do not count.
+/// True if the line names the type. A variant of `EntityKey` and a word in a string do not count.
 fn has_type(line: &str, name: &str) -> bool {
     let mut outside_strings = line.split('"').step_by(2);
-    outside_strings.any(|code| around(code, name).any(|(before, _)| !before.ends_with("Key::")))
+    outside_strings.any(|code| around(code, name).any(|(before, _)| !before.ends_with("EntityKey::")))
 }
 
 /// True if a line of this file of `listeners/` has a path to another listener.
@@ -56,7 +56,8 @@ fn has_path_to_other(file: &str, line: &str) -> bool {
     let own = module.split('/').next().unwrap_or(module);
     let is_own = |path: &str| path.split(|character| !is_identifier_char(character)).next() == Some(own);
     line.contains(&"super::".repeat(module.split('/').count()))
-        || around(line, "listeners").any(|(_, after)| after.strip_prefix("::").is_some_and(|it| !is_own(it)))
+        || around(line, "listeners")
+            .any(|(_, after)| after.strip_prefix("::").is_some_and(|path| !is_own(path)))
 }
 
 #[test]
@@ -68,7 +69,7 @@ fn lines_are_read() {
         ("fn f(user: &User) {", true),
         ("    user: &'a mut crate::User,", true),
         ("fn f(a: &A, user: User) {", true),
-        ("f(&jid, &Key::User(jid), \"User Avatar\")", false),
+        ("f(&jid, &EntityKey::User(jid), \"User Avatar\")", false),
     ] {
         assert_eq!(has_type(line, "User"), expected, "{line}");
     }
@@ -115,13 +116,18 @@ fn listeners_name_no_other_listener() {
 
 #[test]
 fn central_calls_stand_in_one_place() {
-    for call in ["effects.query(", "mail.send(", ".is_in_charge_of("] {
-        let mut places = Vec::new();
+    // Each call is listed with all its spellings: a `ReliableDelivery` field is named `delivery` or `mail`.
+    let calls: [&[&str]; 3] =
+        [&["effects.query("], &["delivery.send(", "mail.send("], &[".is_in_charge_of("]];
+    for spellings in calls {
+        let mut call_sites = Vec::new();
         for text in shipped("crates/") {
             // A call may be spread over lines.
             let code: String = code(text).lines().map(str::trim).collect();
-            places.extend(code.matches(call).map(|_| &text.path));
+            for spelling in spellings {
+                call_sites.extend(code.matches(*spelling).map(|_| &text.path));
+            }
         }
-        assert_eq!(places.len(), 1, "{call}…) is called in {places:#?}");
+        assert_eq!(call_sites.len(), 1, "{spellings:?} is called in {call_sites:#?}");
     }
 }

@@ -1,4 +1,5 @@
-//! The alert rules, the dashboard and the Helm chart agree with the server. `scripts/test.d/` has their real trials.
+//! Checks that the alert rules, the dashboard and the Helm chart agree with the server. The long tests that run them
+//! are in `scripts/test.d/`.
 
 use crate::assert_none;
 use crate::repository::{members, rust_files, texts};

@@ -131,17 +131,18 @@ fn sources_are_known() {
     for setting in ["unknown-registry", "unknown-git"] {
         assert_eq!(policy()["sources"][setting].as_str(), Some("deny"), "{setting}");
     }
-    let strangers = packages().filter(|package| match &package.source {
+    let unknown_sources = packages().filter(|package| match &package.source {
         Some(source) => !source.is_crates_io(),
         None => !package.manifest_path.starts_with(root()),
     });
     let mut broken: Vec<_> =
-        strangers.map(|package| format!("{} {:?}", package.name, package.source)).collect();
+        unknown_sources.map(|package| format!("{} {:?}", package.name, package.source)).collect();
     // The test clients are workspaces of their own, but their lock files are in this repository.
     for lock in texts().iter().filter(|text| text.path.ends_with("Cargo.lock")) {
-        let foreign = lock.content.lines().filter(|line| line.starts_with("source = "));
-        let foreign = foreign.filter(|line| !line.ends_with(concat!("/rust-lang/crates.io", "-index\"")));
-        broken.extend(foreign.map(|line| format!("{}: {line}", lock.path)));
+        let other_sources = lock.content.lines().filter(|line| line.starts_with("source = "));
+        let other_sources =
+            other_sources.filter(|line| !line.ends_with(concat!("/rust-lang/crates.io", "-index\"")));
+        broken.extend(other_sources.map(|line| format!("{}: {line}", lock.path)));
     }
     assert_none("a source that is not crates.io", &broken);
 }

@@ -29,7 +29,7 @@ fn examples_are_recognised() {
     assert!(!has_example("/// ```text\n///\n///     run\n/// ```"));
 }
 
-/// Cargo says nothing about the tests of a target with `test = false` or `doctest = false`.
+/// Cargo silently skips the tests of a target with `test = false` or `doctest = false`.
 #[test]
 #[ignore = "needs cargo"]
 fn no_test_is_switched_off() {

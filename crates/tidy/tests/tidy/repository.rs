@@ -18,7 +18,7 @@ pub(crate) fn metadata() -> &'static Metadata {
     METADATA.get_or_init(|| all_features("Cargo.toml", &["--locked"]))
 }
 
-/// The same information for the fuzz targets, which are a workspace of their own.
+/// The cargo metadata of the fuzz targets, which are a workspace of their own.
 fn fuzz_metadata() -> &'static Metadata {
     static METADATA: OnceLock<Metadata> = OnceLock::new();
     METADATA.get_or_init(|| {

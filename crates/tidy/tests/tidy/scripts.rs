@@ -5,7 +5,7 @@ use crate::repository::{root, texts};
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Runs it as a user would, in a folder other than the root. A script that tries to compile fails at once.
+/// Runs a script as a user would, in a folder other than the root. A script that tries to compile fails at once.
 fn run(command: &mut Command) -> Output {
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("scripts");
     command.current_dir(root().join("scripts")).env("CARGO_TARGET_DIR", target).env("RUSTC", "false");
@@ -34,12 +34,12 @@ fn run_without_apt_says_what_to_install() {
         ln -sf $(type -P bash dirname grep sed) "$bare"
         env -i PATH="$bare" HOME="$bare" ./run"#;
     let output = run(Command::new("bash").args(["-euc", script]));
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("gcc or clang") && said.contains("https://rustup.rs"), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("gcc or clang") && stderr.contains("https://rustup.rs"), "{stderr}");
     assert_eq!(output.status.code(), Some(1));
 }
 
-/// The failed test has run a test program of its own, as those with other servers do.
+/// Sample test output. The failed test has run a nested test program, as the federation tests do.
 const PRINTED: &str = "running 3 tests
 test good ... ok
 test lacking ... ok

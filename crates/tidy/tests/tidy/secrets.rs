@@ -13,14 +13,29 @@ const SECRET_CRATES: &[&str] = &[
 
 /// Names of secrets. A name counts if it is one of these words or contains one.
 const SECRET_WORDS: &[&str] = &["hmac", "password", "passwords", "proof", "secret", "signature", "token"];
-const SECRET_NAMES: &[&str] =
-    &["stored_key", "server_key", "client_key", "channel_binding", "binding_input", "nonce"];
+const SECRET_NAMES: &[&str] = &[
+    "stored_key",
+    "server_key",
+    "client_key",
+    "channel_binding",
+    "binding_input",
+    "nonce",
+    "occupant_id_key",
+];
 
 /// Types that hold secrets. A type with such a field holds a secret too.
-const SECRET_TYPES: &[&str] =
-    &["Key", "Zeroizing", "ScramKeys", "Credential", "ServerSecret", "ChannelBindings"];
+const SECRET_TYPES: &[&str] = &[
+    "Key",
+    "SecretKey",
+    "GossipKey",
+    "Zeroizing",
+    "ScramKeys",
+    "Credential",
+    "ServerSecret",
+    "ChannelBindings",
+];
 
-/// Names on the list that are no secrets: the file, a part of the line, and the reason.
+/// Comparisons that look like those of secrets but are not: the file, a part of the line, and the reason.
 const NO_SECRETS: &[(&str, &str, &str)] = &[(
     "crates/entities/src/room/timer.rs",
     "as u64 == token",
@@ -42,9 +57,9 @@ fn compares_a_secret(line: &str) -> bool {
     let belongs = |c: char| c.is_ascii_alphanumeric() || "_.()&*?[]:".contains(c);
     let reads = |operand: &str| {
         // The length of a secret and its presence are not secret.
-        let is_about_it =
+        let is_metadata =
             ["len()", "is_empty()", "is_some()", "is_none()"].iter().any(|end| operand.ends_with(end));
-        !is_about_it && operand.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).any(is_secret)
+        !is_metadata && operand.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).any(is_secret)
     };
     ["==", "!="].iter().flat_map(|operator| line.match_indices(operator)).any(|(at, operator)| {
         let left = line[..at].trim_end();
@@ -153,7 +168,7 @@ fn what_holds_secrets_is_not_compared() {
             .contains(&text.crate_name().unwrap_or_default())
     }) {
         for (name, derives, body) in types(&text.content) {
-            let is_named = SECRET_TYPES.contains(&name.as_str()) || name == "Password";
+            let is_named = SECRET_TYPES.contains(&name.as_str()) || name == "PasswordInput";
             if !is_named && !holds_a_secret(&body) {
                 continue;
             }
@@ -189,8 +204,9 @@ fn chance_comes_from_the_system() {
     for package in members() {
         for needed in package.dependencies.iter().filter(|needed| needed.kind == DependencyKind::Normal) {
             let name = short(&package.name);
-            let may = GENERATOR_EXCEPTIONS.iter().any(|(by, of, _)| *by == name && *of == needed.name);
-            if GENERATORS.contains(&needed.name.as_str()) && !may {
+            let is_excepted =
+                GENERATOR_EXCEPTIONS.iter().any(|(by, of, _)| *by == name && *of == needed.name);
+            if GENERATORS.contains(&needed.name.as_str()) && !is_excepted {
                 broken.push(format!("{name} needs {}", needed.name));
             }
         }

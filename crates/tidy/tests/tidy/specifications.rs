@@ -78,17 +78,17 @@ fn the_table_in_the_manual_is_in_step() {
     let path = root().join("docs/specifications.md");
     let page = fs::read_to_string(&path).expect("the page is there");
     let (before, rest) = page.split_once(START).expect("the page has the start of the table");
-    let (stands, after) = rest.split_once(END).expect("the page has the end of the table");
+    let (current, after) = rest.split_once(END).expect("the page has the end of the table");
     let wanted = table();
-    if stands == wanted {
+    if current == wanted {
         return;
     }
     if std::env::var_os("TIDY_WRITE").is_some() {
         fs::write(&path, format!("{before}{START}{wanted}{END}{after}")).expect("the page can be written");
         return;
     }
-    let gone = stands.lines().filter(|line| !wanted.lines().any(|other| other == *line));
-    let new = wanted.lines().filter(|line| !stands.lines().any(|other| other == *line));
+    let gone = current.lines().filter(|line| !wanted.lines().any(|other| other == *line));
+    let new = wanted.lines().filter(|line| !current.lines().any(|other| other == *line));
     let lines: Vec<_> = gone.map(|l| format!("-{l}")).chain(new.map(|l| format!("+{l}"))).collect();
     panic!("docs/specifications.md is not in step; TIDY_WRITE=1 writes it:\n{}", lines.join("\n"));
 }

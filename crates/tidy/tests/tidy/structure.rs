@@ -1,4 +1,4 @@
-//! Rules that keep the parts of a crate apart, and their names true.
+//! Rules that keep the parts of a crate separate, and their names accurate.
 
 use crate::assert_none;
 use crate::repository::{rust_files, texts};
@@ -27,7 +27,7 @@ fn closed_folders_have_only_private_files() {
     assert_none("a file is visible outside its folder; re-export its items in mod.rs instead", &broken);
 }
 
-/// The names of functions that sound like a question, and can change something.
+/// The names of `is_…` and `has_…` functions that take a mutable reference.
 fn mutating_predicates(code: &str) -> Vec<&str> {
     let signatures = code.split("fn ").skip(1).filter_map(|rest| rest.split(['{', ';']).next());
     let is_predicate = |signature: &&str| signature.starts_with("is_") || signature.starts_with("has_");
@@ -56,9 +56,9 @@ fn quoted(page: &str) -> Vec<&'static str> {
 #[test]
 fn pages_for_developers_name_existing_files() {
     let exists = |name: &str| {
-        let is_it =
+        let is_match =
             |path: String| if name.ends_with('/') { path.contains(name) } else { path.ends_with(name) };
-        texts().iter().any(|text| is_it(format!("/{}", text.path)))
+        texts().iter().any(|text| is_match(format!("/{}", text.path)))
     };
     let names = ["ARCHITECTURE.md", "docs/develop.md"].into_iter().flat_map(quoted);
     let paths = names.filter(|name| !name.contains(' ') && (name.ends_with(".rs") || name.ends_with('/')));
@@ -72,7 +72,7 @@ fn the_map_has_every_folder() {
     let below = |path: &'static str| {
         ["crates/entities/src/", "crates/server/src/", "crates/admin/src/", "crates/jobs/src/"]
             .iter()
-            .find_map(|it| path.strip_prefix(it))
+            .find_map(|prefix| path.strip_prefix(prefix))
     };
     let folders: BTreeSet<String> = rust_files()
         .filter_map(|text| Some(format!("{}/", below(&text.path)?.rsplit_once('/')?.0)))

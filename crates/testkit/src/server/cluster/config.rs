@@ -21,7 +21,7 @@ impl TestCluster {
         let key = &self.files.key;
         let TestDatabase { engine, user, name: database, .. } = &self.database;
         let (engine, scheme) = engine.names();
-        let place = proxy.address();
+        let address = proxy.address();
         let federation = &self.federation;
         format!(
             r#"
@@ -39,7 +39,7 @@ c2s_tls = ["{direct}"]
 
 [store]
 engine = "{engine}"
-url = "{scheme}{user}@{place}/{database}"
+url = "{scheme}{user}@{address}/{database}"
 password_file = "../password"
 tls = "off"
 
