@@ -21,7 +21,7 @@ pub fn backup(count: u32, group: u32) -> Result<String, String> {
     backup_of_level(3, count, group)
 }
 
-/// The same for a store of this format level.
+/// Returns a backup with `count` accounts in groups of `group` contacts, for a store of this format level.
 pub fn backup_of_level(level: u8, count: u32, group: u32) -> Result<String, String> {
     let credentials = credentials()?.to_string();
     let contact = json!({"v": 1, "subscription": "both", "listed": true}).to_string();

@@ -13,7 +13,7 @@ use stentor_testkit::process::{ChildProcess, child_command, last_lines};
 use stentor_testkit::server::TlsMode;
 use tempfile::TempDir;
 
-/// The time after which waiting for an event fails. On a busy machine, a client with windows takes half a minute to start.
+/// The timeout for an event. On a busy machine, a graphical client takes half a minute to start.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The command that starts a client: the program and its first arguments.
@@ -39,7 +39,7 @@ pub struct LoginParams<'a> {
 pub struct ClientDriver {
     commands: ChildStdin,
     events: Receiver<Value>,
-    /// Events that no call has asked for yet, oldest first. Chat messages are in `messages` instead.
+    /// Events that no call has consumed yet, oldest first. Chat messages are in `messages` instead.
     pending_events: Vec<Value>,
     messages: Vec<(String, String)>,
     unsupported: Vec<String>,
@@ -124,7 +124,7 @@ impl ClientDriver {
         }
     }
 
-    /// Waits for the next `count` events with this name, and returns them in the order in which they came.
+    /// Waits for the next `count` events with this name, and returns them in order of arrival.
     pub fn next_events(&mut self, event: &str, count: usize) -> Result<Vec<Value>, String> {
         (0..count).map(|_| self.expect(&json!({"event": event}))).collect()
     }
@@ -180,7 +180,7 @@ impl ClientDriver {
         self.buffer_event(event)
     }
 
-    /// Keeps an event for the call that asks for it.
+    /// Buffers an event until a call expects it.
     fn buffer_event(&mut self, event: Value) -> Result<(), String> {
         match event.get("event").and_then(Value::as_str) {
             Some("error") => return Err(format!("the client failed: {event}")),

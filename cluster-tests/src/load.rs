@@ -93,7 +93,7 @@ impl LoadProcess {
             return Err(format!("the load does not end: {last:?}"));
         }
         let text = self.report.take().and_then(|report| report.join().ok()).unwrap_or_default();
-        let said = || self.progress.try_iter().collect::<Vec<_>>().join("\n");
-        serde_json::from_str(&text).map_err(|e| format!("{e}: {text}{}", said()))
+        let progress = || self.progress.try_iter().collect::<Vec<_>>().join("\n");
+        serde_json::from_str(&text).map_err(|e| format!("{e}: {text}{}", progress()))
     }
 }

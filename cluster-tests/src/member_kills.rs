@@ -50,7 +50,7 @@ pub fn run_scenario(
     run_step(&mut pairs, "chat before a member dies", |a, b| {
         exchange(a, b)?;
         // A client sends a message again if it has not received the acknowledgement, and then the message arrives
-        // twice. So this waits until the server has answered.
+        // twice. So this waits until the server has responded.
         a.wait_until_handled().map(|()| StepOutcome::Passed)
     });
     let elsewhere = cluster.client_address(member_b, TlsMode::Starttls);
@@ -113,8 +113,8 @@ fn exchange(a: &mut ChatParty, b: &mut ChatParty) -> Result<(), String> {
 
 /// Both clients send messages. The server may or may not have handled them when the member is killed.
 fn send_in_flight(a: &mut ChatParty, b: &mut ChatParty) -> Result<StepOutcome, String> {
-    if let Some(lack) = a.skip_if_unsupported("resume") {
-        return Ok(lack);
+    if let Some(skipped) = a.skip_if_unsupported("resume") {
+        return Ok(skipped);
     }
     if a.skip_if_unsupported("send offline").is_none() {
         exchange(a, b)?;
@@ -129,10 +129,10 @@ fn send_in_flight(a: &mut ChatParty, b: &mut ChatParty) -> Result<StepOutcome, S
 /// The first client, whose member was killed, continues at another member.
 fn resume(a: &mut ChatParty, b: &mut ChatParty) -> Result<StepOutcome, String> {
     a.expect(json!({"event": "disconnected"}))?;
-    if let Some(lack) = a.skip_if_unsupported("resume") {
+    if let Some(skipped) = a.skip_if_unsupported("resume") {
         a.proxy.restore();
         a.expect(json!({"event": "online"}))?;
-        return expect_all_delivered(a, b).map(|()| lack);
+        return expect_all_delivered(a, b).map(|()| skipped);
     }
     (0..5).try_for_each(|_| b.send(a, "while away"))?;
     b.wait_until_handled()?;

@@ -159,16 +159,16 @@ pub fn run_scenario(
         Ok(sides) => sides,
         Err(reason) => return vec![("start", StepOutcome::Failed(reason))],
     };
-    let mut told = Vec::new();
+    let mut results = Vec::new();
     for (name, step) in STEPS {
         let outcome = step(&mut a, &mut b).unwrap_or_else(|reason| StepOutcome::failed(reason, &a, &b));
         let is_failure = matches!(outcome, StepOutcome::Failed(_));
-        told.push((*name, outcome));
+        results.push((*name, outcome));
         if is_failure {
             break;
         }
     }
-    told
+    results
 }
 
 pub(crate) fn log_in(a: &mut ChatParty, b: &mut ChatParty) -> Result<StepOutcome, String> {
@@ -179,8 +179,8 @@ pub(crate) fn log_in(a: &mut ChatParty, b: &mut ChatParty) -> Result<StepOutcome
 }
 
 pub(crate) fn subscribe_mutually(a: &mut ChatParty, b: &mut ChatParty) -> Result<StepOutcome, String> {
-    if let Some(lack) = a.skip_if_unsupported("subscribe").or(b.skip_if_unsupported("subscribe")) {
-        return Ok(lack);
+    if let Some(skipped) = a.skip_if_unsupported("subscribe").or(b.skip_if_unsupported("subscribe")) {
+        return Ok(skipped);
     }
     subscribe(a, b)?;
     subscribe(b, a)?;
@@ -212,14 +212,15 @@ pub(crate) fn send_and_expect(
     }
     receiver.expect_all_from(sender)?;
     // Some clients use a separate session for each message. This waits until those sessions have ended, so that
-    // answers reach the session that listens.
+    // replies reach the session that listens.
     sender.wait_until_handled()
 }
 
 fn change_presence(a: &mut ChatParty, b: &mut ChatParty) -> Result<StepOutcome, String> {
-    if let Some(lack) = a.skip_if_unsupported("change presence").or(b.skip_if_unsupported("change presence"))
+    if let Some(skipped) =
+        a.skip_if_unsupported("change presence").or(b.skip_if_unsupported("change presence"))
     {
-        return Ok(lack);
+        return Ok(skipped);
     }
     show(a, b)?;
     show(b, a)?;
@@ -237,14 +238,18 @@ fn show(changing: &mut ChatParty, seeing: &mut ChatParty) -> Result<(), String> 
 
 /// `lost` loses its connection while both clients send messages, and comes back.
 fn lose_connection(lost: &mut ChatParty, other: &mut ChatParty, cut: CutMode) -> Result<StepOutcome, String> {
-    if let Some(lack) = lost.skip_if_unsupported("resume") {
-        return if cut == CutMode::BothSides { log_in_again(lost, other).map(|()| lack) } else { Ok(lack) };
+    if let Some(skipped) = lost.skip_if_unsupported("resume") {
+        return if cut == CutMode::BothSides {
+            log_in_again(lost, other).map(|()| skipped)
+        } else {
+            Ok(skipped)
+        };
     }
     for _ in 0..3 {
         lost.send(other, "before the cut")?;
     }
     // A client sends a message again if it has not received the acknowledgement, and then the message arrives twice.
-    // So this waits until the server has answered.
+    // So this waits until the server has responded.
     lost.wait_until_handled()?;
     for _ in 0..5 {
         other.send(lost, "around the cut")?;

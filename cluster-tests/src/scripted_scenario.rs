@@ -1,4 +1,4 @@
-//! Runs test stories that are written in another language. A story can ask for operator commands while it runs.
+//! Runs test scenarios that are written in another language. A scenario can request operator commands while it runs.
 
 use crate::driver::TIMEOUT;
 use std::io::{BufRead, BufReader, Read, Seek, Write};
@@ -6,14 +6,14 @@ use std::process::{Command, Stdio};
 use stentor_testkit::process::{ChildProcess, last_lines};
 use stentor_testkit::server::StandaloneServer;
 
-/// The number of log lines that are shown when a story fails.
+/// The number of log lines that are shown when a scenario fails.
 const LOG_LINES: usize = 60;
 
-/// Runs a story to its end, and returns its output. If the story prints `stentor` and some words, this function runs
-/// that command, and sends the result to the story as a line of JSON.
+/// Runs a scenario to its end, and returns its output. If the scenario prints `stentor` and some arguments, this
+/// function runs that command, and sends the result to the scenario as a line of JSON.
 ///
 /// # Errors
-/// The story failed. The error has its output.
+/// The scenario failed. The error has its output.
 pub fn run_script(command: &mut Command, server: &StandaloneServer) -> Result<String, String> {
     let fault = |error: std::io::Error| error.to_string();
     let mut log = tempfile::tempfile().map_err(fault)?;
@@ -21,21 +21,21 @@ pub fn run_script(command: &mut Command, server: &StandaloneServer) -> Result<St
     let mut scenario = ChildProcess::spawn(command).map_err(fault)?;
     let mut input = scenario.child().stdin.take().ok_or("no standard input")?;
     let output = BufReader::new(scenario.child().stdout.take().ok_or("no standard output")?);
-    let mut told = String::new();
+    let mut printed = String::new();
     for line in output.lines().map_while(Result::ok) {
         if let Some(words) = line.strip_prefix("stentor ") {
             let words: Vec<&str> = std::iter::once("--json").chain(words.split(' ')).collect();
             let response = server.run_command(&words)?.replace('\n', " ");
             writeln!(input, "{response}").map_err(fault)?;
         } else {
-            told += &line;
-            told.push('\n');
+            printed += &line;
+            printed.push('\n');
         }
     }
     if scenario.wait(TIMEOUT).is_some_and(|status| status.success()) {
-        return Ok(told);
+        return Ok(printed);
     }
     let mut errors = Vec::new();
     log.rewind().and_then(|()| log.read_to_end(&mut errors)).map_err(fault)?;
-    Err(told + &last_lines(&String::from_utf8_lossy(&errors), LOG_LINES))
+    Err(printed + &last_lines(&String::from_utf8_lossy(&errors), LOG_LINES))
 }

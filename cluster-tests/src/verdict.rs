@@ -4,14 +4,14 @@ use crate::accounts;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The way in which a client comes back: it resumes its stream.
+/// A reconnection outcome: the client resumes its stream.
 pub const RESUMED: &str = "resumed";
-/// The way in which a client comes back: the resumption fails, and the server reports the number of handled stanzas.
+/// A reconnection outcome: the resumption fails, and the server reports the number of handled stanzas.
 pub const FAILED: &str = "failed with h";
 
-/// Checks that no message was lost, doubled, reordered or changed. Also checks that exactly the accounts in
-/// `expected` lost their connection, and came back in that way. Contacts must have been informed once of each client
-/// that stayed away, and of no other.
+/// Checks that no message was lost, duplicated, reordered or changed. Also checks that exactly the accounts in
+/// `expected` lost their connection, and reconnected with the given outcome. Contacts must have been notified once of
+/// each client that stayed away, and of no other.
 pub fn check_failover(report: &Value, expected: &BTreeMap<u32, &str>) -> Result<(), String> {
     let at = |pointer: &str| report.pointer(pointer).cloned().unwrap_or_default();
     let mut wrong = Vec::new();
@@ -31,8 +31,8 @@ pub fn check_failover(report: &Value, expected: &BTreeMap<u32, &str>) -> Result<
     for count in ["failed_without_h", "impossible_h"] {
         check(&format!("/failover/{count}"), json!(0));
     }
-    for told in ["away/never", "away/repeatedly", "of_resumed", "of_others", "last"] {
-        check(&format!("/failover/unavailable/{told}"), json!(0));
+    for counter in ["away/never", "away/repeatedly", "of_resumed", "of_others", "last"] {
+        check(&format!("/failover/unavailable/{counter}"), json!(0));
     }
     let returns = at("/failover/returns");
     let of_others = returns.as_object().into_iter().flatten();
@@ -43,9 +43,9 @@ pub fn check_failover(report: &Value, expected: &BTreeMap<u32, &str>) -> Result<
     }
     for (number, how) in expected {
         let jid = accounts::jid(*number);
-        let came = returns.get(&jid).cloned().unwrap_or_default();
-        if came != json!([how]) {
-            wrong.push(format!("{jid} came back {came}, not {how}"));
+        let outcomes = returns.get(&jid).cloned().unwrap_or_default();
+        if outcomes != json!([how]) {
+            wrong.push(format!("{jid} came back {outcomes}, not {how}"));
         }
     }
     if wrong.is_empty() { Ok(()) } else { Err(format!("{}\n{report:#}", wrong.join("\n"))) }

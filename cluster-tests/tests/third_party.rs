@@ -82,13 +82,13 @@ fn against(
         false => servers.first(),
     };
     let outcomes: Vec<StepOutcome> = thread::scope(|scope| {
-        let tell = |pair| {
+        let spawn_pair = |pair| {
             let server = server(pair).expect("one was started");
             scope.spawn(move || run_pair(server.as_ref(), clients, pair))
         };
-        let told: Vec<_> = pairs.iter().copied().map(tell).collect();
+        let handles: Vec<_> = pairs.iter().copied().map(spawn_pair).collect();
         let broken = |_| vec![StepOutcome::Failed("the test itself panicked".to_owned())];
-        told.into_iter().flat_map(|pair| pair.join().unwrap_or_else(broken)).collect()
+        handles.into_iter().flat_map(|pair| pair.join().unwrap_or_else(broken)).collect()
     });
     if outcomes.iter().any(|outcome| matches!(outcome, StepOutcome::Failed(_))) {
         for server in &servers {
@@ -118,23 +118,23 @@ fn cluster() -> Result<TestCluster, StepOutcome> {
 fn while_members_die(clients: &InstalledClients, pairs: &[(&'static str, &'static str)]) -> Vec<StepOutcome> {
     let start = Instant::now();
     let mut outcomes = Vec::new();
-    let mut say = |who: &str, step: &str, outcome: StepOutcome| {
+    let mut record = |who: &str, step: &str, outcome: StepOutcome| {
         println!("{who}: {step}: {outcome}");
         outcomes.push(outcome);
     };
-    let there: Vec<_> =
+    let named_pairs: Vec<_> =
         pairs.iter().map(|&(a, b)| ((a, program(clients, a)), (b, program(clients, b)))).collect();
     match cluster() {
         Ok(mut cluster) => {
-            match member_kills::run_scenario(&mut cluster, &there) {
-                Ok(told) => {
-                    for (((a, _), (b, _)), steps) in there.iter().zip(told) {
+            match member_kills::run_scenario(&mut cluster, &named_pairs) {
+                Ok(results) => {
+                    for (((a, _), (b, _)), steps) in named_pairs.iter().zip(results) {
                         for (step, outcome) in steps {
-                            say(&format!("{a} + {b}"), step, outcome);
+                            record(&format!("{a} + {b}"), step, outcome);
                         }
                     }
                 }
-                Err(reason) => say(KILLED, "play", StepOutcome::Failed(reason)),
+                Err(reason) => record(KILLED, "play", StepOutcome::Failed(reason)),
             }
             if outcomes.iter().any(|outcome| matches!(outcome, StepOutcome::Failed(_))) {
                 for name in member_kills::MEMBERS.iter() {
@@ -142,7 +142,7 @@ fn while_members_die(clients: &InstalledClients, pairs: &[(&'static str, &'stati
                 }
             }
         }
-        Err(outcome) => say(KILLED, "start", outcome),
+        Err(outcome) => record(KILLED, "start", outcome),
     }
     println!("{KILLED}: {:.1} s", start.elapsed().as_secs_f64());
     outcomes
@@ -171,9 +171,9 @@ fn run_pair(
     (a, b): (&'static str, &'static str),
 ) -> Vec<StepOutcome> {
     let start = Instant::now();
-    let told = scenario::run_scenario(server, (a, program(clients, a)), (b, program(clients, b)));
+    let results = scenario::run_scenario(server, (a, program(clients, a)), (b, program(clients, b)));
     let lines: Vec<_> =
-        told.iter().map(|(step, outcome)| format!("{a} + {b}: {step}: {outcome}\n")).collect();
+        results.iter().map(|(step, outcome)| format!("{a} + {b}: {step}: {outcome}\n")).collect();
     println!("{}{a} + {b}: {:.1} s", lines.concat(), start.elapsed().as_secs_f64());
-    told.into_iter().map(|(_, outcome)| outcome).collect()
+    results.into_iter().map(|(_, outcome)| outcome).collect()
 }

@@ -1,4 +1,4 @@
-//! Fuzz target: puts the bytes into a client's stanzas, and passes these to the entities that answer them.
+//! Fuzz target: puts the bytes into a client's stanzas, and passes these to the entities that handle them.
 #![no_main]
 #![allow(dead_code, reason = "what became of the stanzas is for a test")]
 

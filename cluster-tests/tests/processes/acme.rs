@@ -1,4 +1,4 @@
-//! A cluster orders certificates from Pebble, the test authority of Let's Encrypt. Pebble really validates: it asks its
+//! A cluster orders certificates from Pebble, the test CA of Let's Encrypt. Pebble really validates: it queries its
 //! own DNS server for each name, and connects to a proxy in front of one member. Everything listens on loopback.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that panics has failed")]
@@ -24,21 +24,21 @@ type Result<T = ()> = std::result::Result<T, String>;
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 const PASSWORD: &str = "pencil-8f3a1c";
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// It has no files, and `pubsub.h.example` has no address.
+/// A host without certificate files. `pubsub.h.example` has no DNS address.
 const HOST: &str = "h.example";
 
 struct PebbleCa {
     directory: SocketAddr,
     dns: SocketAddr,
-    /// Pebble takes it for port 80 of each name.
+    /// The proxy that Pebble uses as port 80 of each name.
     port_80: FaultProxy,
-    /// The authority of the certificates that it issues.
+    /// The root of the certificates that Pebble issues.
     root: CertificateDer<'static>,
     _processes: [ChildProcess; 2],
 }
 
 impl PebbleCa {
-    /// Its own certificate is that of the cluster's first host. Those that it issues last for these seconds.
+    /// Starts Pebble with the certificate of the cluster's first host. The certificates that it issues last `seconds`.
     fn start(cluster: &TestCluster, seconds: u64) -> Self {
         let [directory, management, dns, resolver, nobody] = [(); 5].map(|()| free_address().unwrap());
         let folder = cluster.folder();
@@ -86,7 +86,7 @@ impl PebbleCa {
         request(TcpStream::connect(self.dns).unwrap(), "POST /add-a", &record.to_string());
     }
 
-    /// The settings of a member that answers challenges at this address.
+    /// The settings of a member that responds to challenges at this address.
     fn settings(&self, cluster: &TestCluster, listen: SocketAddr) -> String {
         format!(
             "[[host]]\ndomain = '{HOST}'\nacme = true\n[[profile]]\nacme = true\n[tls]\nsecret_file = 'secret'\n\
@@ -97,7 +97,7 @@ impl PebbleCa {
         )
     }
 
-    /// The certificate that a port shows for a name. It must be from this authority, and valid for the name.
+    /// The certificate that a port presents for a name. It must be from this CA, and valid for the name.
     fn served_certificate(&self, address: SocketAddr, name: &str) -> Result<Vec<u8>> {
         Ok(handshake(address, name, &self.root)?.conn.peer_certificates().unwrap()[0].to_vec())
     }
@@ -122,7 +122,7 @@ fn handshake(
     Ok(StreamOwned::new(tls, socket))
 }
 
-/// Sends a request that must succeed, and returns the body of the answer.
+/// Sends a request that must succeed, and returns the body of the response.
 fn request(mut stream: impl Read + Write, line: &str, body: &str) -> String {
     write!(stream, "{line} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
     let mut response = String::new();
@@ -143,20 +143,22 @@ fn entry(cluster: &TestCluster, member: &str, domain: &str) -> Result<Value> {
 
 /// Waits until a domain's entry has this value, and returns the entry.
 fn wait_for(cluster: &TestCluster, member: &str, domain: &str, key: &str, value: &Value) -> Result<Value> {
-    let waited = cluster
-        .wait_until(key, |cluster| Ok(entry(cluster, member, domain).is_ok_and(|it| it[key] == *value)));
+    let waited = cluster.wait_until(key, |cluster| {
+        Ok(entry(cluster, member, domain).is_ok_and(|found| found[key] == *value))
+    });
     let found = entry(cluster, member, domain)?;
     waited.map_err(|why| format!("{why} is {value} in {found}\n{}", cluster.log_tail(member))).and(Ok(found))
 }
 
 /// The running member that orders. It owns the keystore's slot, and is the last to have logged an order.
 fn ordering_member(cluster: &TestCluster, members: &[&'static str]) -> Option<&'static str> {
-    let last =
-        |member| cluster.full_log(member).lines().rfind(|it| it.contains("ordering a")).map(str::to_owned);
+    let last = |member| {
+        cluster.full_log(member).lines().rfind(|line| line.contains("ordering a")).map(str::to_owned)
+    };
     members.iter().filter_map(|member| Some((last(member)?, *member))).max().map(|(_, member)| member)
 }
 
-/// A cluster, its authority, and its secret. No member runs yet.
+/// Creates a cluster, its CA, and its secret. No member runs yet.
 fn prepare(members: &[&'static str], seconds: u64) -> Result<(TestCluster, PebbleCa, String)> {
     require("pebble")?;
     let mut cluster = server::cluster(members)?;
@@ -187,7 +189,7 @@ fn one_member_orders_and_another_answers() -> Result {
     assert!(
         pebble
             .served_certificate(cluster.client_address("a", TlsMode::Direct), HOST)
-            .is_err_and(|it| it.contains("UnknownIssuer"))
+            .is_err_and(|error| error.contains("UnknownIssuer"))
     );
     pebble.port_80.hold_from(b"acme-challenge");
     pebble.port_80.redirect(ports[0].1);
@@ -198,7 +200,7 @@ fn one_member_orders_and_another_answers() -> Result {
         cluster.run_json(member, &["reload"])?;
     }
 
-    // The member that orders dies while the authority waits for its answer.
+    // The ordering member dies while the CA waits for its response.
     cluster.wait_until("a challenge", |_| Ok(!pebble.port_80.held().is_empty()))?;
     let dead = ordering_member(&cluster, &MEMBERS).unwrap();
     cluster.kill(dead);
@@ -213,24 +215,24 @@ fn one_member_orders_and_another_answers() -> Result {
     assert_eq!((&found["names"], &found["order"]), (&json!([HOST, "rooms.h.example"]), &json!("planned")));
     assert!(found["missing_names"]["pubsub.h.example"].is_string(), "{found}");
 
-    // From here on, the authority reaches only the member that does not order.
-    let orders = ordering_member(&cluster, &names).unwrap();
-    let (answers, challenges, peers) = living[usize::from(names[0] == orders)];
+    // From here on, the CA reaches only the member that does not order.
+    let orderer = ordering_member(&cluster, &names).unwrap();
+    let (responder, challenges, peers) = living[usize::from(names[0] == orderer)];
     pebble.port_80.redirect(challenges);
-    wait_for(&cluster, answers, HOST, "source", &json!("acme"))?;
-    let first = pebble.served_certificate(cluster.client_address(answers, TlsMode::Direct), HOST)?;
-    assert_eq!(pebble.served_certificate(cluster.web_address(orders), HOST)?, first);
+    wait_for(&cluster, responder, HOST, "source", &json!("acme"))?;
+    let first = pebble.served_certificate(cluster.client_address(responder, TlsMode::Direct), HOST)?;
+    assert_eq!(pebble.served_certificate(cluster.web_address(orderer), HOST)?, first);
     assert_eq!(pebble.served_certificate(peers, "rooms.h.example")?, first);
-    log_in(&cluster, answers, HOST)?;
+    log_in(&cluster, responder, HOST)?;
 
     pebble.resolve("pubsub.h.example");
-    cluster.run_json(answers, &["certificate", "renew", HOST])?;
-    wait_for(&cluster, answers, HOST, "missing_names", &json!({}))?;
+    cluster.run_json(responder, &["certificate", "renew", HOST])?;
+    wait_for(&cluster, responder, HOST, "missing_names", &json!({}))?;
     assert_ne!(pebble.served_certificate(peers, "pubsub.h.example")?, first);
-    assert_eq!(ordering_member(&cluster, &names), Some(orders));
+    assert_eq!(ordering_member(&cluster, &names), Some(orderer));
 
-    stored_domain_fails_and_recovers(&cluster, &pebble, answers, orders)?;
-    secret_changes(&mut cluster, &pebble, [dead, orders, answers], &secret)
+    stored_domain_fails_and_recovers(&cluster, &pebble, responder, orderer)?;
+    secret_changes(&mut cluster, &pebble, [dead, orderer, responder], &secret)
 }
 
 fn log_in(cluster: &TestCluster, member: &str, domain: &str) -> Result {
@@ -244,7 +246,7 @@ fn stored_domain_fails_and_recovers(
     cluster: &TestCluster,
     pebble: &PebbleCa,
     member: &str,
-    orders: &str,
+    orderer: &str,
 ) -> Result {
     let failing = |cluster: &TestCluster| cluster.metric(member, "stentor_certificate_orders_failing");
     cluster.run_json(member, &["domain", "add", "s.example"])?;
@@ -252,7 +254,7 @@ fn stored_domain_fails_and_recovers(
     assert!(found["error"].as_str().unwrap().starts_with("s.example: "), "{found}");
     assert_eq!(failing(cluster)?, 1);
     cluster.wait_until("it is logged", |cluster| {
-        Ok(cluster.full_log(orders).contains("could not get a certificate"))
+        Ok(cluster.full_log(orderer).contains("could not get a certificate"))
     })?;
 
     for name in ["s.example", "rooms.s.example", "pubsub.s.example"] {
@@ -268,15 +270,15 @@ fn stored_domain_fails_and_recovers(
 fn secret_changes(
     cluster: &mut TestCluster,
     pebble: &PebbleCa,
-    [dead, orders, other]: [&str; 3],
+    [dead, orderer, other]: [&str; 3],
     old: &str,
 ) -> Result {
     let new = cluster.run(&["cluster", "key"])?;
-    let before = entry(cluster, orders, HOST)?["encrypted_by"].clone();
-    write_secret(cluster, orders, &format!("{new}\n{old}"));
-    cluster.run_json(orders, &["reload"])?;
+    let before = entry(cluster, orderer, HOST)?["encrypted_by"].clone();
+    write_secret(cluster, orderer, &format!("{new}\n{old}"));
+    cluster.run_json(orderer, &["reload"])?;
     let files = ["chain.pem", "key.pem"].map(|file| cluster.folder().join(file).display().to_string());
-    cluster.run_json(orders, &["certificate", "add", server::DOMAIN, &files[0], &files[1]])?;
+    cluster.run_json(orderer, &["certificate", "add", server::DOMAIN, &files[0], &files[1]])?;
     assert_eq!(entry(cluster, other, server::DOMAIN)?["encrypted_by"], before);
 
     write_secret(cluster, other, &format!("{new}\n{old}"));
@@ -284,7 +286,7 @@ fn secret_changes(
     write_secret(cluster, other, &new);
     cluster.wait_until("the old secret is not needed", |cluster| {
         // This spares the test the minute after which the member asks the others again.
-        cluster.run_json(orders, &["reload"])?;
+        cluster.run_json(orderer, &["reload"])?;
         Ok(cluster.run_json(other, &["reload"]).is_ok())
     })?;
     pebble.served_certificate(cluster.client_address(other, TlsMode::Direct), "s.example")?;
@@ -300,7 +302,7 @@ fn secret_changes(
     Ok(())
 }
 
-/// Nobody asks for anything here, and the first start has no certificate.
+/// The renewal is automatic, and the first start has no certificate.
 #[test]
 #[ignore = "needs PostgreSQL, Pebble"]
 fn short_certificate_is_renewed() -> Result {

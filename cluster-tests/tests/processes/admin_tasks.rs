@@ -1,4 +1,4 @@
-//! The daily chores reach the accounts and rooms of all members, whichever member is asked.
+//! Admin tasks reach the accounts and rooms of all members, whichever member receives the command.
 
 use serde_json::{Value, json};
 use std::fs;
@@ -8,7 +8,7 @@ use stentor_testkit::server::{self, DOMAIN, TestCluster, TestServer as _, TlsMod
 type Result<T = ()> = std::result::Result<T, String>;
 
 const PASSWORD: &str = "pencil-8f3a1c";
-/// So many accounts and rooms are at both members.
+/// The number of accounts and of rooms. It is large enough that both members serve some.
 const COUNT: u64 = 12;
 
 fn run_command(cluster: &TestCluster, member: &str, command: &str, key: &str) -> Result<Value> {

@@ -12,10 +12,10 @@ type Result<T = ()> = std::result::Result<T, String>;
 
 const MEMBERS: [&str; 2] = ["a", "b"];
 const PASSWORD: &str = "pencil-8f3a1c";
-/// The senders. So both members serve some of them.
+/// The number of senders. It is large enough that both members serve some.
 const SENDERS: usize = 6;
 
-/// The status and the body of the answer.
+/// Calls an API operation. Returns the status and the body of the response.
 fn call_api(port: SocketAddr, token: &str, operation: &str, input: &Value) -> Result<(u16, Value)> {
     let body = input.to_string();
     let mut response = String::new();
@@ -63,9 +63,10 @@ fn any_member_answers_and_sends_only_once() -> Result {
     // Both members get each message at the same time.
     for sender in 0..SENDERS {
         let send = |port| call_api(port, token, "message.send", &message(sender));
-        let answers =
-            thread::scope(|scope| [a, b].map(|port| scope.spawn(move || send(port))).map(|it| it.join()));
-        assert!(answers.iter().all(|response| matches!(response, Ok(Ok((200, _))))), "{answers:?}");
+        let responses = thread::scope(|scope| {
+            [a, b].map(|port| scope.spawn(move || send(port))).map(|handle| handle.join())
+        });
+        assert!(responses.iter().all(|response| matches!(response, Ok(Ok((200, _))))), "{responses:?}");
     }
     cluster.kill("a");
     cluster.wait_until_stable(&["b"])?;

@@ -114,9 +114,9 @@ fn bosh_session_continues_at_any_member() {
     let mut node = Command::new("node");
     node.env("NODE_EXTRA_CA_CERTS", cluster.ca_file());
     node.arg(folder.join("members.mjs")).args([&urls, DOMAIN, PASSWORD]);
-    let told = run(&mut node)
+    let output = run(&mut node)
         .unwrap_or_else(|why| panic!("{why}\n{}\n{}", cluster.log_tail("a"), cluster.log_tail("b")));
-    println!("{told}");
+    println!("{output}");
 }
 
 /// Runs a script that uses the server's own page.
@@ -145,7 +145,7 @@ fn run_script(folder: &Path, name: &str, path: &str, chat: &Path) {
     node.env("NODE_EXTRA_CA_CERTS", server.ca_file());
     node.arg(folder.join(name)).args([&format!("https://{address}{path}"), DOMAIN, PASSWORD]);
     match scripted_scenario::run_script(&mut node, &server) {
-        Ok(told) => println!("{told}"),
+        Ok(output) => println!("{output}"),
         Err(why) => panic!(
             "{why}\n--- log of the server:\n{}",
             std::fs::read_to_string(server.log()).unwrap_or_default()

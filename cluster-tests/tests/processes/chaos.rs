@@ -1,4 +1,4 @@
-//! `scripts/chaos`: a short run with a fixed seed keeps the promise, and no run leaves anything behind.
+//! `scripts/chaos`: a short run with a fixed seed passes all checks, and no run leaves anything behind.
 
 #![allow(clippy::expect_used, reason = "a failed expectation is a failed test")]
 
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 type Result<T = ()> = std::result::Result<T, String>;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chaos");
-/// It only stops tests that would hang.
+/// A timeout that only stops tests that would hang.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The script, and the folder in which it keeps its temporary files.
@@ -50,12 +50,12 @@ fn short_run_keeps_the_promise() -> Result {
     let report = tempfile::tempdir().map_err(|e| e.to_string())?;
     let (mut command, folder) = chaos("--seed 1 --minutes 0.75 --clients 16 --rate 60 --json --report")?;
     let output = command.arg(report.path()).output().map_err(|e| e.to_string())?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    let verdict: Value = serde_json::from_slice(&output.stdout).map_err(|e| format!("{e}: {said}"))?;
-    assert!(output.status.success(), "{:#}\n{}\n{said}", verdict["checks"], verdict["repeat"]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let verdict: Value = serde_json::from_slice(&output.stdout).map_err(|e| format!("{e}: {stderr}"))?;
+    assert!(output.status.success(), "{:#}\n{}\n{stderr}", verdict["checks"], verdict["repeat"]);
     assert_eq!(verdict["passed"], true);
     assert!(verdict["faults"][0]["fault"].as_str().is_some_and(|fault| fault.starts_with("kill of member")));
-    let events = verdict["checks"].as_array().into_iter().flatten().find(|it| it["check"] == "events");
+    let events = verdict["checks"].as_array().into_iter().flatten().find(|check| check["check"] == "events");
     assert!(events.is_some_and(|events| events["checked"].as_u64() > Some(0)), "the run has no webhook");
     let page = fs::read_to_string(report.path().join("report.html")).map_err(|e| e.to_string())?;
     assert!(page.contains(&format!("Passed: {} deliveries", verdict["deliveries"])), "{page}");

@@ -18,7 +18,7 @@ type Result<T = ()> = std::result::Result<T, String>;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts");
 
-/// Only a limit against hanging.
+/// A timeout that only stops tests that would hang.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The script with its own folder. Everything that it started ends with the test.
@@ -71,8 +71,8 @@ impl ClusterScript {
     }
 
     fn assert_rejected(&self, arguments: &[&str], expected: &str) {
-        let told = self.run(arguments).expect_err("it is refused");
-        assert!(told.contains(expected), "{arguments:?}: {told}");
+        let error = self.run(arguments).expect_err("it is refused");
+        assert!(error.contains(expected), "{arguments:?}: {error}");
     }
 
     /// Waits until `status` shows the member in this state.
@@ -88,8 +88,8 @@ impl ClusterScript {
 
     /// The folder of the database.
     fn database(&self) -> Result<PathBuf> {
-        let told = fs::read_to_string(self.home().join("database")).map_err(|e| e.to_string())?;
-        Ok(PathBuf::from(told.trim_end()))
+        let path = fs::read_to_string(self.home().join("database")).map_err(|e| e.to_string())?;
+        Ok(PathBuf::from(path.trim_end()))
     }
 }
 
@@ -129,9 +129,9 @@ impl CapturedProcess {
 /// The first of several free ports for one script. Scripts that run at the same time need separate ranges. They do
 /// not overlap within this process, and rarely with those of another. They are below those of `process::free_address`.
 fn free_port() -> Option<u16> {
-    static ASKED: AtomicU32 = AtomicU32::new(0);
+    static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     let first = std::process::id().wrapping_mul(16);
-    let next = || first.wrapping_add(ASKED.fetch_add(1, Ordering::Relaxed)) % 83;
+    let next = || first.wrapping_add(ATTEMPTS.fetch_add(1, Ordering::Relaxed)) % 83;
     (0..83).filter_map(|_| u16::try_from(10_000 + 60 * next()).ok()).find(|port| is_free(*port))
 }
 
@@ -172,10 +172,10 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
     let script = ClusterScript::new()?;
     what_cannot_be_is_refused(&script)?;
 
-    let told = script.up("2")?;
+    let output = script.up("2")?;
     let second = format!("member 2    127.0.0.2, STARTTLS on port {}", script.port);
     for expected in ["alice@localhost    password ", "bob@localhost is served by m", &second] {
-        assert!(told.contains(expected), "{expected}: {told}");
+        assert!(output.contains(expected), "{expected}: {output}");
     }
     // The later commands find the port by themselves.
     script.wait_for_state(1, "running")?;
@@ -188,9 +188,9 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
     script.run(&["start", "1"])?;
     script.wait_for_state(1, "running")?;
 
-    let told = script.run(&["add"])?;
-    assert!(told.starts_with(&format!("member 3  127.0.0.3:{}\n", script.port)), "{told}");
-    assert!(told.contains("alice@localhost is served by m"), "{told}");
+    let output = script.run(&["add"])?;
+    assert!(output.starts_with(&format!("member 3  127.0.0.3:{}\n", script.port)), "{output}");
+    assert!(output.contains("alice@localhost is served by m"), "{output}");
     let members = script.run(&["stentor", "3", "--json", "cluster", "members"])?;
     assert_eq!((members.matches("\"slots\": ").count(), members.matches("\"slots\": 0").count()), (3, 0));
     let logs = CapturedProcess::spawn(&mut script.command(&["logs", "3"]))?;
@@ -215,7 +215,7 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
     assert!(script.run(&["stentor", "1", "user", "list"])?.contains("bob@localhost"));
 
     let becomes = |is_linked: bool| {
-        let has_it = || {
+        let has_link_state = || {
             let members = script.run(&["stentor", "1", "cluster", "members"]).ok()?;
             let line = members.lines().find(|line| line.starts_with("m2 "))?;
             (if is_linked {
@@ -225,7 +225,7 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
             })
             .then_some(())
         };
-        poll_until(TIMEOUT, has_it).ok_or(format!("linked is not {is_linked}"))
+        poll_until(TIMEOUT, has_link_state).ok_or(format!("linked is not {is_linked}"))
     };
     script.run(&["partition", "2"])?;
     becomes(false)?;
@@ -256,9 +256,9 @@ fn what_cannot_be_is_refused(script: &ClusterScript) -> Result {
     script.run(&["down"])?;
 
     let taken = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 2), script.port)).map_err(|e| e.to_string())?;
-    let told = script.up("2").expect_err("a port is taken");
-    assert!(told.contains("member 2 did not start, because a port is in use"), "{told}");
-    assert!(!told.contains("Killed") && !script.home().exists(), "{told}");
+    let error = script.up("2").expect_err("a port is taken");
+    assert!(error.contains("member 2 did not start, because a port is in use"), "{error}");
+    assert!(!error.contains("Killed") && !script.home().exists(), "{error}");
     drop(taken);
     Ok(())
 }
@@ -288,8 +288,8 @@ fn killing_the_script_stops_its_cluster() -> Result {
 /// The hint names the member that serves alice, and the chat page of another member.
 fn hint_shows_a_takeover(script: &ClusterScript, printed: &str) -> Result {
     let victim = printed.trim_end().rsplit(' ').next().unwrap_or_default();
-    let place = script.run(&["stentor", "1", "cluster", "locate", "alice@localhost"])?;
-    assert!(place.contains(&format!("is served by m{victim}")), "{place}{printed}");
+    let location = script.run(&["stentor", "1", "cluster", "locate", "alice@localhost"])?;
+    assert!(location.contains(&format!("is served by m{victim}")), "{location}{printed}");
     let url = printed.split(' ').find(|word| word.ends_with("/chat/")).ok_or("the hint has no chat page")?;
     assert!(!url.contains(&format!("127.0.0.{victim}:")), "{printed}");
     require("curl")?;
@@ -326,8 +326,12 @@ fn survives_its_primary(store: &str, change: &str) -> Result {
     let mut command = process::child_command(format!("{SCRIPTS}/run"));
     script.set_environment(command.args(["--cluster", "3", "--store", store]));
     let run = CapturedProcess::spawn(command.env("STENTOR_CLUSTER_PORT", script.port.to_string()))?;
-    // The nodes take longer to start than one deadline allows.
-    (0..5).find(|_| run.wait_for("", |printed| printed.contains("Ctrl-C")).is_ok());
+    // The nodes take longer to start than one timeout allows.
+    for _ in 0..5 {
+        if run.wait_for("", |printed| printed.contains("Ctrl-C")).is_ok() {
+            break;
+        }
+    }
     run.wait_for("how to see a failover", |printed| printed.contains("database kill primary"))?;
     let checked =
         script.command(&["stentor", "1", "check", "database"]).output().map_err(|e| e.to_string())?;
@@ -365,9 +369,9 @@ fn down_keeps_a_database_that_does_not_stop() -> Result {
     server.args(["-c", "trap '' QUIT; echo deaf; read never", "sh"]).arg(&data);
     let started = ChildProcess::spawn(server.stdin(Stdio::piped()).stdout(Stdio::piped()));
     let mut server = started.map_err(|e| e.to_string())?;
-    let mut told = String::new();
+    let mut line = String::new();
     let output = server.child().stdout.take().ok_or("it has an output")?;
-    BufReader::new(output).read_line(&mut told).map_err(|e| e.to_string())?;
+    BufReader::new(output).read_line(&mut line).map_err(|e| e.to_string())?;
 
     // Leaves the state of a script that was killed, together with the process that should stop the database.
     let mut prepare = || {

@@ -13,7 +13,7 @@ const PROFILE: &str = "[[profile]]\ncertificate = '../made/certificates/{domain}
                        key = '../made/certificates/{domain}.key'\n";
 const HOST: &str = "[[host]]\ndomain = 'h.example'\ncertificate = '../made/certificates/h.example.crt'\n\
                     key = '../made/certificates/h.example.key'\n";
-/// Accounts of each domain. So most pairs are at different members.
+/// The number of accounts of each domain. It is large enough that most pairs are at different members.
 const ACCOUNTS: usize = 4;
 
 #[test]
@@ -55,13 +55,13 @@ fn log_in(cluster: &TestCluster, member: &str, number: usize, domain: &str) -> R
         .map_err(|error| format!("u{number}@{domain} at {member}: {error}"))
 }
 
-/// Each account of the domain writes to one of `s.example`, and gets an answer. The clients are at all members.
+/// Each account of the domain writes to one of `s.example`, and gets a reply. The clients are at all members.
 fn chat(cluster: &TestCluster, domain: &str) -> Result {
     // A client without stream management loses its connection if it sends while its account moves.
     cluster.wait_until("the slots are spread", |cluster| {
         let status = cluster.run_json("a", &["cluster", "status"])?;
         let mut members = status.get("members").and_then(Value::as_array).into_iter().flatten();
-        Ok(members.all(|it| it.get("slots").and_then(Value::as_u64) > Some(1_200)))
+        Ok(members.all(|member| member.get("slots").and_then(Value::as_u64) > Some(1_200)))
     })?;
     cluster.wait_until_stable(&MEMBERS)?;
     for (number, member) in (0..ACCOUNTS).zip(MEMBERS.iter().cycle()) {
@@ -94,8 +94,8 @@ fn state(cluster: &TestCluster, member: &str, domain: &str) -> Result<Value> {
 fn addition_waits_for_a_silent_member(cluster: &mut TestCluster) -> Result {
     cluster.signal("c", "STOP")?;
     // On a slow machine the command may give up first. Then a member finishes the change.
-    if let Err(told) = cluster.run_json("a", &["domain", "add", "t.example"]) {
-        assert!(told.contains("timed-out"), "{told}");
+    if let Err(error) = cluster.run_json("a", &["domain", "add", "t.example"]) {
+        assert!(error.contains("timed-out"), "{error}");
         cluster.wait_until("it is open", |cluster| match state(cluster, "a", "t.example")? {
             Value::Null => cluster.run_json("a", &["domain", "add", "t.example"]).map(|_| true),
             state => Ok(state == "open"),
@@ -118,7 +118,7 @@ fn reload_adds_a_host(cluster: &mut TestCluster) -> Result {
             .map_err(|e| e.to_string())?;
         cluster
             .run_json(name, &["reload"])
-            .map(|told| told.get("warnings").unwrap_or(&Value::Null).to_string())
+            .map(|report| report.get("warnings").unwrap_or(&Value::Null).to_string())
     };
     assert!(reload(cluster, "a")?.contains("reload"));
     assert!(reload(cluster, "b")?.contains("reload c with the same"));
@@ -126,7 +126,7 @@ fn reload_adds_a_host(cluster: &mut TestCluster) -> Result {
     assert!(
         cluster
             .run_json("a", &["domain", "add", "x.example"])
-            .is_err_and(|told| told.contains("different hosts"))
+            .is_err_and(|error| error.contains("different hosts"))
     );
     assert!(!reload(cluster, "c")?.contains("take effect"));
     cluster.wait_until("it is open", |cluster| Ok(state(cluster, "a", "h.example")? == "open"))?;

@@ -67,7 +67,7 @@ fn members_exchange_encrypted_messages_in_room() -> Result {
 
 type OmemoUser = (ClientDriver, &'static str);
 
-/// Logs in two clients of different accounts, which publish their keys, and then runs the story.
+/// Logs in two clients of different accounts, which publish their keys, and then runs the scenario.
 fn with_two_clients(scenario: impl FnOnce(&StandaloneServer, &mut [OmemoUser; 2]) -> Result) -> Result {
     let program = clients::program("profanity")?;
     // PLAIN is for the client that reads the archive.

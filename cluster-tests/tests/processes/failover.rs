@@ -43,7 +43,8 @@ fn clients_reconnect_without_losing_messages() {
     let mut progress = BufReader::new(errors).lines().map_while(Result::ok);
     assert!(progress.any(|line| line.contains("  sent ") && !line.contains("  sent 0  ")), "it ended early");
     proxy.cut(CutMode::BothSides);
-    progress.for_each(drop);
+    // Reads the progress lines to their end.
+    for _line in progress {}
     let report: Value = serde_json::from_reader(output).expect("a report");
 
     let count = |pointer: &str| report.pointer(pointer).and_then(Value::as_u64);
@@ -56,7 +57,7 @@ fn clients_reconnect_without_losing_messages() {
     let returned = ["resumed", "failed_with_h"].map(|how| count(&format!("/failover/{how}")).unwrap_or(0));
     // On a busy machine, a client may take longer than its stream is kept.
     assert!(returned[1] >= 1 && returned[0] + returned[1] == 4, "{report:#}");
-    let told = |what: &str| count(&format!("/failover/unavailable/away/{what}"));
-    assert_eq!(told("clients"), Some(1), "{report:#}");
-    assert_eq!((told("once"), told("never")), (told("expected"), Some(0)), "{report:#}");
+    let away_count = |what: &str| count(&format!("/failover/unavailable/away/{what}"));
+    assert_eq!(away_count("clients"), Some(1), "{report:#}");
+    assert_eq!((away_count("once"), away_count("never")), (away_count("expected"), Some(0)), "{report:#}");
 }

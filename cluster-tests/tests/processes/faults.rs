@@ -42,9 +42,9 @@ fn cluster_survives_killed_hanging_and_leaving_members() -> Result {
     let rounds: Option<usize> = std::env::var("STENTOR_ROUNDS").ok().and_then(|rounds| rounds.parse().ok());
     let faults = FAULTS.iter().cycle().take(rounds.unwrap_or(1) * FAULTS.len());
     let last: FaultCase = ("one is drained", one_is_drained);
-    for ((name, chapter), index) in faults.chain([&last]).zip([1, 2, 0].into_iter().cycle()) {
+    for ((name, inject_fault), index) in faults.chain([&last]).zip([1, 2, 0].into_iter().cycle()) {
         let start = Instant::now();
-        chapter(&mut cluster, index).map_err(|error| {
+        inject_fault(&mut cluster, index).map_err(|error| {
             let logs = MEMBERS.map(|name| format!("\n--- log of {name}:\n{}", cluster.log_tail(name)));
             format!("{name}: {error}{}", logs.concat())
         })?;
@@ -126,17 +126,17 @@ fn a_new_password_ends_sessions_everywhere(cluster: &TestCluster) -> Result {
         Ok(cluster.run_json(name, &["status"])?.get("sessions").and_then(Value::as_u64))
     };
     for number in [2, 3, 4] {
-        let asked = at(number + 1);
+        let other_member = at(number + 1);
         let of = at(number);
         let before = streams(cluster, of)?.ok_or("no number of sessions")?;
         let jid = accounts::jid(number as u32);
-        cluster.run_json(asked, &["user", "passwd", &jid, "--password", "another"])?;
+        cluster.run_json(other_member, &["user", "passwd", &jid, "--password", "another"])?;
         for name in MEMBERS {
             assert_eq!(sessions(cluster, name, &["--user", &jid])?, [""; 0], "{name}");
         }
         cluster
             .wait_until("its stream is closed", |cluster| Ok(streams(cluster, of)? == Some(before - 1)))?;
-        cluster.run_json(asked, &["user", "passwd", &jid, "--password", accounts::PASSWORD])?;
+        cluster.run_json(other_member, &["user", "passwd", &jid, "--password", accounts::PASSWORD])?;
     }
     Ok(())
 }
@@ -162,7 +162,7 @@ fn clients_of(index: usize) -> impl Iterator<Item = u32> {
     (0..CLIENTS).filter(move |number| *number as usize % MEMBERS.len() == index)
 }
 
-/// Starts clients that chat. Their messages have no origin ids, so the server cannot recognise repeated ones.
+/// Starts clients that chat. Their messages have no origin ids, so the server cannot recognise duplicates.
 fn chat(cluster: &TestCluster) -> Result<LoadProcess> {
     let away = AWAY.to_string();
     let arguments = ["--rate", "300", "--seconds", "600", "--until-eof", "--no-origin-ids"];
@@ -210,9 +210,9 @@ fn incarnation(cluster: &TestCluster, name: &str) -> Result<(Value, Value)> {
 fn rejected_writes(cluster: &TestCluster, name: &str, behind: usize) -> Result<(u64, u64)> {
     // The log may have many later lines, because messages to removed members are refused at once.
     let log = cluster.full_log(name);
-    let told = log.lines().skip(behind).filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    let mut told = told.filter(|event| event.get("write_sets_refused").is_some());
-    let event = told.next().ok_or("it does not tell what it tried")?;
+    let events = log.lines().skip(behind).filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let mut events = events.filter(|event| event.get("write_sets_refused").is_some());
+    let event = events.next().ok_or("it does not tell what it tried")?;
     let count = |key: &str| event.get(key).and_then(Value::as_u64).ok_or(format!("no {key}: {event}"));
     Ok((count("write_sets_refused")?, count("effects_withheld")?))
 }
@@ -221,7 +221,7 @@ fn rejected_writes(cluster: &TestCluster, name: &str, behind: usize) -> Result<(
 fn one_hangs(cluster: &mut TestCluster, index: usize) -> Result {
     let expected = affected(cluster, index)?;
     let before = incarnation(cluster, at(index))?;
-    let told_before = cluster.full_log(at(index)).lines().count();
+    let log_lines_before = cluster.full_log(at(index)).lines().count();
     let mut load = chat(cluster)?;
     cluster.signal(at(index), "STOP")?;
     let users = cluster.run_json(other_than(index), &["user", "list"])?;
@@ -237,7 +237,7 @@ fn one_hangs(cluster: &mut TestCluster, index: usize) -> Result {
     let after = incarnation(cluster, at(index))?;
     assert_eq!(before.0, after.0, "the process is the same");
     assert_ne!(before.1, after.1, "the incarnation is another");
-    let (writes, effects) = rejected_writes(cluster, at(index), told_before)?;
+    let (writes, effects) = rejected_writes(cluster, at(index), log_lines_before)?;
     println!("it tried {writes} write sets and {effects} effects that were not accepted");
     verdict(load, &expected)
 }
@@ -257,7 +257,7 @@ fn write_outcomes(cluster: &TestCluster, name: &str) -> Result<[u64; 4]> {
 fn writes_of_one_come_late(cluster: &mut TestCluster, index: usize) -> Result {
     let expected = affected(cluster, index)?;
     let before = incarnation(cluster, at(index))?;
-    let told_before = cluster.full_log(at(index)).lines().count();
+    let log_lines_before = cluster.full_log(at(index)).lines().count();
     let mut load = chat(cluster)?;
     let messages_kept = |cluster: &TestCluster| {
         let kept = cluster.database_proxy(at(index)).held();
@@ -269,23 +269,27 @@ fn writes_of_one_come_late(cluster: &mut TestCluster, index: usize) -> Result {
     cluster.wait_until("messages are on their way", |cluster| Ok(messages_kept(cluster) > 0))?;
     wait_for_takeover(cluster, index)?;
     let messages = messages_kept(cluster);
-    let told = write_outcomes(cluster, at(index))?;
-    // Only the messages go on. A renewal of the lease would tell the member that it was removed, and it would restart
+    let outcomes_before = write_outcomes(cluster, at(index))?;
+    // Only the messages are forwarded. A lease renewal would show the member that it was removed, and it would restart
     // before its metrics are read.
     cluster.database_proxy(at(index)).release_held();
-    let answered = |cluster: &TestCluster| Ok(write_outcomes(cluster, at(index))? != told);
-    cluster.wait_until("the database has answered", answered)?;
+    let has_responded = |cluster: &TestCluster| Ok(write_outcomes(cluster, at(index))? != outcomes_before);
+    cluster.wait_until("the database has answered", has_responded)?;
     let now = write_outcomes(cluster, at(index))?;
-    assert_eq!(now[1..], told[1..], "write sets committed, conflicting and failed, of those that came late");
+    assert_eq!(
+        now[1..],
+        outcomes_before[1..],
+        "write sets committed, conflicting and failed, of those that came late"
+    );
     // The member learns that it was removed, and starts again. It may join only when all clients are back. If a slot
     // is given away just after a client has gone, contacts may be notified twice (decision 0014).
-    let way = cluster.replace_database_proxy(at(index))?;
-    way.restore();
+    let old_proxy = cluster.replace_database_proxy(at(index))?;
+    old_proxy.restore();
     load.wait_until("back", expected.len() as u64)?;
     cluster.database_proxy(at(index)).restore();
     cluster.wait_until_stable(&MEMBERS)?;
     assert_ne!(before.1, incarnation(cluster, at(index))?.1, "the incarnation is another");
-    let (refused, withheld) = rejected_writes(cluster, at(index), told_before)?;
+    let (refused, withheld) = rejected_writes(cluster, at(index), log_lines_before)?;
     println!("{messages} messages came late; {refused} write sets were refused, {withheld} effects withheld");
     verdict(load, &expected)
 }
@@ -321,10 +325,10 @@ fn member_with_different_settings_is_refused() -> Result {
     assert_eq!(cluster.wait_for_exit("b")?.code(), Some(1));
     let log = cluster.log_tail("b");
     let last: Option<Value> = log.lines().last().and_then(|line| serde_json::from_str(line).ok());
-    let told = last.as_ref().and_then(|event| event.get("error")?.as_str()).unwrap_or_default();
+    let error = last.as_ref().and_then(|event| event.get("error")?.as_str()).unwrap_or_default();
     let why = "the settings that all members must share differ between \"b\" and the member \"a\"";
-    assert!(told.contains(why), "{log}");
+    assert!(error.contains(why), "{log}");
     let named = "`keep` of the host chat.example is false on this member, and true on the others";
-    assert!(told.contains(named), "{log}");
+    assert!(error.contains(named), "{log}");
     cluster.wait_until_stable(&["a"])
 }

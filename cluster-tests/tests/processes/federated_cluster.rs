@@ -1,5 +1,5 @@
 //! In a cluster, only one member has the connection to another server, and the others send through it. The test kills
-//! this member. Each acknowledged message must arrive, or be answered with one error because too many are waiting.
+//! this member. Each acknowledged message must arrive, or be bounced with one error because too many are queued.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -20,7 +20,7 @@ const REMOTE_DOMAIN: &str = "far.example";
 const MESSAGES: usize = 200;
 /// Time for the cluster to notice that a member is dead, and to send its messages another way.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(40);
-/// Only a limit against hanging.
+/// A timeout that only stops tests that would hang.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The other server. It is a single process, and trusts the cluster's certificate authority.
@@ -35,8 +35,8 @@ impl RemoteServer {
     fn start(ca_cert: &Path) -> Result<Self> {
         let program = built_program("stentor")?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
-        let (clients, servers) =
-            free_address().and_then(|it| Ok((it, free_address()?))).map_err(|e| e.to_string())?;
+        let clients = free_address().map_err(|e| e.to_string())?;
+        let servers = free_address().map_err(|e| e.to_string())?;
         run(Command::new(&program).args(["init", REMOTE_DOMAIN, "--folder"]).arg(folder.path()))?;
         let settings = [
             ("LISTEN__C2S", "[]".to_owned()),
@@ -136,8 +136,12 @@ fn killing_the_connected_member_loses_no_message() -> Result {
     if let Some((body, ids)) = received.iter().find(|(body, ids)| ids.iter().any(|id| id != *body)) {
         return Err(format!("{body} came with the ids {ids:?}"));
     }
-    let doubles: usize = received.values().map(|ids: &Vec<String>| ids.len() - 1).sum();
-    println!("{} messages arrived, {doubles} of them again; {} were refused", received.len(), refused.len());
+    let duplicates: usize = received.values().map(|ids: &Vec<String>| ids.len() - 1).sum();
+    println!(
+        "{} messages arrived, {duplicates} of them again; {} were refused",
+        received.len(),
+        refused.len()
+    );
     Ok(())
 }
 
@@ -163,7 +167,7 @@ fn a_component_connects_to_any_member() -> Result {
     let mut juliet = juliet_at(&cluster, "a")?;
     juliet.try_send("<presence/>")?;
     let mut received = BTreeMap::new();
-    let mut ask = |body: &str| {
+    let mut send_and_await_echo = |body: &str| {
         juliet.try_send(&format!(
             "<message to='bot@{domain}' type='chat' id='{body}'><body>{body}</body></message>"
         ))?;
@@ -177,10 +181,10 @@ fn a_component_connects_to_any_member() -> Result {
         let mut component = child_command(&python);
         component.arg(&script).args([&domain, "secret", "127.0.0.1", &port.port().to_string()]);
         let _component = ChildProcess::spawn(&mut component).map_err(|e| e.to_string())?;
-        ask(&format!("at {member}")).map_err(|error| format!("at {member}: {error}"))?;
+        send_and_await_echo(&format!("at {member}")).map_err(|error| format!("at {member}: {error}"))?;
         if *member == "b" {
             cluster.kill("c");
-            ask("after c has died").map_err(|error| format!("without c: {error}"))?;
+            send_and_await_echo("after c has died").map_err(|error| format!("without c: {error}"))?;
         }
     }
     Ok(())
@@ -224,7 +228,7 @@ fn acknowledged(client: &mut TestClient, count: usize) -> Result<BTreeSet<String
     Err(format!("{count} stanzas were not acknowledged"))
 }
 
-/// Waits until this number of different messages has arrived. Collects the ids with which each one came.
+/// Waits until this number of different messages has arrived. Collects the ids with which each one was received.
 fn bodies(client: &mut TestClient, received: &mut BTreeMap<String, Vec<String>>, count: usize) -> Result {
     let begun = Instant::now();
     while received.len() < count {

@@ -1,4 +1,4 @@
-//! A change of a group reaches all accounts, whichever member dies while it is under way.
+//! A change of a group reaches all accounts, whichever member dies while it is in flight.
 
 use serde_json::{Value, json};
 use std::fs;
@@ -28,7 +28,7 @@ fn change_of_a_group_survives_each_member() -> Result {
     run_command(&cluster, "a", &format!("import {}", file.display()), "")?;
     let accounts: Vec<String> = (0..COUNT).map(|number| format!("u{number}@DOMAIN")).collect();
 
-    // Each member dies once, right behind a change.
+    // Each member dies once, right after a change.
     let changes = [
         (format!("group create staff@DOMAIN --room {}", accounts.join(" ")), COUNT, ["a", "b"]),
         ("group remove staff@DOMAIN u0@DOMAIN".to_owned(), COUNT - 1, ["b", "a"]),

@@ -1,5 +1,6 @@
 //! Two clients of one account show the same conversations: while both are online, after one was offline, and from an
-//! empty profile. One is a library, and the other is a program for the terminal or the desktop. Another test reads a long archive completely, in both directions, while it grows.
+//! empty profile. One is a library, and the other is a program for the terminal or the desktop. Another test reads a
+//! long archive completely, in both directions, while it grows.
 
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -50,12 +51,12 @@ fn two_clients_show_the_same_history() -> Result {
     for account in ["alice", "bob"] {
         server.add_user(account, account)?;
     }
-    let told = talk(server.as_ref(), &slixmpp, &profanity);
-    if told.is_err() {
+    let result = talk(server.as_ref(), &slixmpp, &profanity);
+    if result.is_err() {
         let log = std::fs::read(server.log()).unwrap_or_default();
         println!("--- log of the server:\n{}", process::last_lines(&String::from_utf8_lossy(&log), 80));
     }
-    told
+    result
 }
 
 fn talk(server: &dyn TestServer, slixmpp: &ClientProgram, profanity: &ClientProgram) -> Result {
@@ -88,7 +89,7 @@ fn talk(server: &dyn TestServer, slixmpp: &ClientProgram, profanity: &ClientProg
     [bob, laptop, phone, tablet].iter_mut().try_for_each(ClientDriver::quit)
 }
 
-/// Gajim keeps its own history. So the test also sees messages that come twice.
+/// Gajim keeps its own history, so the test also detects duplicate messages.
 #[test]
 #[ignore = "needs slixmpp, Gajim, namespaces"]
 fn desktop_client_has_the_history_of_the_other() -> Result {
@@ -98,12 +99,12 @@ fn desktop_client_has_the_history_of_the_other() -> Result {
     for account in ["alice", "bob"] {
         server.add_user(account, account)?;
     }
-    let told = tell_desktop(server.as_ref(), &slixmpp, &gajim);
-    if told.is_err() {
+    let result = tell_desktop(server.as_ref(), &slixmpp, &gajim);
+    if result.is_err() {
         let log = std::fs::read(server.log()).unwrap_or_default();
         println!("--- log of the server:\n{}", process::last_lines(&String::from_utf8_lossy(&log), 80));
     }
-    told
+    result
 }
 
 fn tell_desktop(server: &dyn TestServer, slixmpp: &ClientProgram, gajim: &ClientProgram) -> Result {
@@ -120,7 +121,7 @@ fn tell_desktop(server: &dyn TestServer, slixmpp: &ClientProgram, gajim: &Client
     let say = |from: &mut ClientDriver, to: &str, text: &str| {
         from.send_command(json!({"do": "send", "jid": jid(to), "text": text}))
     };
-    let hears = |client: &mut ClientDriver, from: &str, texts: &[&str]| {
+    let receives = |client: &mut ClientDriver, from: &str, texts: &[&str]| {
         let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
         client.expect_messages(&jid(from), &texts).map_err(|error| format!("{error}\n{}", client.log()))
     };
@@ -129,7 +130,7 @@ fn tell_desktop(server: &dyn TestServer, slixmpp: &ClientProgram, gajim: &Client
     let mut desktop = log_in(server, gajim, "alice")?;
 
     say(&mut bob, "alice", soft)?;
-    hears(&mut laptop, "bob", &[soft])?;
+    receives(&mut laptop, "bob", &[soft])?;
     has(&mut desktop, 1)?;
     say(&mut laptop, "bob", ay)?;
     has(&mut desktop, 2)?;
@@ -140,17 +141,17 @@ fn tell_desktop(server: &dyn TestServer, slixmpp: &ClientProgram, gajim: &Client
 
     change_session(&mut desktop, "offline")?;
     say(&mut bob, "alice", again)?;
-    hears(&mut laptop, "bob", &[soft, again])?;
+    receives(&mut laptop, "bob", &[soft, again])?;
     say(&mut laptop, "bob", ears)?;
-    hears(&mut bob, "alice", &[ay, speaks, ears])?;
+    receives(&mut bob, "alice", &[ay, speaks, ears])?;
     change_session(&mut desktop, "online")?;
     has(&mut desktop, 5)?;
 
     laptop.quit()?;
     say(&mut desktop, "bob", art)?;
-    hears(&mut bob, "alice", &[ay, speaks, ears, art])?;
+    receives(&mut bob, "alice", &[ay, speaks, ears, art])?;
     change_session(&mut desktop, "offline")?;
-    // Now nobody of the account is there.
+    // Now no client of the account is online.
     say(&mut bob, "alice", direction)?;
     bob.send_command(json!({"do": "ping", "id": "said"}))?;
     expect(&mut bob, json!({"event": "pong", "id": "said"}))?;
@@ -181,7 +182,7 @@ fn change_session(client: &mut ClientDriver, how: &str) -> Result {
 
 /// The member that owns the account dies while somebody sends messages to it. The account's clients are connected to
 /// other members. One client gets the messages live, and another reads them from the archive later. Both see the
-/// same, without gaps or repeats.
+/// same, without gaps or duplicates.
 #[test]
 #[ignore = "needs PostgreSQL, slixmpp"]
 fn history_survives_the_death_of_its_member() -> Result {

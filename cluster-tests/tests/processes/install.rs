@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-/// Only a limit against hanging.
+/// A timeout that only stops tests that would hang.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
@@ -35,8 +35,8 @@ fn first_command_of_the_readme_starts_a_server() {
     let folder = TempDir::new().expect("a folder");
     let scripts = format!("{REPOSITORY}/scripts");
     process::run(Command::new("cp").arg("-r").arg(scripts).arg(folder.path())).expect("it is copied");
-    let told = folder.path().join("told");
-    let output = fs::File::create(&told).expect("a file");
+    let log_file = folder.path().join("told");
+    let output = fs::File::create(&log_file).expect("a file");
     let mut run = process::child_command("bash");
     run.args(["-c", command]).current_dir(folder.path()).env("STENTOR_PROGRAM", &program);
     run.env("STENTOR__LISTEN__C2S", format!("[\"127.0.0.1:{port}\"]"));
@@ -44,11 +44,11 @@ fn first_command_of_the_readme_starts_a_server() {
     run.stdin(Stdio::null()).stderr(output.try_clone().expect("a file")).stdout(output);
     let mut run = ChildProcess::spawn(&mut run).expect("it starts");
 
-    let told = || fs::read_to_string(&told).unwrap_or_default();
-    let is_ready = poll_until(TIMEOUT, || told().contains("Press Ctrl-C").then_some(()));
-    assert!(is_ready.is_some(), "{}", told());
+    let printed = || fs::read_to_string(&log_file).unwrap_or_default();
+    let is_ready = poll_until(TIMEOUT, || printed().contains("Press Ctrl-C").then_some(()));
+    assert!(is_ready.is_some(), "{}", printed());
     for expected in ["alice@localhost    password ", "bob@localhost    password ", &format!(":{port}")] {
-        assert!(told().contains(expected), "{expected}: {}", told());
+        assert!(printed().contains(expected), "{expected}: {}", printed());
     }
     let config = folder.path().join(".stentor/stentor.toml");
     let stentor = |arguments: &[&str]| {
@@ -56,5 +56,5 @@ fn first_command_of_the_readme_starts_a_server() {
     };
     assert!(stentor(&["user", "list"]).contains("bob@localhost"));
     stentor(&["stop"]);
-    assert!(run.wait(TIMEOUT).is_some_and(|status| status.success()), "{}", told());
+    assert!(run.wait(TIMEOUT).is_some_and(|status| status.success()), "{}", printed());
 }

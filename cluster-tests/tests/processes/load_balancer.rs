@@ -105,10 +105,10 @@ fn events(cluster: &TestCluster) -> Vec<Value> {
 
 /// Waits for an event with this message, whose field has this value.
 fn wait_for_event(cluster: &TestCluster, message: &str, (field, value): (&str, &str)) {
-    let is_it = |event: &Value| {
+    let is_match = |event: &Value| {
         event["message"].as_str().is_some_and(|text| text.starts_with(message)) && event[field] == value
     };
-    let found = cluster.wait_until(message, |cluster| Ok(events(cluster).iter().any(is_it)));
+    let found = cluster.wait_until(message, |cluster| Ok(events(cluster).iter().any(is_match)));
     found.unwrap_or_else(|why| panic!("{why}, {field} {value}: {}", cluster.log_tail("a")));
 }
 
@@ -116,7 +116,7 @@ fn elsewhere(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(SECOND_CLIENT_IP.into(), address.port())
 }
 
-/// Sends the bytes, and returns the answer once the other side has closed the connection.
+/// Sends the bytes, and returns the response once the other side has closed the connection.
 fn until_closed(mut socket: TcpStream, bytes: &[u8]) -> String {
     socket.set_read_timeout(Some(TIMEOUT)).and_then(|()| socket.write_all(bytes)).expect("sent");
     let mut response = Vec::new();
@@ -188,7 +188,7 @@ fn servers_and_components_have_their_own_addresses(cluster: &TestCluster, front:
     );
 }
 
-/// They use WebSocket and BOSH, and send a file.
+/// Web clients chat over WebSocket and BOSH, and send a file.
 fn browsers_chat(cluster: &TestCluster, front: ListenAddresses, libraries: &Path) {
     let [alice, bob] = ["alice", "bob"].map(|user| format!("{user}@{DOMAIN}"));
     cluster.run_json("a", &["user", "befriend", &alice, &bob]).expect("they know each other");

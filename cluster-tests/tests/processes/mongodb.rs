@@ -36,7 +36,7 @@ fn check_warns(cluster: &TestCluster) -> Result {
 }
 
 fn one_is_killed(cluster: &mut TestCluster) -> Result {
-    // Small batches are dear in MongoDB. At a higher rate, a slow machine would fall behind.
+    // Small batches are expensive in MongoDB. At a higher rate, a slow machine would fall behind.
     let arguments = "--rate 10 --seconds 600 --until-eof --no-origin-ids --patience 60 --give-up 120";
     let arguments: Vec<_> = arguments.split(' ').collect();
     let mut load = LoadProcess::start(cluster, &MEMBERS, "failover", CLIENTS, &arguments)?;
@@ -67,7 +67,7 @@ fn domains_come_and_go(cluster: &TestCluster) -> Result {
 }
 
 fn check_retained_domain(cluster: &TestCluster) -> Result {
-    // This member may learn of the removal later than the one that was asked.
+    // This member may learn of the removal later than the one that ran the command.
     cluster.wait_until("only the kept domain is listed", |cluster| {
         let domains = cluster.run_json("a", &["domain", "list"])?.to_string();
         Ok(domains.contains("kept.example") && !domains.contains("gone.example"))

@@ -34,9 +34,9 @@ fn run_scenario<S: TestServer>(
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log).map_err(fault)?);
     let mut scenario = ChildProcess::spawn(&mut command).map_err(fault)?;
     let mut input = scenario.child().stdin.take().ok_or("no standard input")?;
-    let said = BufReader::new(scenario.child().stdout.take().ok_or("no standard output")?);
+    let output = BufReader::new(scenario.child().stdout.take().ok_or("no standard output")?);
     let mut last = String::new();
-    for line in said.lines().map_while(std::result::Result::ok) {
+    for line in output.lines().map_while(std::result::Result::ok) {
         if line == "kill" {
             let address = kill(&mut server)?;
             writeln!(input, "{} {}", address.ip(), address.port()).map_err(fault)?;

@@ -5,7 +5,7 @@ use stentor_testkit::mock_service::MockService;
 use stentor_testkit::server::{self, TestServer, TlsMode};
 
 const MEMBERS: [&str; 2] = ["a", "b"];
-/// So both members serve some of them.
+/// The number of users. It is large enough that both members serve some.
 const USERS: usize = 6;
 
 #[test]
@@ -28,8 +28,9 @@ fn survivor_ends_the_sessions_of_disabled_people() -> Result<(), String> {
     cluster.kill("a");
     cluster.wait_until_stable(&["b"])?;
     assert_eq!(cluster.run_json("b", &["user", "list"])?.as_array().map(Vec::len), Some(USERS));
-    cluster
-        .wait_until("all sessions are there", |it| Ok(it.metric("b", "stentor_sessions")? == USERS as u64))?;
+    cluster.wait_until("all sessions are there", |cluster| {
+        Ok(cluster.metric("b", "stentor_sessions")? == USERS as u64)
+    })?;
     service.respond_always(200, r#"{"allow":false}"#);
     cluster.wait_until("no session is left", |cluster| Ok(cluster.metric("b", "stentor_sessions")? == 0))?;
     drop(clients);

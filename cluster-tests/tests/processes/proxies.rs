@@ -39,12 +39,12 @@ fn run_through_proxy(name: &str, start: impl FnOnce(&Path, String, &StandaloneSe
     let mut command = start(folder.path(), printed, &server);
     command.stdout(log.try_clone().expect("a log")).stderr(log);
     let mut proxy = ChildProcess::spawn(&mut command).expect("it starts");
-    let told = || fs::read_to_string(folder.path().join("log")).unwrap_or_default();
-    proxy.wait_listening(before, TIMEOUT).unwrap_or_else(|why| panic!("{name} {why}: {}", told()));
+    let read_log = || fs::read_to_string(folder.path().join("log")).unwrap_or_default();
+    proxy.wait_listening(before, TIMEOUT).unwrap_or_else(|why| panic!("{name} {why}: {}", read_log()));
     let mut scenario = Command::new("node");
     scenario.env("NODE_EXTRA_CA_CERTS", server.ca_file());
     scenario.arg(packages.join("story.mjs")).args([&format!("https://{before}"), DOMAIN, PASSWORD]);
-    println!("{}", run(&mut scenario).unwrap_or_else(|why| panic!("{why}\n--- {name}:\n{}", told())));
+    println!("{}", run(&mut scenario).unwrap_or_else(|why| panic!("{why}\n--- {name}:\n{}", read_log())));
 }
 
 fn write(folder: &Path, name: &str, text: &str) -> String {
@@ -60,11 +60,11 @@ fn web_clients_talk_through_nginx() {
         let own: String =
             printed.lines().filter(|line| !line.contains("[::]")).map(|line| format!("{line}\n")).collect();
         write(folder, "stentor.conf", &own.replace("listen ", "listen 127.0.0.1:"));
-        let places = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        let temp_paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|name| format!("{name}_temp_path {name};"));
         let main = format!(
             "daemon off; pid pid; error_log stderr; events {{}}\nhttp {{ access_log off; {} include stentor.conf; }}",
-            places.concat()
+            temp_paths.concat()
         );
         let main = write(folder, "nginx.conf", &main);
         let mut command = child_command("nginx");

@@ -1,5 +1,5 @@
 //! All keys and certificates of a cluster are replaced while clients chat, as `docs/cluster.md` describes. The files
-//! are changed, and members are told to read them again.
+//! are changed, and members are signalled to reload them.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -44,10 +44,11 @@ fn clients_notice_no_change_of_keys() -> Result {
 fn on_each(cluster: &TestCluster, names: &[&str], change: impl Fn(&str) -> Result) -> Result {
     for name in names {
         change(name)?;
-        let told = reload_count(cluster, name);
+        let reloads_before = reload_count(cluster, name);
         cluster.signal(name, "HUP")?;
-        cluster
-            .wait_until("it has read its files again", |cluster| Ok(reload_count(cluster, name) > told))?;
+        cluster.wait_until("it has read its files again", |cluster| {
+            Ok(reload_count(cluster, name) > reloads_before)
+        })?;
     }
     Ok(())
 }
@@ -111,8 +112,8 @@ fn rotate_certificates(cluster: &mut TestCluster) -> Result {
     wait_until_linked(cluster, &ALL)
 }
 
-/// The authority is replaced. The other member joins while some members have certificates of the old authority and
-/// some of the new one. It joins again when nobody trusts the old one any more.
+/// Replaces the CA. The other member joins while some members have certificates from the old CA and some from the new
+/// one. It joins again when nobody trusts the old one any more.
 fn rotate_ca(cluster: &mut TestCluster) -> Result {
     cluster.create_ca(RENEWED)?;
     let file = cluster.folder().join(RENEWED).join("authority.crt");
@@ -165,7 +166,7 @@ fn what_was_before_is_refused(cluster: &mut TestCluster) -> Result {
     cluster.copy_files(INITIAL_CA_FOLDER, OTHER, &["gossip.keys"])?;
     cluster.launch(OTHER, "")?;
     cluster.wait_until("no connection to it comes about", |cluster| {
-        // The member cannot answer before it has joined.
+        // The member cannot respond before it has joined.
         Ok(refused(cluster, OTHER, "tls").unwrap_or_default() > 0)
     })?;
     for name in MEMBERS {

@@ -1,5 +1,5 @@
 //! Sensors publish to nodes of a cluster while a member is killed. Each durable subscriber gets each reading once, in
-//! order. A sensor that gets no answer sends its request again, as real programs do.
+//! order. A sensor that gets no response retries its request, as real programs do.
 //!
 //! `STENTOR_FULL=1` uses 200 sensors, 1,000 nodes and 10,000 subscriptions.
 
@@ -24,9 +24,9 @@ const NODES_OF_SENSOR: u32 = 5;
 const SUBSCRIBERS_OF_NODE: u32 = 10;
 /// The number of readings that are published to each node.
 const READINGS: u32 = 5;
-/// The time after which a sensor repeats its request.
+/// The time after which a sensor retries its request.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(3);
-/// Against hanging alone.
+/// A timeout that only stops tests that would hang.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The number of sensors, nodes and subscriptions.
@@ -59,9 +59,9 @@ struct SensorContext {
 }
 
 impl SensorContext {
-    /// Logs in at this member. If it does not answer, tries the next one.
+    /// Logs in at this member. If it does not respond, tries the next one.
     fn log_in(&self, account: u32, member: u32) -> Result<TestClient> {
-        let _turn = self.login_lock.lock().map_err(|e| e.to_string())?;
+        let _guard = self.login_lock.lock().map_err(|e| e.to_string())?;
         let mut last = String::new();
         for address in self.addresses.iter().cycle().skip(member as usize).take(self.addresses.len()) {
             match TestClient::log_in(*address, &self.ca_cert, &format!("load{account}"), PASSWORD, "device") {
@@ -85,7 +85,7 @@ impl SensorClient {
         first..first + NODES_OF_SENSOR
     }
 
-    /// Repeats a request until it is answered.
+    /// Retries a request until it gets a response.
     fn request_with_retry(&mut self, context: &SensorContext, id: &str, content: &str) -> Result {
         let request = request(id, content);
         let end = Instant::now() + TIMEOUT;
@@ -96,11 +96,11 @@ impl SensorClient {
                 none => none.insert(context.log_in(self.number, self.number)?),
             };
             match client.try_send(&request).and_then(|()| response(client, id)) {
-                Ok(Some(answer)) if answer.attribute("type") == Some("result") => return Ok(()),
+                Ok(Some(reply)) if reply.attribute("type") == Some("result") => return Ok(()),
                 Ok(Some(error)) if !error.children.iter().any(is_temporary) => {
                     return Err(format!("{error} to {request}"));
                 }
-                Ok(answer) => last = format!("{answer:?}"),
+                Ok(reply) => last = format!("{reply:?}"),
                 // The member of this client is dead.
                 Err(error) => {
                     self.client = None;
@@ -124,7 +124,7 @@ impl SensorClient {
     fn publish(&mut self, context: &SensorContext) -> Result {
         for reading in 0..READINGS {
             for node in self.nodes() {
-                // If the sensor gives the item no id, the server recognises a repeated request only by the request's
+                // If the sensor gives the item no id, the server recognises a retried request only by the request's
                 // id.
                 let id = if node.is_multiple_of(2) { format!(" id='{reading}'") } else { String::new() };
                 let item =
@@ -143,7 +143,7 @@ fn request(id: &str, content: &str) -> String {
     format!("<iq type='set' id='{id}' to='pubsub.{DOMAIN}'>{pubsub}</iq>")
 }
 
-/// The answer to the request with this id, if it comes in time. Answers to earlier requests are skipped.
+/// The response to the request with this id, if it arrives in time. Responses to earlier requests are skipped.
 fn response(client: &mut TestClient, id: &str) -> Result<Option<TestElement>> {
     loop {
         match client.receive_within(RETRY_TIMEOUT)? {
@@ -165,7 +165,7 @@ struct SubscriberClient {
     client: Option<TestClient>,
     /// The number of stanzas that the client has received.
     handled: u32,
-    /// The readings of each node, in the order in which they came.
+    /// The readings of each node, in order of arrival.
     readings: BTreeMap<String, Vec<String>>,
 }
 
@@ -183,7 +183,7 @@ impl SubscriberClient {
         self.client.as_mut().ok_or("no client")?.try_send(text)
     }
 
-    /// The next stanza, if one comes in time.
+    /// The next stanza, if one arrives in time.
     fn receive(&mut self) -> Result<Option<TestElement>> {
         let client = self.client.as_mut().ok_or("no client")?;
         while let Some(element) = client.receive_within(RETRY_TIMEOUT)? {
@@ -205,7 +205,7 @@ impl SubscriberClient {
             let subscribe = format!("<subscribe node='node{node}' jid='{jid}'/>");
             self.send(&request(&format!("subscribe{node}"), &subscribe))?;
         }
-        // Each node sends its own answer.
+        // Each node sends its own response.
         let mut left = self.nodes.len();
         let end = Instant::now() + TIMEOUT;
         while left > 0 && Instant::now() < end {
@@ -218,7 +218,7 @@ impl SubscriberClient {
         if left == 0 { Ok(()) } else { Err(format!("{left} subscriptions have no answer")) }
     }
 
-    /// Reads until all readings have come. Then checks that the server sends nothing more.
+    /// Reads until all readings have arrived. Then checks that the server sends nothing more.
     fn listen(&mut self, context: &SensorContext) -> Result {
         if self.client.is_none() {
             self.log_in(context)?;
@@ -259,7 +259,7 @@ fn record_reading(received: &mut BTreeMap<String, Vec<String>>, stanza: &TestEle
     true
 }
 
-/// Calls `act` for all of them at the same time.
+/// Calls `act` for all `users` in parallel.
 fn all<T: Send>(users: &mut [T], act: impl Fn(&mut T) -> Result + Sync) -> Result {
     std::thread::scope(|scope| {
         let acting: Vec<_> = users.iter_mut().map(|one| scope.spawn(|| act(one))).collect();

@@ -19,7 +19,9 @@ fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
     let status = cluster.run_json("a", &["cluster", "upgrade", "status"])?;
     let members = status.get("members").and_then(|members| members.as_array()).ok_or("no members")?;
     assert_eq!(members.iter().filter(|member| member["highest_level"] == 3).count(), 2, "{status}");
-    assert!(cluster.run_json("a", &["domain", "add", "s.example"]).is_err_and(|told| told.contains(FINISH)));
+    assert!(
+        cluster.run_json("a", &["domain", "add", "s.example"]).is_err_and(|error| error.contains(FINISH))
+    );
 
     // Even if all members have the same new hosts, an old program could not join them any more.
     for name in MEMBERS {
@@ -37,7 +39,7 @@ fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
             .as_array()
             .into_iter()
             .flatten()
-            .any(|it| it["domain"] == "h.example" && it["state"] == "open"))
+            .any(|entry| entry["domain"] == "h.example" && entry["state"] == "open"))
     };
     assert!(!is_open(&cluster)?);
 

@@ -12,7 +12,7 @@ use stentor_testkit::server::{self, DatabaseEngine, TestCluster};
 type Result<T = ()> = std::result::Result<T, String>;
 
 const MEMBERS: [&str; 2] = ["a", "b"];
-/// Enough for events in the queues of both members.
+/// The number of accounts. It is large enough that the queues of both members get events.
 const ACCOUNTS: usize = 16;
 
 /// Accepts one request, and passes the accounts of its events on.

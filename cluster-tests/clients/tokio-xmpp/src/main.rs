@@ -15,7 +15,7 @@ use tokio_xmpp::parsers::roster::Roster;
 use tokio_xmpp::stanzastream::{Event, StanzaStream, StreamEvent};
 use tokio_xmpp::xmlstream::Timeouts;
 
-/// The prefix of the ids of pings that the test asked for.
+/// The id prefix of the pings that the test requested.
 const PING: &str = "ping-";
 /// The id of the ping that follows the first presence.
 const FIRST_PING: &str = "driver-online";
@@ -52,7 +52,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 None => break,
             },
             command = next_command(&mut commands) => match command? {
-                Some(command) if command["do"] != "quit" => obey(&stream, &jid, &command).await?,
+                Some(command) if command["do"] != "quit" => run_command(&stream, &jid, &command).await?,
                 _ => break,
             },
         }
@@ -66,7 +66,7 @@ async fn next_command(lines: &mut Lines<BufReader<Stdin>>) -> Result<Option<Valu
     lines.next_line().await?.map(|line| serde_json::from_str(&line).map_err(Into::into)).transpose()
 }
 
-async fn obey(stream: &StanzaStream, own: &Jid, command: &Value) -> Result<(), Box<dyn Error>> {
+async fn run_command(stream: &StanzaStream, own: &Jid, command: &Value) -> Result<(), Box<dyn Error>> {
     let text = |key: &str| command[key].as_str().unwrap_or_default().to_owned();
     let stanza: Stanza = match text("do").as_str() {
         "subscribe" => Presence::new(Type::Subscribe).with_to(text("jid").parse::<Jid>()?).into(),
@@ -144,8 +144,14 @@ fn on_presence(presence: &Presence) {
         Type::Subscribed => "subscribed",
         Type::Unsubscribe => "unsubscribe",
         Type::Unsubscribed => "unsubscribed",
-        Type::Unavailable => return emit(json!({"event": "presence", "from": from, "show": "unavailable"})),
-        Type::Error => return emit(json!({"event": "presence", "from": from, "show": "error"})),
+        Type::Unavailable => {
+            emit(json!({"event": "presence", "from": from, "show": "unavailable"}));
+            return;
+        }
+        Type::Error => {
+            emit(json!({"event": "presence", "from": from, "show": "error"}));
+            return;
+        }
         Type::Probe => return,
         Type::None => {
             let show = match presence.show {
@@ -155,7 +161,8 @@ fn on_presence(presence: &Presence) {
                 Some(Show::Xa) => "xa",
                 Some(Show::Dnd) => "dnd",
             };
-            return emit(json!({"event": "presence", "from": from, "show": show}));
+            emit(json!({"event": "presence", "from": from, "show": show}));
+            return;
         }
     };
     emit(json!({"event": "subscription", "from": from, "type": subscription}));

@@ -13,7 +13,7 @@ fn errors_name_the_real_cause() -> Result {
 
 fn scenario(testbed: &FederationTestbed) -> Result {
     let _stentor = testbed.stentor(DomainProof::Certificate)?;
-    // Prosody's certificate comes from an authority that this server does not trust.
+    // Prosody's certificate is from a CA that this server does not trust.
     let _prosody = PeerServer::Prosody { is_managed: true }.start(testbed, DomainProof::Dialback)?;
     for (domain, cause) in [
         ("nowhere.test", "there is no such domain"),
@@ -25,8 +25,8 @@ fn scenario(testbed: &FederationTestbed) -> Result {
         ("their.test", "not signed by an authority that this server trusts"),
     ] {
         match testbed.command(&["s2s", "check", domain], "") {
-            Err(said) if said.contains(cause) => {}
-            said => return Err(format!("{domain}: {said:?} instead of {cause}")),
+            Err(error) if error.contains(cause) => {}
+            result => return Err(format!("{domain}: {result:?} instead of {cause}")),
         }
     }
     testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
@@ -48,8 +48,8 @@ fn scenario(testbed: &FederationTestbed) -> Result {
         return Err(format!("{shown} instead of {expected}"));
     }
     match testbed.command(&["s2s", "connect", "dead.test"], "") {
-        Err(said) if said.contains("dead.test cannot be reached: no connection to its server") => {}
-        said => return Err(format!("connected to nobody: {said:?}")),
+        Err(error) if error.contains("dead.test cannot be reached: no connection to its server") => {}
+        result => return Err(format!("connected to nobody: {result:?}")),
     }
     let found = testbed.command(&["check", "dns", "our.test"], "")?;
     for line in [

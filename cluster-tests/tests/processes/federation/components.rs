@@ -1,5 +1,5 @@
 //! A component (XEP-0114) in Python with slixmpp. Users of two servers chat with it. It uses its privileges
-//! (XEP-0356), and messages wait for it while it is away.
+//! (XEP-0356), and messages are queued for it while it is disconnected.
 
 use super::peers::PeerServer;
 use super::testbed::{

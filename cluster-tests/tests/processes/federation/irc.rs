@@ -87,7 +87,7 @@ fn scenario(testbed: &FederationTestbed) -> Result {
     let mut irc_client = IrcClient::join("#test")?;
     let _bridge = bridge(testbed)?;
     let channel = format!("#test%{IRC}@{BRIDGE}");
-    // The answer comes only after the bridge has connected.
+    // The response arrives only after the bridge has connected.
     juliet.try_send(&format!(
         "<presence to='{channel}/juliet'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
     ))?;

@@ -170,7 +170,7 @@ fn talk(testbed: &FederationTestbed) -> Result {
     found.ok_or_else(|| "what was said by XMPP is not on Matrix".to_owned())
 }
 
-/// XEP-0077: registers Juliet's Matrix account with the bridge. Repeats the request until the bridge has connected.
+/// XEP-0077: registers Juliet's Matrix account with the bridge. Retries the request until the bridge has connected.
 fn register(juliet: &mut TestClient) -> Result {
     let fields = [
         ("homeserver", &*format!("http://{}:{}", SYNAPSE.0, SYNAPSE.1)),
@@ -199,7 +199,7 @@ fn first_room(juliet: &mut TestClient) -> Result<String> {
     })
 }
 
-/// Repeats a request until the answer contains the expected value.
+/// Retries a request until the response contains the expected value.
 fn retry_request<T>(
     client: &mut TestClient,
     request: &str,
@@ -210,16 +210,16 @@ fn retry_request<T>(
     while begun.elapsed() < super::TIMEOUT {
         client.try_send(request)?;
         let response = loop {
-            let came = client.receive()?;
-            if came.name == "iq" && matches!(came.attribute("type"), Some("result" | "error")) {
-                break came;
+            let stanza = client.receive()?;
+            if stanza.name == "iq" && matches!(stanza.attribute("type"), Some("result" | "error")) {
+                break stanza;
             }
         };
         match read(&response) {
             Some(found) => return Ok(found),
             None => last = response.to_string(),
         }
-        // Waits a moment, as an immediate repetition would get the same answer.
+        // Waits a moment, as an immediate retry would get the same response.
         std::thread::park_timeout(std::time::Duration::from_millis(100));
     }
     Err(format!("{request} was last answered with {last}"))

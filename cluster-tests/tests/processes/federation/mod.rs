@@ -26,7 +26,7 @@ type Result<T = ()> = std::result::Result<T, String>;
 
 /// This variable passes the path of the server's program to the process in the isolated network.
 const INSIDE: &str = "STENTOR_FEDERATION_INSIDE";
-/// Only a limit against hanging.
+/// A timeout that only stops tests that would hang.
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The node with the music that somebody listens to (XEP-0118).
 const TUNE: &str = "http://jabber.org/protocol/tune";
@@ -115,11 +115,11 @@ fn run_isolated_with(
     for program in [server, "dnsmasq", "ip"] {
         require(program)?;
     }
-    let mut run_isolated = child_command("unshare");
-    run_isolated.args(network).arg(env::current_exe().map_err(|e| e.to_string())?);
-    run_isolated.args(["--exact", &format!("federation::{name}"), "--ignored", "--nocapture"]);
-    run_isolated.envs(variables.iter().cloned());
-    let ended = run_isolated.env(INSIDE, built_program("stentor")?).output().map_err(|e| e.to_string())?;
+    let mut command = child_command("unshare");
+    command.args(network).arg(env::current_exe().map_err(|e| e.to_string())?);
+    command.args(["--exact", &format!("federation::{name}"), "--ignored", "--nocapture"]);
+    command.envs(variables.iter().cloned());
+    let ended = command.env(INSIDE, built_program("stentor")?).output().map_err(|e| e.to_string())?;
     let printed = String::from_utf8_lossy(&ended.stdout);
     println!("{printed}");
     if printed.contains("running 0 tests") {
@@ -128,8 +128,8 @@ fn run_isolated_with(
     ended.status.success().then_some(()).ok_or_else(|| String::from_utf8_lossy(&ended.stderr).into_owned())
 }
 
-/// The same steps for each kind of server. The first one is replaced by the second during the test. `proved` is the
-/// way of authentication that this server reports.
+/// Runs the steps that all kinds of server share. The first server is replaced by the second during the test. `proved`
+/// is the authentication method that this server reports.
 fn scenario(
     testbed: &FederationTestbed,
     [first, second]: [PeerServer; 2],
@@ -237,9 +237,11 @@ fn check_iq_responses(peer: PeerServer, juliet: &mut TestClient, romeo: &mut Tes
     read_until(juliet, "<iq type='result' id='p' from='their.test'/>")?;
     // The Unicode and the ASCII spelling of a name are the same domain, though DNS and certificates have only one of
     // them.
-    for books in [IDN_DOMAIN.0, IDN_DOMAIN.1].into_iter().filter(|_| peer != PeerServer::Ejabberd) {
-        juliet.try_send(&ping(books))?;
-        read_until(juliet, &format!("<iq type='result' id='p' from='{}'/>", IDN_DOMAIN.0))?;
+    if peer != PeerServer::Ejabberd {
+        for spelling in [IDN_DOMAIN.0, IDN_DOMAIN.1] {
+            juliet.try_send(&ping(spelling))?;
+            read_until(juliet, &format!("<iq type='result' id='p' from='{}'/>", IDN_DOMAIN.0))?;
+        }
     }
     romeo.try_send(&ping("our.test"))?;
     read_until(romeo, "<iq type='result' id='p' from='our.test'/>")?;
@@ -266,8 +268,8 @@ fn check_shared_node(juliet: &mut TestClient, romeo: &mut TestClient) -> Result 
     )
 }
 
-/// Romeo's client wants to know what Juliet listens to, and nothing else about her (XEP-0163 4.3.2). It says so when
-/// her server asks.
+/// Romeo's client wants notifications of Juliet's tunes, and of nothing else (XEP-0163 4.3.2). It says so in its
+/// response to her server's disco request.
 fn check_pep_filtering(juliet: &mut TestClient, romeo: &mut TestClient) -> Result {
     romeo.try_send(
         "<presence><c xmlns='http://jabber.org/protocol/caps' hash='sha-1' node='urn:example:client' \
@@ -277,13 +279,13 @@ fn check_pep_filtering(juliet: &mut TestClient, romeo: &mut TestClient) -> Resul
         TestElement::parse("<iq type='get'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>")?;
     let request = request.ok_or("half a pattern")?.0;
     loop {
-        let asked = romeo.receive()?;
-        if !asked.matches(&request) {
+        let stanza = romeo.receive()?;
+        if !stanza.matches(&request) {
             continue;
         }
-        // His own server asks too.
-        let from = asked.attribute("from").unwrap_or_default();
-        let id = asked.attribute("id").unwrap_or_default();
+        // His own server also sends this request.
+        let from = stanza.attribute("from").unwrap_or_default();
+        let id = stanza.attribute("id").unwrap_or_default();
         romeo.try_send(&format!(
             "<iq type='result' to='{from}' id='{id}'><query xmlns='http://jabber.org/protocol/disco#info'>\
              <identity category='client' type='pc'/><feature var='{TUNE}+notify'/></query></iq>"
@@ -307,9 +309,13 @@ fn check_pep_filtering(juliet: &mut TestClient, romeo: &mut TestClient) -> Resul
     );
     let wanted = TestElement::parse(&wanted)?.ok_or("half a pattern")?.0;
     loop {
-        let came = romeo.receive()?;
-        if came.attribute("type") == Some("headline") {
-            return if came.matches(&wanted) { Ok(()) } else { Err(format!("{came} instead of {wanted}")) };
+        let stanza = romeo.receive()?;
+        if stanza.attribute("type") == Some("headline") {
+            return if stanza.matches(&wanted) {
+                Ok(())
+            } else {
+                Err(format!("{stanza} instead of {wanted}"))
+            };
         }
     }
 }
@@ -352,17 +358,17 @@ fn read_until(client: &mut TestClient, pattern: &str) -> Result {
     let (wanted, _) = TestElement::parse(pattern)?.ok_or("half a pattern")?;
     let begun = Instant::now();
     while begun.elapsed() < TIMEOUT {
-        let came = match client.receive() {
-            Ok(came) => came,
+        let stanza = match client.receive() {
+            Ok(stanza) => stanza,
             // Another server may need some time.
             Err(error) if error.starts_with("nothing more came") => continue,
             Err(error) => return Err(format!("{error}, waiting for {wanted}")),
         };
-        if came.matches(&wanted) {
+        if stanza.matches(&wanted) {
             return Ok(());
         }
-        if came.attribute("type") == Some("error") && came.name != "presence" {
-            return Err(format!("{came} instead of {wanted}"));
+        if stanza.attribute("type") == Some("error") && stanza.name != "presence" {
+            return Err(format!("{stanza} instead of {wanted}"));
         }
     }
     Err(format!("no {wanted}"))

@@ -20,7 +20,8 @@ fn scenario(testbed: &FederationTestbed) -> Result {
     for peer in [PeerServer::Prosody { is_managed: true }, PeerServer::ProsodyBidi { is_managed: false }] {
         let prosody = peer.start(testbed, DomainProof::Certificate)?;
         let mut romeo = testbed.log_in(THEIRS, "romeo")?;
-        if std::mem::take(&mut is_first) {
+        if is_first {
+            is_first = false;
             check_subscriptions(&mut juliet, &mut romeo)?;
             only_the_large_message_returns(&mut juliet, &mut romeo)?;
         } else {
@@ -38,7 +39,7 @@ fn scenario(testbed: &FederationTestbed) -> Result {
 
 /// Prosody ends the stream because of the second of three messages.
 fn only_the_large_message_returns(juliet: &mut TestClient, romeo: &mut TestClient) -> Result {
-    let came = |body: &str| {
+    let chat_pattern = |body: &str| {
         format!("<message from='juliet@our.test/home' type='chat'><body>{body}</body></message>")
     };
     let large = "x".repeat(20_000);
@@ -47,7 +48,7 @@ fn only_the_large_message_returns(juliet: &mut TestClient, romeo: &mut TestClien
         "<message to='romeo@their.test' type='chat' id='large'><body>{large}</body></message>"
     ))?;
     message(juliet, "romeo@their.test", "after")?;
-    read_until(romeo, &came("before"))?;
+    read_until(romeo, &chat_pattern("before"))?;
     read_until(juliet, "<message type='error' id='large' from='romeo@their.test'/>")?;
-    read_until(romeo, &came("after"))
+    read_until(romeo, &chat_pattern("after"))
 }

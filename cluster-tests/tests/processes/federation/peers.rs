@@ -15,7 +15,7 @@ type Result<T = ()> = std::result::Result<T, String>;
 pub(crate) enum PeerServer {
     /// Debian's Prosody, with XEP-0198 between servers or without.
     Prosody { is_managed: bool },
-    /// Like the variant above, with one connection for both directions (XEP-0288).
+    /// Debian's Prosody, with one connection for both directions (XEP-0288).
     ProsodyBidi { is_managed: bool },
     /// Debian's ejabberd. It refuses certificates that are only for servers, so it uses dialback.
     Ejabberd,
@@ -33,8 +33,8 @@ impl PeerServer {
         }
     }
 
-    /// The same while `ours` is paused. ejabberd opens its ports before it has loaded its modules, and keeps no message
-    /// for an absent user until then.
+    /// Starts the server while `ours` is paused. ejabberd opens its ports before it has loaded its modules, and stores
+    /// no offline messages until then.
     pub(crate) fn start_while_paused(
         self,
         testbed: &FederationTestbed,

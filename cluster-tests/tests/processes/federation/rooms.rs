@@ -57,7 +57,7 @@ fn expect_next_message(client: &mut TestClient, room: &str, text: &str) -> Resul
     loop {
         let stanza = client.receive()?;
         let is_of_room = stanza.attribute("from").is_some_and(|from| from.starts_with(room));
-        let body = stanza.child("body").filter(|_| is_of_room && stanza.name == "message");
+        let body = if is_of_room && stanza.name == "message" { stanza.child("body") } else { None };
         match (stanza.attribute("type"), body) {
             (Some("groupchat"), Some(body)) if body.text == text => return Ok(()),
             (_, Some(_)) => return Err(format!("{stanza}, not {text}")),

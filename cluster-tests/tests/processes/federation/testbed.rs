@@ -45,7 +45,7 @@ pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(180);
 /// The number of lines that are shown of each log after an error. The summary of all tests shows about as many.
 const LOG_LINES: usize = 10;
 
-/// A running Stentor.
+/// The environment of a federation test: the DNS server, the certificates, and the program to start.
 pub(crate) struct FederationTestbed {
     program: PathBuf,
     ca: PathBuf,
@@ -56,7 +56,7 @@ pub(crate) struct FederationTestbed {
 /// The way in which servers prove their domains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DomainProof {
-    /// By certificates of an authority that both servers trust.
+    /// By certificates from a CA that both servers trust.
     Certificate,
     /// By dialback. Neither server trusts the other's certificate.
     Dialback,
@@ -154,10 +154,16 @@ private_addresses = true
     ) -> Result<TestClient, String> {
         let address = socket(address, C2S_PORT)?;
         let mut last = String::new();
-        // A server may accept connections before it can answer.
+        // A server may accept connections before it can respond.
         let client = poll_until(super::TIMEOUT, || {
             let client = TestClient::log_in_at(domain, address, &self.ca, (localpart, "secret"), "home");
-            client.map_err(|error| last = error).ok()
+            match client {
+                Ok(client) => Some(client),
+                Err(error) => {
+                    last = error;
+                    None
+                }
+            }
         });
         client.ok_or(last)
     }
@@ -195,8 +201,8 @@ fn dns(folder: &Path) -> Result<ChildProcess, String> {
         }
     }
     lines.push(format!("srv-host=_xmpp-server._tcp.{},xmpp.{},{S2S_PORT},5,5", IDN_DOMAIN.1, THEIRS.0));
-    // If a DNS answer without DNSSEC vouches for a certificate, that proves nothing (RFC 7673): anybody can forge
-    // such an answer.
+    // If a DNS response without DNSSEC vouches for a certificate, that proves nothing (RFC 7673): anybody can forge
+    // such a response.
     let other = fs::read_to_string(folder.join("their.test.other.pem")).map_err(|e| e.to_string())?;
     let other = CertificateDer::from_pem_slice(other.as_bytes()).map_err(|e| e.to_string())?;
     let digest: String = Sha256::digest(&other).iter().map(|byte| format!("{byte:02x}")).collect();
@@ -217,8 +223,8 @@ fn dns(folder: &Path) -> Result<ChildProcess, String> {
     start_listening(child_command("dnsmasq").arg("-C").arg(file), DNS, &[53])
 }
 
-/// Creates two authorities, and certificates that are only for servers, like those of public authorities.
-/// `their.test.other.pem` comes from the second authority, which only the other server trusts.
+/// Creates two CAs, and certificates that are only for servers, like those of public CAs. `their.test.other.pem` is
+/// from the second CA, which only the other server trusts.
 fn certificates(folder: &Path) -> Result<PathBuf, Box<dyn std::error::Error>> {
     for (name, issued) in [
         ("authority", vec![(OURS.0, OURS.0), (THEIRS.0, THEIRS.0)]),

@@ -108,7 +108,7 @@ fn room_follows_the_entry_not_its_name() {
     run_command(&server, "room destroy sales@rooms.DOMAIN").unwrap();
     expect_room(&server, "sales", "juliet");
 
-    // An entry that was out of sight for a round gets its room back.
+    // An entry that was outside the search base for a round gets its room back.
     moves("cn=Trade,ou=groups", "Trade", "dc=test");
     assert_eq!(names(&sync(&server), "groups_removed"), ["sales"]);
     moves("cn=Trade", "Export", "ou=groups,dc=test");

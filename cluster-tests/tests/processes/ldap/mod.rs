@@ -1,4 +1,4 @@
-//! Logins, accounts and groups from OpenLDAP. `scripts/test.d/samba` does the like with Active Directory.
+//! Logins, accounts and groups from OpenLDAP. `scripts/test.d/samba` has similar tests for Active Directory.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that panics has failed")]
 
@@ -49,7 +49,7 @@ fn start(settings: &str) -> StandaloneServer {
 fn run_command(server: &StandaloneServer, command: &str) -> Result<Value, String> {
     let command = format!("--json {}", command.replace("DOMAIN", DOMAIN));
     let printed = server.run_command(&command.split(' ').collect::<Vec<_>>())?;
-    // Progress follows the answer.
+    // Progress lines follow the JSON result.
     Ok(serde_json::Deserializer::from_str(&printed).into_iter().next().unwrap().unwrap())
 }
 

@@ -163,7 +163,7 @@ fn stored_domains_share_a_directory() {
         let status = || run_command(&server, &format!("ldap status {domain}"));
         eventually(status, |report| report.as_ref().is_ok_and(|report| report["error"].is_null())).unwrap();
         let accounts = run_command(&server, &format!("user list --host {domain}")).unwrap();
-        assert_eq!(Vec::from_iter(accounts.as_array().unwrap().iter().map(|it| &it["jid"])), [account]);
+        assert_eq!(Vec::from_iter(accounts.as_array().unwrap().iter().map(|user| &user["jid"])), [account]);
     }
     assert_fails(run_command(&server, "ldap sync DOMAIN"), "has no directory");
 

@@ -96,7 +96,7 @@ impl Slapd {
         self.process = None;
     }
 
-    /// With `STOP`, the system still accepts its connections, but nothing answers.
+    /// Sends a signal to slapd. After `STOP`, the system still accepts its connections, but nothing responds.
     pub(super) fn signal(&self, signal: &str) {
         let id = self.process.as_ref().unwrap().id().to_string();
         run(Command::new("kill").args(["-s", signal, &id])).unwrap();
@@ -119,20 +119,16 @@ impl Slapd {
     }
 }
 
-/// An authority, and its certificate for 127.0.0.1 with the key.
+/// Creates a CA. Returns its certificate, a server certificate for 127.0.0.1, and the server's key.
 fn certificates() -> (String, String, String) {
     let mut ca_cert = CertificateParams::default();
     ca_cert.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca_cert.distinguished_name.push(DnType::CommonName, "Authority of one directory");
-    let authority_key = KeyPair::generate().unwrap();
+    let ca_key = KeyPair::generate().unwrap();
     let key = KeyPair::generate().unwrap();
-    let root = ca_cert.self_signed(&authority_key).unwrap();
+    let root = ca_cert.self_signed(&ca_key).unwrap();
     let own = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-    (
-        root.pem(),
-        own.signed_by(&key, &Issuer::new(ca_cert, authority_key)).unwrap().pem(),
-        key.serialize_pem(),
-    )
+    (root.pem(), own.signed_by(&key, &Issuer::new(ca_cert, ca_key)).unwrap().pem(), key.serialize_pem())
 }
 
 /// The DN has spaces, and does not begin with the login name.

@@ -68,7 +68,7 @@ const NOT_STORED: &[ExchangeStep<'_>] = &[
     ),
 ];
 
-/// Requests, answers and presence to a person who is offline.
+/// IQ requests, responses and presence to a user who is offline.
 const OTHERS_NOBODY: &[ExchangeStep<'_>] = &[
     (
         "8.5.2.2.3: the server answers for the account",
@@ -112,7 +112,7 @@ const OTHERS_NOBODY: &[ExchangeStep<'_>] = &[
     ),
 ];
 
-/// Requests, answers and presence to a person who is available with two resources.
+/// IQ requests, responses and presence to a user who is available with two resources.
 const OTHERS: &[ExchangeStep<'_>] = &[
     (
         "8.5.2.1.3: the server answers for the account",
@@ -187,14 +187,14 @@ fn messages(
                 "<message to='{{nurse}}/hall' from='{to}' type='error' id='1'><error type='cancel'><service-unavailable/>\
                  </error></message>"
             );
-            let stanza: &[ExpectedStanza<'_>] = match code {
+            let expected: &[ExpectedStanza<'_>] = match code {
                 'M' => &[(recipients, &delivered)],
                 'D' => &[(ORCHARD, &delivered)],
                 'E' => &[(NURSE, &refused)],
                 _ => &[],
             };
             let section = format!("{section}, table 1: {kind} to {to}");
-            scenario.run_step(&(&section, Sends("nurse/hall", &sent), stanza))?;
+            scenario.run_step(&(&section, Sends("nurse/hall", &sent), expected))?;
             if code == 'O' {
                 stored.push(delivered.replace("</message>", "<delay/></message>"));
             }
@@ -212,10 +212,10 @@ fn expect_offline_messages(
 ) -> Result {
     let own = "<presence from='{romeo}/orchard'/>";
     let all = [&[client], others].concat();
-    let mut stanza: Vec<ExpectedStanza<'_>> = vec![(&all, own)];
+    let mut expected: Vec<ExpectedStanza<'_>> = vec![(&all, own)];
     let client = [client];
-    stanza.extend(stored.iter().map(|message| (&client[..], &**message)));
-    scenario.run_step(&("8.5.2.2.1, XEP-0160: what was kept", Sends(client[0], "<presence/>"), &stanza))
+    expected.extend(stored.iter().map(|message| (&client[..], &**message)));
+    scenario.run_step(&("8.5.2.2.1, XEP-0160: what was kept", Sends(client[0], "<presence/>"), &expected))
 }
 
 pub(crate) fn run_scenario(scenario: &mut ClusterScenario<'_>) -> Result {

@@ -72,14 +72,14 @@ pub(crate) struct ClusterScenario<'a> {
 /// A connected client.
 struct ConnectedClient {
     client: TestClient,
-    /// The stanzas that arrived, without the marks. A mark shows that all earlier stanzas have arrived.
+    /// The stanzas that arrived, without the barriers. A barrier shows that all earlier stanzas have arrived.
     inbox: Vec<TestElement>,
-    /// Number of marks that have arrived since the last ones were sent.
+    /// Number of barriers that have arrived since the last ones were sent.
     barriers_seen: usize,
 }
 
 impl<'a> ClusterScenario<'a> {
-    /// A scene with three people, all offline.
+    /// Creates a scenario with three users, all offline.
     pub(crate) fn new(cluster: &'a TestCluster, account_pool: &mut AccountPool) -> Result<Self> {
         let users = USERS.iter().map(|(name, member)| Ok((*name, account_pool.take(member)?)));
         Ok(Self { cluster, users: users.collect::<Result<_>>()?, clients: BTreeMap::new() })
@@ -90,8 +90,8 @@ impl<'a> ClusterScenario<'a> {
         self.act(&client_action)
             .and_then(|()| self.wait_for_barrier())
             .map_err(|error| format!("{client_action:?}: {error}"))?;
-        for present in self.clients.values_mut() {
-            present.inbox.clear();
+        for connected in self.clients.values_mut() {
+            connected.inbox.clear();
         }
         Ok(())
     }
@@ -144,7 +144,7 @@ impl<'a> ClusterScenario<'a> {
             }
             ClientAction::Leaves(name) => {
                 self.clients.remove(name).ok_or("it is not there")?.client.leave()?;
-                // The stream ends before the account's member knows of it, so the marks of others could overtake that.
+                // The stream ends before the account's member knows of it, so other barriers could overtake that.
                 let address = format!("\"{}\"", self.address_of(name));
                 self.cluster.wait_until("its account has no such session", |cluster| {
                     Ok(!cluster.run_json(MEMBERS[0], &["session", "list"])?.to_string().contains(&address))
@@ -188,9 +188,9 @@ impl<'a> ClusterScenario<'a> {
         let names: Vec<_> = self.clients.keys().copied().collect();
         for name in names {
             let count = self.patterns(name, expected)?.len();
-            let present = self.connected_client(name)?;
-            while present.inbox.len() < count {
-                present.receive().map_err(|e| format!("{name} has but{}\n{e}", lines(&present.inbox)))?;
+            let connected = self.connected_client(name)?;
+            while connected.inbox.len() < count {
+                connected.receive().map_err(|e| format!("{name} has but{}\n{e}", lines(&connected.inbox)))?;
             }
         }
         Ok(())
@@ -200,24 +200,24 @@ impl<'a> ClusterScenario<'a> {
     /// one and waits for it.
     fn wait_for_barrier(&mut self) -> Result {
         for _ in 0..ROUNDS {
-            let ask = "<iq type='get' to='{}' id='mark'><ping xmlns='urn:xmpp:ping'/></iq>";
+            let ping = "<iq type='get' to='{}' id='mark'><ping xmlns='urn:xmpp:ping'/></iq>";
             let accounts: Vec<_> = self.users.values().map(|number| accounts::jid(*number)).collect();
-            self.send_from_all(&accounts, ask)?;
-            for present in self.senders() {
-                present.receive_barriers(accounts.len())?;
+            self.send_from_all(&accounts, ping)?;
+            for connected in self.senders() {
+                connected.receive_barriers(accounts.len())?;
             }
         }
         let clients: Vec<_> = self.clients.keys().map(|name| self.address_of(name)).collect();
-        let tell = "<message type='headline' to='{}' id='mark'><body>the last</body></message>";
-        self.send_from_all(&clients, tell)?;
+        let headline = "<message type='headline' to='{}' id='mark'><body>the last</body></message>";
+        self.send_from_all(&clients, headline)?;
         let speakers = self.senders().count();
-        self.clients.values_mut().try_for_each(|present| present.receive_barriers(speakers))
+        self.clients.values_mut().try_for_each(|connected| connected.receive_barriers(speakers))
     }
 
     /// One client of each connected person sends the stanza to each of these addresses.
     fn send_from_all(&mut self, to: &[String], text: &str) -> Result {
         let texts: String = to.iter().map(|to| text.replace("{}", to)).collect();
-        self.senders().try_for_each(|present| present.client.try_send(&texts))
+        self.senders().try_for_each(|connected| connected.client.try_send(&texts))
     }
 
     /// One client of each connected person.
@@ -239,10 +239,10 @@ impl<'a> ClusterScenario<'a> {
         let names: Vec<_> = self.clients.keys().copied().collect();
         for name in names {
             let patterns = self.patterns(name, expected)?;
-            let came = std::mem::take(&mut self.connected_client(name)?.inbox);
-            let fit = came.iter().zip(&patterns).all(|(came, pattern)| came.matches(pattern));
-            if !fit || came.len() != patterns.len() {
-                return Err(format!("{name} was to get{}\nand got{}", lines(&patterns), lines(&came)));
+            let received = std::mem::take(&mut self.connected_client(name)?.inbox);
+            let fit = received.iter().zip(&patterns).all(|(received, pattern)| received.matches(pattern));
+            if !fit || received.len() != patterns.len() {
+                return Err(format!("{name} was to get{}\nand got{}", lines(&patterns), lines(&received)));
             }
         }
         Ok(())
@@ -261,7 +261,7 @@ impl ConnectedClient {
         Ok(())
     }
 
-    /// Reads until this number of marks has arrived.
+    /// Reads until this number of barriers has arrived.
     fn receive_barriers(&mut self, count: usize) -> Result {
         while self.barriers_seen < count {
             self.receive()?;

@@ -185,7 +185,7 @@ const STEPS: &[ExchangeStep<'_>] = &[
     ),
 ];
 
-/// One of the two is offline when the other sends a request or an answer.
+/// One of the two is offline when the other sends a request or a response.
 const ABSENT: &[ExchangeStep<'_>] = &[
     (
         "3.1.3: a request to who is not there",

@@ -1,5 +1,5 @@
-//! Gajim, a desktop client, is in a room together with two libraries and a client for the terminal. It reads what was
-//! said before it came, and what it missed.
+//! Gajim, a desktop client, is in a room together with two libraries and a client for the terminal. It reads the
+//! messages from before it joined, and those that it missed.
 
 use super::{Result, RoomParticipant, USERS, lock_serial, room, show_log, talk};
 use serde_json::json;
@@ -14,11 +14,11 @@ fn desktop_client_talks_and_reads_missed_messages() -> Result {
     let _alone = lock_serial();
     // The bookmark is stored by a client that only supports PLAIN.
     let server = StandaloneServer::start(OfferedMechanisms::PlainToo)?;
-    let told = run_scenario(&server);
-    if told.is_err() {
+    let result = run_scenario(&server);
+    if result.is_err() {
         show_log(&server);
     }
-    told
+    result
 }
 
 fn run_scenario(server: &StandaloneServer) -> Result {

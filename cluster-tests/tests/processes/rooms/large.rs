@@ -1,4 +1,4 @@
-//! A room whose list of occupants needs several portions. A client that enters gets the whole list, and its own
+//! A room whose list of occupants needs several batches. A client that enters gets the whole list, and its own
 //! presence last.
 
 use super::{Result, lock_serial, room};
@@ -13,7 +13,7 @@ const USERS: (usize, usize) = (8, 15);
 fn who_enters_a_large_room_sees_everybody() -> Result {
     let _alone = lock_serial();
     let server = server::start("stentor", OfferedMechanisms::PlainToo)?;
-    let mut there: Vec<TestClient> = Vec::new();
+    let mut clients: Vec<TestClient> = Vec::new();
     let mut nicks = BTreeSet::new();
     for account in 0..USERS.0 {
         let localpart = format!("person{account}");
@@ -27,7 +27,7 @@ fn who_enters_a_large_room_sees_everybody() -> Result {
             if shown != nicks {
                 return Err(format!("{nick} was shown {shown:?}"));
             }
-            if there.is_empty() {
+            if clients.is_empty() {
                 // Accepts the room's default configuration. This unlocks the room, so others may enter.
                 let form = "<x xmlns='jabber:x:data' type='submit'/>";
                 let query = format!("<query xmlns='http://jabber.org/protocol/muc#owner'>{form}</query>");
@@ -35,7 +35,7 @@ fn who_enters_a_large_room_sees_everybody() -> Result {
                 while client.receive()?.attribute("id") != Some("c") {}
             }
             nicks.insert(nick);
-            there.push(client);
+            clients.push(client);
         }
     }
     Ok(())

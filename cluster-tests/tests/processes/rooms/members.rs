@@ -1,6 +1,6 @@
-//! A room with 50 occupants on three members of a cluster, who go on writing while a member dies. Whichever it is, nobody
-//! has to enter again, and no dead occupant stays in the list. The archive and the history have exactly the messages that
-//! each occupant received.
+//! A room with 50 occupants on three members of a cluster, who keep writing while a member dies. Whichever member dies,
+//! nobody has to rejoin, and no dead occupant stays in the list. The archive and the history have exactly the messages
+//! that each occupant received.
 
 use super::{Result, lock_serial};
 use serde_json::Value;
@@ -31,8 +31,8 @@ struct OccupantClient {
 }
 
 impl OccupantClient {
-    /// Creates an account, connects to a member, and enters the room. Who writes has the account at the same member: if
-    /// only the account's member died, a client without stream management could lose messages that it sends.
+    /// Creates an account, connects to a member, and enters the room. A writer has its account at that member: if only
+    /// the account's member died, a client without stream management could lose messages that it sends.
     fn enter(
         cluster: &TestCluster,
         room: &str,
@@ -118,7 +118,7 @@ fn talk(users: &mut [OccupantClient], room: &str, count: &mut usize) -> Result {
     check_same_messages(users, *count)
 }
 
-/// Checks that everybody has received so many messages, in the same order and with the same ids.
+/// Checks that everybody has received `count` messages, in the same order and with the same ids.
 fn check_same_messages(users: &[OccupantClient], count: usize) -> Result {
     let first = users.first().ok_or("nobody")?;
     let texts: BTreeSet<&str> = first.received.iter().map(|(_, text)| text.as_str()).collect();
@@ -160,14 +160,14 @@ fn kill_member(
 
 /// Waits until the cluster lists exactly these people as occupants.
 fn wait_for_occupants(cluster: &TestCluster, users: &[OccupantClient], room: &str) -> Result {
-    let mut there: Vec<String> = users.iter().map(|one| format!("{}@{DOMAIN}/x", one.nick)).collect();
-    there.sort_unstable();
+    let mut expected: Vec<String> = users.iter().map(|one| format!("{}@{DOMAIN}/x", one.nick)).collect();
+    expected.sort_unstable();
     cluster.wait_until("the room has exactly who is there", |cluster| {
         let shown = cluster.run_json("a", &["room", "show", room])?;
         let occupants = shown.get("occupants").and_then(Value::as_array);
         let mut occupants: Vec<&str> = occupants.into_iter().flatten().filter_map(Value::as_str).collect();
         occupants.sort_unstable();
-        Ok(occupants == there)
+        Ok(occupants == expected)
     })
 }
 
@@ -176,13 +176,13 @@ fn wait_for_occupants(cluster: &TestCluster, users: &[OccupantClient], room: &st
 fn room_and_occupants_survive_killed_members() -> Result {
     let _alone = lock_serial();
     let mut cluster = cluster(&MEMBERS)?;
-    let told = run_scenario(&mut cluster);
-    if told.is_err() {
+    let result = run_scenario(&mut cluster);
+    if result.is_err() {
         for name in MEMBERS.iter() {
             println!("--- log of {name}:\n{}", cluster.log_tail(name));
         }
     }
-    told
+    result
 }
 
 fn run_scenario(cluster: &mut TestCluster) -> Result {
@@ -191,7 +191,7 @@ fn run_scenario(cluster: &mut TestCluster) -> Result {
     let members = MEMBERS.into_iter().cycle().take(USERS).enumerate();
     let listeners = (USERS..).zip(LISTENERS).map(|(number, home)| (number, ("a", home)));
     let everybody = members.map(|(number, member)| (number, (member, member))).chain(listeners);
-    let enter = |(number, place)| OccupantClient::enter(cluster, &room, number, place, 0);
+    let enter = |(number, location)| OccupantClient::enter(cluster, &room, number, location, 0);
     let mut users = everybody.map(enter).collect::<Result<Vec<OccupantClient>>>()?;
     let mut count = 0;
     talk(&mut users, &room, &mut count)?;

@@ -99,15 +99,15 @@ fn room() -> String {
 fn three_clients_talk_and_read_missed_messages() -> Result {
     let _alone = lock_serial();
     let mut server = server::start("stentor", OfferedMechanisms::ScramOnly)?;
-    let mut there = Vec::new();
+    let mut users = Vec::new();
     for nick in USERS {
-        there.push(RoomParticipant::log_in(nick, server.as_ref())?);
+        users.push(RoomParticipant::log_in(nick, server.as_ref())?);
     }
-    let told = run_scenario(&mut there, server.as_mut());
-    if told.is_err() {
+    let result = run_scenario(&mut users, server.as_mut());
+    if result.is_err() {
         show_log(server.as_ref());
     }
-    told
+    result
 }
 
 fn show_log(server: &dyn TestServer) {
