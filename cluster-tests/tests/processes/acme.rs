@@ -176,7 +176,7 @@ fn prepare(members: &[&'static str], seconds: u64) -> Result<(TestCluster, Pebbl
 
 #[test]
 #[ignore = "needs PostgreSQL, Pebble"]
-fn one_member_orders_and_another_answers() -> Result {
+fn one_member_orders_and_another_responds_to_challenges() -> Result {
     let (mut cluster, pebble, secret) = prepare(&MEMBERS, 90 * 86_400)?;
     let ports = MEMBERS.map(|member| (member, free_address().unwrap(), free_address().unwrap()));
     for (member, challenges, peers) in ports {

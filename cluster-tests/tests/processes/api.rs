@@ -43,7 +43,7 @@ fn message(sender: usize) -> Value {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn any_member_answers_and_sends_only_once() -> Result {
+fn any_member_serves_the_api_and_sends_only_once() -> Result {
     let mut cluster = server::cluster(&MEMBERS)?;
     let free = || free_address().map_err(|error| error.to_string());
     let [a, b] = [free()?, free()?];

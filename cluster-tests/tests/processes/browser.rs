@@ -42,7 +42,7 @@ fn administrator_invites_resets_and_bans() {
 
 #[test]
 #[ignore = "needs Chromium"]
-fn office_does_its_chores_and_a_user_helps_herself() {
+fn console_admin_tasks_and_account_self_service_work() {
     let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
     let settings = format!(
@@ -78,13 +78,13 @@ fn office_does_its_chores_and_a_user_helps_herself() {
 /// Loads the page as many times as the environment variable `RELOADS` says.
 #[test]
 #[ignore = "needs Chromium"]
-fn page_is_loaded_again_and_again() {
+fn page_survives_repeated_reloads() {
     in_browser("reloads.mjs");
 }
 
 #[test]
 #[ignore = "needs web libraries"]
-fn disabled_account_lets_no_client_in() {
+fn disabled_account_cannot_log_in() {
     with_libraries("disabled.mjs");
 }
 

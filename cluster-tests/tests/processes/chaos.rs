@@ -46,7 +46,7 @@ fn leftovers_in(folder: &Path) -> Vec<String> {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn short_run_keeps_the_promise() -> Result {
+fn short_run_passes_all_checks() -> Result {
     let report = tempfile::tempdir().map_err(|e| e.to_string())?;
     let (mut command, folder) = chaos("--seed 1 --minutes 0.75 --clients 16 --rate 60 --json --report")?;
     let output = command.arg(report.path()).output().map_err(|e| e.to_string())?;

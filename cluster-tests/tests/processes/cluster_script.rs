@@ -170,7 +170,7 @@ fn wait_until_removed(folders: &[&Path]) -> Result {
 #[ignore = "needs PostgreSQL"]
 fn script_starts_changes_and_stops_a_cluster() -> Result {
     let script = ClusterScript::new()?;
-    what_cannot_be_is_refused(&script)?;
+    check_invalid_commands_are_rejected(&script)?;
 
     let output = script.up("2")?;
     let second = format!("member 2    127.0.0.2, STARTTLS on port {}", script.port);
@@ -243,7 +243,7 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
     Ok(())
 }
 
-fn what_cannot_be_is_refused(script: &ClusterScript) -> Result {
+fn check_invalid_commands_are_rejected(script: &ClusterScript) -> Result {
     script.assert_rejected(&["status", "extra"], "unknown argument: extra. See --help");
     script.assert_rejected(&["add", "3"], "unknown argument: 3. See --help");
     script.assert_rejected(&["down"], "there is no cluster");

@@ -45,7 +45,7 @@ fn administrator_manages_an_account_by_xep_0133() -> Result {
 
 #[test]
 #[ignore = "needs slixmpp"]
-fn clients_meet_each_example_of_a_script() -> Result {
+fn example_scripts_work_with_real_clients() -> Result {
     let mut command = script("rules.py")?;
     let server = StandaloneServer::with_plain("[web]\nlisten = []\n")?;
     ["juliet", "romeo", "device-1"].into_iter().try_for_each(|name| server.add_user(name, name))?;
@@ -88,7 +88,7 @@ fn report_of_a_spammer_reaches_the_operator() -> Result {
 /// docs/compliance.md must have a row for each line that the script prints about the suites.
 #[test]
 #[ignore = "needs slixmpp"]
-fn server_has_all_that_the_compliance_suites_ask() -> Result {
+fn server_meets_the_compliance_suites() -> Result {
     let mut command = script("compliance.py")?;
     let fault = |error: std::io::Error| error.to_string();
     let folder = tempfile::TempDir::new().map_err(fault)?;

@@ -37,7 +37,7 @@ fn domains_change_on(engine: DatabaseEngine) -> Result {
     add_accounts(&cluster, "b", "s.example")?;
     addition_waits_for_a_silent_member(&mut cluster)?;
     reload_adds_a_host(&mut cluster)?;
-    removal_survives_its_member(&mut cluster)
+    removal_survives_a_killed_member(&mut cluster)
 }
 
 fn add_accounts(cluster: &TestCluster, member: &str, domain: &str) -> Result {
@@ -143,7 +143,7 @@ fn reload_adds_a_host(cluster: &mut TestCluster) -> Result {
     chat(cluster, "h.example")
 }
 
-fn removal_survives_its_member(cluster: &mut TestCluster) -> Result {
+fn removal_survives_a_killed_member(cluster: &mut TestCluster) -> Result {
     let mut clients: Vec<_> =
         (0..ACCOUNTS).map(|number| log_in(cluster, "b", number, "t.example")).collect::<Result<_>>()?;
     cluster.run_json("c", &["domain", "close", "t.example"])?;

@@ -13,7 +13,7 @@ const NAMES: [&str; 2] = ["alice", "bob"];
 
 #[test]
 #[ignore = "needs Profanity"]
-fn strangers_exchange_encrypted_messages() -> Result {
+fn non_contacts_exchange_encrypted_messages() -> Result {
     with_two_clients(|_, users| {
         for ((driver, _), other) in users.iter_mut().zip(NAMES.iter().rev()) {
             driver.send_command(json!({"do": "encrypt", "jid": jid(other)}))?;

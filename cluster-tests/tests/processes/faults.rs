@@ -27,7 +27,7 @@ type FaultCase = (&'static str, fn(&mut TestCluster, usize) -> Result);
 const FAULTS: &[FaultCase] = &[
     ("one is killed", one_is_killed),
     ("one hangs", one_hangs),
-    ("writes of one come late", writes_of_one_come_late),
+    ("writes of one come late", writes_of_one_arrive_late),
 ];
 
 /// One test for all steps, because each step needs the members of the previous one.
@@ -254,7 +254,7 @@ fn write_outcomes(cluster: &TestCluster, name: &str) -> Result<[u64; 4]> {
 
 /// The member's writes are delayed until other members have taken over its accounts. Then they reach the database.
 /// The member cannot cancel them, or know that they are late. Only the database can refuse them.
-fn writes_of_one_come_late(cluster: &mut TestCluster, index: usize) -> Result {
+fn writes_of_one_arrive_late(cluster: &mut TestCluster, index: usize) -> Result {
     let expected = affected(cluster, index)?;
     let before = incarnation(cluster, at(index))?;
     let log_lines_before = cluster.full_log(at(index)).lines().count();

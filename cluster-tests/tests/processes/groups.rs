@@ -16,7 +16,7 @@ fn run_command(cluster: &TestCluster, member: &str, command: &str, key: &str) ->
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn change_of_a_group_survives_each_member() -> Result {
+fn group_change_survives_the_death_of_either_member() -> Result {
     let mut cluster = server::cluster(&["a", "b"])?;
     cluster.start(&["a", "b"])?;
     cluster.wait_until_stable(&["a", "b"])?;

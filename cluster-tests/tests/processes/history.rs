@@ -99,7 +99,7 @@ fn desktop_client_has_the_history_of_the_other() -> Result {
     for account in ["alice", "bob"] {
         server.add_user(account, account)?;
     }
-    let result = tell_desktop(server.as_ref(), &slixmpp, &gajim);
+    let result = run_desktop_scenario(server.as_ref(), &slixmpp, &gajim);
     if result.is_err() {
         let log = std::fs::read(server.log()).unwrap_or_default();
         println!("--- log of the server:\n{}", process::last_lines(&String::from_utf8_lossy(&log), 80));
@@ -107,7 +107,7 @@ fn desktop_client_has_the_history_of_the_other() -> Result {
     result
 }
 
-fn tell_desktop(server: &dyn TestServer, slixmpp: &ClientProgram, gajim: &ClientProgram) -> Result {
+fn run_desktop_scenario(server: &dyn TestServer, slixmpp: &ClientProgram, gajim: &ClientProgram) -> Result {
     let all =
         ["but soft", "ay me", "she speaks", "speak again", "my ears", "art thou not", "by whose direction"];
     let [soft, ay, speaks, again, ears, art, direction] = all;
@@ -185,7 +185,7 @@ fn change_session(client: &mut ClientDriver, how: &str) -> Result {
 /// same, without gaps or duplicates.
 #[test]
 #[ignore = "needs PostgreSQL, slixmpp"]
-fn history_survives_the_death_of_its_member() -> Result {
+fn history_survives_the_death_of_the_owning_member() -> Result {
     let program = clients::program("slixmpp")?;
     let names = ["a", "b", "c"];
     let mut cluster = server::cluster(&names)?;

@@ -223,7 +223,7 @@ fn wrong_headers_end_their_connections(cluster: &TestCluster, member: ListenAddr
 
 #[test]
 #[ignore = "needs PostgreSQL, HAProxy, web libraries"]
-fn haproxy_names_the_clients_of_three_members() {
+fn haproxy_passes_client_addresses_to_three_members() {
     require("haproxy").expect("it is installed");
     let libraries = libraries().expect("they are installed");
     let mut cluster = TestCluster::new(&MEMBERS).expect("a cluster");

@@ -20,7 +20,7 @@ fn messages_survive_a_killed_member_and_a_move() -> Result {
     cluster.restore(&accounts::backup(CLIENTS, 4)?)?;
     check_warns(&cluster)?;
     cluster.start(&MEMBERS)?;
-    one_is_killed(&mut cluster).and_then(|()| domains_come_and_go(&cluster)).map_err(|error| {
+    one_is_killed(&mut cluster).and_then(|()| add_and_remove_domains(&cluster)).map_err(|error| {
         let logs = MEMBERS.map(|name| format!("\n--- log of {name}:\n{}", cluster.log_tail(name)));
         format!("{error}{}", logs.concat())
     })?;
@@ -57,7 +57,7 @@ fn one_is_killed(cluster: &mut TestCluster) -> Result {
 }
 
 /// One domain with one account remains.
-fn domains_come_and_go(cluster: &TestCluster) -> Result {
+fn add_and_remove_domains(cluster: &TestCluster) -> Result {
     cluster.run_json("a", &["domain", "add", "kept.example", "gone.example"])?;
     for account in ["u@kept.example", "u@gone.example"] {
         cluster.run_json("b", &["user", "add", account, "--password", "pencil-8f3a1c"])?;

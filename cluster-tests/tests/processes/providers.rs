@@ -10,7 +10,7 @@ const USERS: usize = 6;
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn survivor_ends_the_sessions_of_disabled_people() -> Result<(), String> {
+fn surviving_member_ends_the_sessions_of_disabled_users() -> Result<(), String> {
     let mut cluster = server::cluster(&MEMBERS)?;
     let service = MockService::start();
     service.respond_always(200, r#"{"allow":true}"#);

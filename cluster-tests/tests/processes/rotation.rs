@@ -24,7 +24,7 @@ const RENEWED: &str = "renewed";
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn clients_notice_no_change_of_keys() -> Result {
+fn key_rotation_does_not_disturb_clients() -> Result {
     let mut cluster = server::cluster(&ALL)?;
     cluster.restore(&accounts::backup(CLIENTS, GROUP)?)?;
     cluster.start(&MEMBERS)?;
@@ -36,8 +36,8 @@ fn clients_notice_no_change_of_keys() -> Result {
     rotate_ca(&mut cluster)?;
     // No client has lost its connection.
     verdict::check_failover(&load.finish()?, &BTreeMap::new())?;
-    what_cannot_be_read_changes_nothing(&cluster)?;
-    what_was_before_is_refused(&mut cluster)
+    check_invalid_file_changes_nothing(&cluster)?;
+    check_old_credentials_are_rejected(&mut cluster)
 }
 
 /// For each of these members, changes files by `change`, and makes the member read them again.
@@ -121,24 +121,24 @@ fn rotate_ca(cluster: &mut TestCluster) -> Result {
     on_each(cluster, &ALL, |name| rewrite(cluster, name, "authority.crt", |old| format!("{old}{new}")))?;
     let (first, second) = ALL.split_at(2);
     on_each(cluster, first, |name| cluster.copy_member_keys(RENEWED, name))?;
-    the_other_is_drained(cluster)?;
+    drain_other_member(cluster)?;
     cluster.start(&[OTHER])?;
     wait_until_linked(cluster, &ALL)?;
     on_each(cluster, second, |name| cluster.copy_member_keys(RENEWED, name))?;
     on_each(cluster, &ALL, |name| rewrite(cluster, name, "authority.crt", |_| new.clone()))?;
-    the_other_is_drained(cluster)?;
+    drain_other_member(cluster)?;
     cluster.start(&[OTHER])?;
     wait_until_linked(cluster, &ALL)
 }
 
-fn the_other_is_drained(cluster: &mut TestCluster) -> Result {
+fn drain_other_member(cluster: &mut TestCluster) -> Result {
     cluster.run_json(OTHER, &["cluster", "drain"])?;
     assert_eq!(cluster.wait_for_exit(OTHER)?.code(), Some(0));
     cluster.wait_until_stable(&MEMBERS)
 }
 
 /// If one file is invalid, a member keeps everything that it had, also the certificate of its host.
-fn what_cannot_be_read_changes_nothing(cluster: &TestCluster) -> Result {
+fn check_invalid_file_changes_nothing(cluster: &TestCluster) -> Result {
     let name = MEMBERS[0];
     let keys = cluster.key_folder(name).join("gossip.keys");
     let right = fs::read_to_string(&keys).map_err(|e| e.to_string())?;
@@ -157,8 +157,8 @@ fn what_cannot_be_read_changes_nothing(cluster: &TestCluster) -> Result {
 }
 
 /// A member with the old certificate and keys is refused, although it would still accept the others.
-fn what_was_before_is_refused(cluster: &mut TestCluster) -> Result {
-    the_other_is_drained(cluster)?;
+fn check_old_credentials_are_rejected(cluster: &mut TestCluster) -> Result {
+    drain_other_member(cluster)?;
     let made = cluster.folder().join(INITIAL_CA_FOLDER).join("authority.crt");
     let old = fs::read_to_string(made).map_err(|e| e.to_string())?;
     rewrite(cluster, OTHER, "authority.crt", |new| format!("{new}{old}"))?;

@@ -66,7 +66,7 @@ pub(crate) struct AuditRecord {
 /// The entry of an operation in flight.
 pub(crate) struct PendingAudit<'a> {
     context: &'a AdminContext,
-    about: &'a OperationMetadata,
+    metadata: &'a OperationMetadata,
     entry: AuditRecord,
     domain: Option<String>,
     /// Its id, once it is stored.
@@ -114,7 +114,7 @@ impl<'a> PendingAudit<'a> {
             error: None,
         };
         let entry = AuditRecord { v: VERSION, at: AdminContext::now(), event };
-        let mut audit = Self { context, about: metadata, entry, domain, id: None };
+        let mut audit = Self { context, metadata, entry, domain, id: None };
         if metadata.effect == OperationEffect::Stops {
             // Afterwards the store may be closed.
             audit.entry.event.outcome = AuditOutcome::Done;
@@ -129,7 +129,7 @@ impl<'a> PendingAudit<'a> {
 
     /// Ends the entry with the name of what the operation has created, or with its error.
     pub(crate) async fn finish(mut self, result: Result<Option<String>, ControlError>) {
-        let command = self.about.command();
+        let command = self.metadata.command();
         let AuditEvent { by, account, room, detail, outcome, created, error, .. } = &mut self.entry.event;
         match result {
             Ok(name) => {
@@ -154,7 +154,7 @@ impl<'a> PendingAudit<'a> {
                 *error = Some(truncate_text(why.message));
             }
         }
-        if self.about.effect != OperationEffect::Stops || *outcome == AuditOutcome::Failed {
+        if self.metadata.effect != OperationEffect::Stops || *outcome == AuditOutcome::Failed {
             self.try_to_store().await;
         }
     }
@@ -162,7 +162,7 @@ impl<'a> PendingAudit<'a> {
     async fn try_to_store(&mut self) {
         // After a timeout, the write is still in flight.
         if let Ok(Err(error)) = timeout(AUDIT_WRITE_TIMEOUT, self.store()).await {
-            tracing::warn!(operation = self.about.name, %error, "could not store an entry of the audit log");
+            tracing::warn!(operation = self.metadata.name, %error, "could not store an entry of the audit log");
         }
     }
 

@@ -53,7 +53,7 @@ impl AdminContext {
     ) -> OperationResult<()> {
         let (operation, mut input) = match action {
             ScriptAction::Send { to, text } => return self.send_as_host(&host, &to, &text, &id).await,
-            ScriptAction::HookCall { operation, input } => (operation, input),
+            ScriptAction::Call { operation, input } => (operation, input),
         };
         let config = self.config();
         let settings = config.scripts.iter().find(|settings| settings.name == script);

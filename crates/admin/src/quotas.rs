@@ -169,7 +169,7 @@ mod tests {
 
     /// S184
     #[test]
-    fn tenants_cannot_take_all_places() {
+    fn tenants_cannot_take_all_permits() {
         for (size, first, second, left) in
             [(CONCURRENT_CALLS_MAX, 96, 48, 32), (CONCURRENT_LARGE_CALLS_MAX, 1, 1, 1)]
         {

@@ -167,10 +167,9 @@ mod tests {
     fn each_tenant_has_its_own_rate() {
         let limits = ApiRateLimits::new(10);
         let now = Instant::now();
-        let count_admitted =
-            |domain| std::iter::from_fn(|| limits.admit_tenant(domain, now).ok()).count() as u64;
+        let admitted = |domain| std::iter::from_fn(|| limits.admit_tenant(domain, now).ok()).count() as u64;
         assert_eq!(
-            [count_admitted("a"), count_admitted("a"), count_admitted("b")],
+            [admitted("a"), admitted("a"), admitted("b")],
             [10, 0, 10].map(|rate| rate * API_BURST_WINDOW.as_secs())
         );
     }

@@ -163,7 +163,7 @@ mod tests {
 
     /// RFC 6238 appendix B has these with eight digits.
     #[test]
-    fn codes_are_those_of_the_rfc() {
+    fn codes_match_rfc_test_vectors() {
         let secret = BASE32_NOPAD.encode(b"12345678901234567890");
         for (seconds, expected) in [(59, "287082"), (1_111_111_109, "081804"), (20_000_000_000, "353130")] {
             assert_eq!(code(&secret, seconds * 1_000).as_deref(), Some(expected));

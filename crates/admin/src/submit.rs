@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn receipt_stays_for_a_day() {
+    fn receipt_expires_after_a_day() {
         let record = |key: &str, at: u64| {
             let value = format!(r#"{{"v":1,"at":{at},"digest":"d","id":"i"}}"#).into();
             StoredRecord { key: key.into(), version: 1, value }

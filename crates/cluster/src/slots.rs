@@ -23,7 +23,7 @@ pub enum RouteDecision {
     /// Another member owns the slot, in this epoch.
     Remote(MemberId, Epoch, EntityEvent),
     /// The event waits here until the slot is gathered, or has another owner.
-    HeldSlot,
+    Held,
     /// The event would have to wait, but the limit is reached. The caller must reject it.
     Rejected(EntityEvent),
 }
@@ -128,7 +128,7 @@ impl SlotRouter {
                 self.waiting += 1;
                 let held = self.held.entry(slot).or_insert_with(|| HeldSlot::new(HoldReason::Unowned));
                 held.events.push((key.clone(), event));
-                RouteDecision::HeldSlot
+                RouteDecision::Held
             }
         }
     }

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_is_read_as_people_save_it() {
+    fn credentials_file_is_parsed_in_common_formats() {
         let check = |text: &str, expected: Result<(&str, &str), &str>| {
             let key = key_in_file(text.as_bytes());
             let key = key.as_ref().map(|key| (&*key.id, key.secret.as_str())).map_err(|why| *why);

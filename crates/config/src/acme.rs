@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn incomplete_settings_are_named() {
+    fn incomplete_settings_are_reported() {
         for (text, expected) in [
             (String::new(), "acme.directory: is not set, but a host"),
             (ON.replace("true", "false"), "acme.terms_agreed: is not true"),
@@ -170,8 +170,8 @@ mod tests {
             (ON.replace("ca.", "c a."), "acme.directory: is \"https://c a"),
             (ON.to_owned() + "acme.listen = []", "acme.listen: is empty"),
         ] {
-            let told = parse(&text, "acme = true").expect_err(&text);
-            assert!(told.contains(expected) && told.lines().count() == 1, "{told}");
+            let message = parse(&text, "acme = true").expect_err(&text);
+            assert!(message.contains(expected) && message.lines().count() == 1, "{message}");
         }
     }
 }

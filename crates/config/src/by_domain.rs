@@ -18,7 +18,7 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<BTreeMap<String, T>> {
-        let ConfigValue::ConfigTable(table) = &node.value else {
+        let ConfigValue::Table(table) = &node.value else {
             reader.report_wrong_type(node, self.allowed());
             return None;
         };

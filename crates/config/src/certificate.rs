@@ -383,12 +383,12 @@ mod tests {
             chain.expect("a certificate"),
             key,
         );
-        let told: Vec<_> = file_checker
+        let reported: Vec<_> = file_checker
             .diagnostics
             .iter()
             .map(|diagnostic| (&*diagnostic.message, &*diagnostic.allowed))
             .collect();
-        assert_eq!(told, [("a.key cannot be used: RSA of 1024 bits", KEYS)]);
+        assert_eq!(reported, [("a.key cannot be used: RSA of 1024 bits", KEYS)]);
     }
 
     const TEXT: &str = "[[host]]
@@ -417,7 +417,7 @@ gossip_keys = 'no.keys'
 ";
 
     #[test]
-    fn mistakes_in_files_name_the_setting() {
+    fn file_errors_name_the_setting() {
         let check = |environment: &[(String, String)], expected: &[(&str, SourceLocation)]| {
             let folder = tempfile::tempdir().expect("a folder");
             let file = folder.path().join("stentor.toml");

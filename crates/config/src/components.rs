@@ -63,8 +63,8 @@ impl ComponentsConfig {
 
     /// The number of connections that the component with this domain may have.
     pub fn connections_max_of(&self, domain: &str) -> usize {
-        let most = self.domains_of_connection(domain).find_map(|domain| self.connections_max.get(domain));
-        most.map_or(1, |most| *most as usize)
+        let limit = self.domains_of_connection(domain).find_map(|domain| self.connections_max.get(domain));
+        limit.map_or(1, |limit| *limit as usize)
     }
 }
 

@@ -42,8 +42,8 @@ mod tests {
         let file = folder.path().join("file");
         std::fs::write(&file, "").expect("written");
         for data in [file.clone(), file.join("data")] {
-            let told = check(&data).expect("it is a file");
-            assert!(told.starts_with(&format!("{} cannot be written to: ", file.display())), "{told}");
+            let message = check(&data).expect("it is a file");
+            assert!(message.starts_with(&format!("{} cannot be written to: ", file.display())), "{message}");
         }
     }
 }

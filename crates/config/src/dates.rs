@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warning_follows_the_lifetime() {
+    fn warning_period_scales_with_lifetime() {
         let hours = |count: u64| Duration::from_secs(count * 3_600);
         for (days, warning_hours) in [(6, 24), (45, 180), (90, 14 * 24), (398, 14 * 24)] {
             let mut parameters = rcgen::CertificateParams::default();

@@ -35,7 +35,7 @@ fn node(one: &ConfigNode, path: &str, diagnostics: &mut Vec<ConfigDiagnostic>) {
                 node(item, &format!("{path}.{index}"), diagnostics);
             }
         }
-        ConfigValue::ConfigTable(entries) => table(entries, &format!("{path}."), diagnostics),
+        ConfigValue::Table(entries) => table(entries, &format!("{path}."), diagnostics),
         ConfigValue::Flag(_) | ConfigValue::Integer(_) | ConfigValue::Text(_) | ConfigValue::Other(_) => {}
     }
 }

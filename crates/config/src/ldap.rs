@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn written_attributes_come_before_the_preset() {
+    fn explicit_attributes_override_the_preset() {
         let more =
             "name_attribute = 'mail'\npreset = 'active-directory'\nbind_dn = 'a@b'\nbind_password_file = 'p'";
         let settings = parse(&format!("{MINIMAL_CONFIG}{more}")).unwrap();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mistake_is_named_once() {
+    fn each_error_is_reported_once() {
         let with = |more: &str| format!("{MINIMAL_CONFIG}{more}");
         for (text, expected) in [
             (MINIMAL_CONFIG.replace("servers", "#"), "5:1: host.0.login.ldap.servers: names no server"),
@@ -256,8 +256,8 @@ mod tests {
             (with("preset = 'posixgroup'"), "did you mean"),
             (with("group_rooms = true"), "without group_base"),
         ] {
-            let told = parse(&text).expect_err(&text);
-            assert!(told.contains(expected) && told.lines().count() == 1, "{told}");
+            let message = parse(&text).expect_err(&text);
+            assert!(message.contains(expected) && message.lines().count() == 1, "{message}");
         }
     }
 }

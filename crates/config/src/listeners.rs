@@ -73,8 +73,8 @@ pub(super) fn adapt_defaults(config: &mut Config, root: &ConfigTable, reader: &m
 /// Warns if links lead to a port that accepts only proxies.
 pub(super) fn check_proxied(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let port = config.web.default_port();
-    let is_doubtful = !config.web.proxies.is_empty() && config.web.public_url.is_none() && port != 443;
-    if is_doubtful && let Some(proxies) = root.node(&["web", "proxies"]) {
+    let links_bypass_proxy = !config.web.proxies.is_empty() && config.web.public_url.is_none() && port != 443;
+    if links_bypass_proxy && let Some(proxies) = root.node(&["web", "proxies"]) {
         reader.diagnostics.push(ConfigDiagnostic {
             severity: DiagnosticSeverity::Warning,
             location: proxies.location.clone(),
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn default_port_gives_way_to_a_named_one() {
+    fn default_port_is_disabled_if_another_setting_uses_it() {
         check(
             "listen = { c2s = ['0.0.0.0:5269'], c2s_tls = ['0.0.0.0:5443'] }",
             &[

@@ -182,7 +182,7 @@ impl HostConfig {
 fn report_unused(login: &ConfigNode, reader: &mut ConfigReader) {
     let chosen = login.get("provider");
     for (name, _) in PROVIDERS.iter().filter(|(name, _)| chosen.and_then(ConfigNode::text) != Some(name)) {
-        let has_settings = |table: &&ConfigNode| matches!(&table.value, ConfigValue::ConfigTable(table) if !table.entries.is_empty());
+        let has_settings = |table: &&ConfigNode| matches!(&table.value, ConfigValue::Table(table) if !table.entries.is_empty());
         let Some(table) = login.get(name).filter(has_settings) else { continue };
         reader.diagnostics.push(ConfigDiagnostic {
             severity: if chosen.is_some() { DiagnosticSeverity::Warning } else { DiagnosticSeverity::Unused },
@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_of_a_provider_are_named() {
+    fn provider_errors_are_reported() {
         let folder = tempfile::tempdir().expect("a folder");
         for (host, login, expected) in [
             ("", "'jwt'", "host.0.login.provider: cannot be used: login.jwt needs exactly one of"),
@@ -275,13 +275,14 @@ mod tests {
             let text =
                 format!("[[host]]\ndomain = 'example.org'\n{host}\n[host.login]\nprovider = {login}\n");
             std::fs::write(&file, &text).expect("written");
-            let told = Config::load(&file, &[], std::time::SystemTime::now()).expect_err(&text).to_string();
-            assert!(told.contains(expected) && !told.contains("hunter2"), "{told}");
+            let message =
+                Config::load(&file, &[], std::time::SystemTime::now()).expect_err(&text).to_string();
+            assert!(message.contains(expected) && !message.contains("hunter2"), "{message}");
         }
     }
 
     #[test]
-    fn table_of_an_unused_provider_is_named() {
+    fn table_of_an_unused_provider_is_reported() {
         let parse = |login: &str| {
             let text = format!("[[host]]\ndomain = 'example.org'\n[host.login]\n{login}\n");
             let loaded = Config::parse(Path::new("s.toml"), &text, &[]);
@@ -296,8 +297,8 @@ mod tests {
         {
             let hint = format!("provider = \"{name}\"");
             for (chosen, fails_check) in [("", true), ("provider = 'local'\n", false)] {
-                let (told, is_unused) = parse(&format!("{chosen}{name}.{line}"));
-                assert_eq!((told.contains(&hint), is_unused), (true, fails_check), "{told}");
+                let (message, is_unused) = parse(&format!("{chosen}{name}.{line}"));
+                assert_eq!((message.contains(&hint), is_unused), (true, fails_check), "{message}");
             }
             assert_eq!(parse(&format!("[host.login.{name}]")), (String::new(), false));
         }

@@ -11,12 +11,12 @@ pub const MISNAMED_PREFIX: &str = "STENTOR_";
 pub(super) fn check(environment: &[(String, String)], diagnostics: &mut Vec<ConfigDiagnostic>) {
     let misnamed = environment.iter().filter(|(name, _)| !name.starts_with(ENVIRONMENT_PREFIX));
     for (name, _) in misnamed {
-        let Some(right) = name.strip_prefix(MISNAMED_PREFIX).and_then(corrected_name) else { continue };
+        let Some(corrected) = name.strip_prefix(MISNAMED_PREFIX).and_then(corrected_name) else { continue };
         diagnostics.push(ConfigDiagnostic {
             severity: DiagnosticSeverity::Warning,
             location: SourceLocation::Environment(name.clone()),
             setting: String::new(),
-            message: format!("is ignored; did you mean {right}?"),
+            message: format!("is ignored; did you mean {corrected}?"),
             allowed: String::new(),
         });
     }
@@ -28,11 +28,11 @@ fn corrected_name(name: &str) -> Option<String> {
     let wanted = words.concat().to_ascii_lowercase();
     let is_meant = |setting: &SettingInfo| setting.name.replace(['.', '_'], "") == wanted;
     let setting = Config::settings().into_iter().find(is_meant)?;
-    let mut right = setting.name.to_ascii_uppercase().replace('.', "__");
-    if let Some(rest) = right.strip_prefix("HOST__") {
-        right = format!("HOST__{}__{rest}", numbers.first().unwrap_or(&"0"));
+    let mut corrected = setting.name.to_ascii_uppercase().replace('.', "__");
+    if let Some(rest) = corrected.strip_prefix("HOST__") {
+        corrected = format!("HOST__{}__{rest}", numbers.first().unwrap_or(&"0"));
     }
-    Some(format!("{ENVIRONMENT_PREFIX}{right}"))
+    Some(format!("{ENVIRONMENT_PREFIX}{corrected}"))
 }
 
 #[cfg(test)]
@@ -40,13 +40,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_with_single_underscores_is_named() {
+    fn variable_with_single_underscores_gives_a_warning() {
         let check = |name: &str, expected: Option<&str>| {
             let mut diagnostics = Vec::new();
             check(&[(name.to_owned(), "1".to_owned())], &mut diagnostics);
-            let told = diagnostics.first().map(|diagnostic| diagnostic.message.as_str());
-            let expected = expected.map(|right| format!("is ignored; did you mean {right}?"));
-            assert_eq!(told, expected.as_deref(), "{name}");
+            let message = diagnostics.first().map(|diagnostic| diagnostic.message.as_str());
+            let expected = expected.map(|corrected| format!("is ignored; did you mean {corrected}?"));
+            assert_eq!(message, expected.as_deref(), "{name}");
         };
         check("STENTOR_LISTEN_C2S", Some("STENTOR__LISTEN__C2S"));
         check("STENTOR_LIMITS__STANZA_BYTES_MAX", Some("STENTOR__LIMITS__STANZA_BYTES_MAX"));

@@ -121,7 +121,7 @@ impl ValueRule<Vec<ProfileConfig>> for ProfileListRule {
         let mut profiles: Vec<ProfileConfig> = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
             reader.within(&index.to_string(), |reader| {
-                let ConfigValue::ConfigTable(table) = &item.value else {
+                let ConfigValue::Table(table) = &item.value else {
                     reader.report_wrong_type(item, "a table".to_owned());
                     return;
                 };
@@ -228,15 +228,15 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_of_profiles_are_named() {
+    fn profile_errors_are_reported() {
         for (text, expected) in [
             ("rooms_domain = 'r.example'", "4:1: profile.0.rooms_domain: is no setting of a profile"),
             ("name = 'A b'", "4:8: profile.0.name: is no name"),
             ("[[profile]]", "profile.1: has the name default, which is there twice"),
             ("keep = false\narchive = true", "5:11: profile.0.archive: is true, but messages are not stored"),
         ] {
-            let told = parse(&format!("[[profile]]\n{text}")).expect_err(text);
-            assert!(told.contains(expected), "{told}");
+            let message = parse(&format!("[[profile]]\n{text}")).expect_err(text);
+            assert!(message.contains(expected), "{message}");
         }
     }
 

@@ -12,7 +12,7 @@ pub(super) struct UnclosedDelimiter {
     pub(super) offset: usize,
     /// The full name of the setting.
     pub(super) setting: String,
-    pub(super) what: &'static str,
+    pub(super) unclosed_message: &'static str,
 }
 
 /// `text`, with lists and tables in values closed that are still open at the next statement, or at the end of the
@@ -39,7 +39,11 @@ pub(super) fn close_values(text: &str) -> (String, Vec<UnclosedDelimiter>) {
                 closed.extend(value.open.iter().rev().map(|(_, kind)| closing_delimiter(*kind)));
                 copied = value.last;
                 let setting = section.setting(key.trim());
-                found.push(UnclosedDelimiter { offset: begins, setting, what: what(kind) });
+                found.push(UnclosedDelimiter {
+                    offset: begins,
+                    setting,
+                    unclosed_message: unclosed_message(kind),
+                });
             }
         }
         let line_end = text.get(end..).and_then(|rest| rest.find('\n'));
@@ -57,7 +61,7 @@ fn closing_delimiter(kind: u8) -> char {
     }
 }
 
-fn what(kind: u8) -> &'static str {
+fn unclosed_message(kind: u8) -> &'static str {
     match kind {
         b'[' => "the list that begins here is not closed",
         b'{' => "the table that begins here is not closed",
@@ -232,7 +236,7 @@ impl<'a> TableHeader<'a> {
 /// `text`, with the headers repaired that are on the `broken` lines, counted from one. If a header cannot be
 /// repaired, the settings below it are left out, since their table is unknown. Also returns the changed lines.
 pub(super) fn close_headers(text: &str, broken: &BTreeSet<usize>) -> (String, BTreeSet<usize>) {
-    let mut mended = String::with_capacity(text.len());
+    let mut repaired = String::with_capacity(text.len());
     let mut changed = BTreeSet::new();
     let mut is_left_out = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
@@ -244,17 +248,17 @@ pub(super) fn close_headers(text: &str, broken: &BTreeSet<usize>) -> (String, BT
         match header.filter(|header| is_broken && !header.is_balanced()) {
             Some(TableHeader { depth, name, .. }) => {
                 let indent = line.get(..line.len() - line.trim_start().len()).unwrap_or_default();
-                mended.push_str(&format!("{indent}{}{name}{}{end}", "[".repeat(depth), "]".repeat(depth)));
+                repaired.push_str(&format!("{indent}{}{name}{}{end}", "[".repeat(depth), "]".repeat(depth)));
                 changed.insert(number);
             }
             None if is_left_out => {
-                mended.push_str(end);
+                repaired.push_str(end);
                 changed.insert(number);
             }
-            None => mended.push_str(line),
+            None => repaired.push_str(line),
         }
     }
-    (mended, changed)
+    (repaired, changed)
 }
 
 #[cfg(test)]
@@ -266,11 +270,12 @@ mod tests {
         let check = |text: &str, expected: &str, open: &[(usize, &str, &str)]| {
             let (closed, found) = close_values(text);
             assert_eq!(closed, expected, "{text}");
-            let found: Vec<_> = found.iter().map(|open| (open.offset, &*open.setting, open.what)).collect();
+            let found: Vec<_> =
+                found.iter().map(|open| (open.offset, &*open.setting, open.unclosed_message)).collect();
             assert_eq!(found, open, "{text}");
         };
-        let list = what(b'[');
-        let table = what(b'{');
+        let list = unclosed_message(b'[');
+        let table = unclosed_message(b'{');
         for whole in [
             "",
             "a = 1",
@@ -284,14 +289,18 @@ mod tests {
         check("[x]\na = [ # b\n  1, # c\nd = 2", "[x]\na = [ # b\n  1,] # c\nd = 2", &[(8, "x.a", list)]);
         check("[[x]]\n[[x]]\n[x.y]\na = [[1]", "[[x]]\n[[x]]\n[x.y]\na = [[1]]", &[(22, "x.1.y.a", list)]);
         check("a = { b = 1\n[c]\n", "a = { b = 1}\n[c]\n", &[(4, "a", table)]);
-        check("a = ['b]\nc = [\n", "a = ['b]']\nc = []\n", &[(5, "a", what(b'\'')), (13, "c", list)]);
+        check(
+            "a = ['b]\nc = [\n",
+            "a = ['b]']\nc = []\n",
+            &[(5, "a", unclosed_message(b'\'')), (13, "c", list)],
+        );
     }
 
     #[test]
     fn broken_header_is_closed_or_its_section_ignored() {
         let check = |text: &str, broken: &[usize], expected: &str, lines: &[usize]| {
-            let (mended, changed) = close_headers(text, &broken.iter().copied().collect());
-            assert_eq!((mended.as_str(), changed), (expected, lines.iter().copied().collect()), "{text}");
+            let (repaired, changed) = close_headers(text, &broken.iter().copied().collect());
+            assert_eq!((repaired.as_str(), changed), (expected, lines.iter().copied().collect()), "{text}");
         };
         check("[a\nb = 1\n", &[1], "[a]\nb = 1\n", &[1]);
         check(" [[a]  # b\n", &[1], " [[a]]\n", &[1]);

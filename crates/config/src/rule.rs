@@ -104,7 +104,7 @@ impl<T: Clone + PartialEq, R: ValueRule<T>> ValueRule<Vec<T>> for ListRule<R> {
             return None;
         };
         let mut values: Vec<T> = Vec::with_capacity(items.len().min(self.max));
-        let mut is_whole = true;
+        let mut is_valid = true;
         for item in items {
             match self.item.read(item, reader) {
                 Some(value) if values.contains(&value) => {
@@ -113,17 +113,17 @@ impl<T: Clone + PartialEq, R: ValueRule<T>> ValueRule<Vec<T>> for ListRule<R> {
                         format!("names {} twice", self.item.format_value(&value)),
                         "each once".to_owned(),
                     );
-                    is_whole = false;
+                    is_valid = false;
                 }
                 Some(value) => values.push(value),
-                None => is_whole = false,
+                None => is_valid = false,
             }
         }
         if !(self.min..=self.max).contains(&items.len()) {
             reader.report(&node.location, format!("has {} entries", items.len()), self.allowed());
             return None;
         }
-        is_whole.then_some(values)
+        is_valid.then_some(values)
     }
 
     fn format_value(&self, value: &Vec<T>) -> String {

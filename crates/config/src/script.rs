@@ -168,7 +168,7 @@ fn json(node: &ConfigNode, reader: &mut ConfigReader) -> Json {
         ConfigValue::Integer(number) => (*number).into(),
         ConfigValue::Text(text) => text.as_str().into(),
         ConfigValue::List(items) => items.iter().map(|item| json(item, reader)).collect(),
-        ConfigValue::ConfigTable(table) => {
+        ConfigValue::Table(table) => {
             table.entries.iter().map(|entry| (entry.key.clone(), json(&entry.node, reader))).collect()
         }
         ConfigValue::Other(_) => {
@@ -205,7 +205,7 @@ impl ValueRule<BTreeMap<String, WebhookUrl>> for ScriptServicesRule {
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<BTreeMap<String, WebhookUrl>> {
-        let ConfigValue::ConfigTable(table) = &node.value else {
+        let ConfigValue::Table(table) = &node.value else {
             reader.report_wrong_type(node, self.allowed());
             return None;
         };

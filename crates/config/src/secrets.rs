@@ -35,7 +35,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic
         diagnostics.extend(file_checker.diagnostics);
     }
     let secrets = root.node(&["components", "secrets"]);
-    if let Some(ConfigValue::ConfigTable(written)) = secrets.map(|node| &node.value) {
+    if let Some(ConfigValue::Table(written)) = secrets.map(|node| &node.value) {
         let mut file_checker = FileChecker::new("components.secrets", secrets);
         for entry in &written.entries {
             let domain = stentor_xmpp::prepare_domainpart(&entry.key).ok();

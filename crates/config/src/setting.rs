@@ -276,7 +276,7 @@ impl<C: ConfigSection> ValueRule<C> for SectionRule {
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<C> {
-        let ConfigValue::ConfigTable(table) = &node.value else {
+        let ConfigValue::Table(table) = &node.value else {
             reader.report_wrong_type(node, ValueRule::<C>::allowed(self));
             return None;
         };

@@ -312,14 +312,14 @@ fn url<'a>(text: &'a str) -> Result<(), DatabaseUrlError> {
         _ => (host, None),
     };
     let is_port = |port: &str| port.parse::<std::num::NonZeroU16>().is_ok();
-    let mut places = host.split(',').map(split_port);
+    let mut hosts = host.split(',').map(split_port);
     match () {
         () if !text.bytes().all(|byte| byte.is_ascii_graphic()) => {
             malformed("write spaces and letters beyond ASCII with %, such as %20")
         }
         () if user.is_empty() => malformed("it names no user"),
-        () if places.clone().any(|(name, _)| name.is_empty()) => malformed("it names no host"),
-        () if places.any(|(_, port)| port.is_some_and(|port| !is_port(port))) => {
+        () if hosts.clone().any(|(name, _)| name.is_empty()) => malformed("it names no host"),
+        () if hosts.any(|(_, port)| port.is_some_and(|port| !is_port(port))) => {
             malformed("the port is no number from 1 to 65535")
         }
         () if database.is_empty() => malformed("it names no database"),

@@ -104,14 +104,14 @@ fn the_example_is_the_default() {
 }
 
 #[test]
-fn written_resumption_time_also_limits_phones() {
-    let of_phones = |settings: &str| {
+fn explicit_resumption_time_also_limits_push_clients() {
+    let push_resume_seconds = |settings: &str| {
         let config = parse(&format!("{HOST}[stream_management]\n{settings}"), &[]).expect("no mistake");
         config.stream_management.push_resume_seconds_max
     };
-    assert_eq!(of_phones(""), 259_200);
-    assert_eq!(of_phones("resume_seconds_max = 600"), 600);
-    assert_eq!(of_phones("push_resume_seconds_max = 9_000\nresume_seconds_max = 60"), 9_000);
+    assert_eq!(push_resume_seconds(""), 259_200);
+    assert_eq!(push_resume_seconds("resume_seconds_max = 600"), 600);
+    assert_eq!(push_resume_seconds("push_resume_seconds_max = 9_000\nresume_seconds_max = 60"), 9_000);
 }
 
 /// The settings that an example has, in its order.
@@ -156,7 +156,7 @@ fn uncommented(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn each_mistake_names_place_and_allowed_values() {
+fn each_error_names_location_and_allowed_values() {
     let check = |text: &str, expected: &[&str]| {
         let text = text.replace("HOST\n", HOST);
         let found = parse(&text, &[]).err().unwrap_or_default();
@@ -257,7 +257,7 @@ fn each_mistake_names_place_and_allowed_values() {
 }
 
 #[test]
-fn invalid_or_repeated_host_is_refused() {
+fn invalid_or_duplicate_host_is_refused() {
     let check = |domains: &[&str], expected: &[&str]| {
         let hosts =
             domains.iter().map(|d| format!("[[host]]\ndomain = '{d}'\ncertificate = 'c'\nkey = 'k'\n"));
@@ -276,7 +276,7 @@ fn invalid_or_repeated_host_is_refused() {
 }
 
 #[test]
-fn syntax_errors_do_not_hide_other_mistakes() {
+fn syntax_errors_do_not_hide_other_errors() {
     let found = parse("[log]\nfilter = \nformat = 1\n[limits\ndepth_max = 1\n", &[]).expect_err("mistakes");
     let lines: Vec<_> = found.lines().collect();
     assert!(lines.iter().any(|line| line.starts_with("/etc/s.toml:2:")), "{found}");
@@ -316,7 +316,7 @@ fn the_environment_overrides_the_file() {
 }
 
 #[test]
-fn mistakes_in_the_environment_name_the_variable() {
+fn environment_errors_name_the_variable() {
     let check = |name: &str, value: &str, expected: &str| {
         assert_eq!(parse(HOST, &[(name, value)]).expect_err("a mistake"), expected, "{name}={value}");
     };

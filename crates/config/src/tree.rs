@@ -27,7 +27,7 @@ pub(super) enum ConfigValue {
     Integer(i64),
     Text(String),
     List(Vec<ConfigNode>),
-    ConfigTable(ConfigTable),
+    Table(ConfigTable),
     /// A type that no setting has, by its name: "a date", "a fraction".
     Other(&'static str),
 }
@@ -61,7 +61,7 @@ impl ConfigNode {
     /// The value of a key, if this is a table.
     pub(super) fn get(&self, key: &str) -> Option<&Self> {
         match &self.value {
-            ConfigValue::ConfigTable(table) => table.get(key),
+            ConfigValue::Table(table) => table.get(key),
             _ => None,
         }
     }
@@ -81,7 +81,7 @@ impl ConfigNode {
             ConfigValue::Integer(_) => "a number",
             ConfigValue::Text(_) => "text",
             ConfigValue::List(_) => "a list",
-            ConfigValue::ConfigTable(_) => "a table",
+            ConfigValue::Table(_) => "a table",
             ConfigValue::Other(name) => name,
         }
     }
@@ -111,8 +111,8 @@ pub(super) fn parse(text: &str, diagnostics: &mut Vec<ConfigDiagnostic>) -> Conf
     if errors.is_empty() {
         return root;
     }
-    let (root, mended) = parse_repaired(text, &errors);
-    diagnostics.extend(if mended.is_empty() { errors } else { mended });
+    let (root, repair_diagnostics) = parse_repaired(text, &errors);
+    diagnostics.extend(if repair_diagnostics.is_empty() { errors } else { repair_diagnostics });
     root
 }
 
@@ -125,7 +125,11 @@ fn parse_repaired(text: &str, errors: &[ConfigDiagnostic]) -> (ConfigTable, Vec<
     let mut diagnostics: Vec<_> = open
         .into_iter()
         .map(|open| {
-            error(line_index.location(&(open.offset..open.offset)), open.setting, open.what.to_owned())
+            error(
+                line_index.location(&(open.offset..open.offset)),
+                open.setting,
+                open.unclosed_message.to_owned(),
+            )
         })
         .collect();
     let (_, errors) = read(&closed, text);
@@ -195,7 +199,7 @@ fn node(
         DeValue::Array(items) => {
             ConfigValue::List(items.iter().map(|item| node(item.get_ref(), item.span(), location)).collect())
         }
-        DeValue::Table(entries) => ConfigValue::ConfigTable(table(entries, location)),
+        DeValue::Table(entries) => ConfigValue::Table(table(entries, location)),
     };
     ConfigNode::new(location(span), value)
 }
@@ -234,7 +238,7 @@ fn variable(text: &str, location: &SourceLocation) -> ConfigNode {
         Some(value) => node(value.get_ref(), 0..0, &|_| location.clone()),
         None => ConfigNode::new(location.clone(), ConfigValue::Text(text.to_owned())),
     };
-    if !matches!(node.value, ConfigValue::Text(_) | ConfigValue::List(_) | ConfigValue::ConfigTable(_)) {
+    if !matches!(node.value, ConfigValue::Text(_) | ConfigValue::List(_) | ConfigValue::Table(_)) {
         node.text = Some(text.to_owned());
     }
     node
@@ -256,7 +260,7 @@ fn insert(
         let value = if rest.first().is_some_and(|part| part.parse::<usize>().is_ok()) {
             ConfigValue::List(Vec::new())
         } else {
-            ConfigValue::ConfigTable(ConfigTable::default())
+            ConfigValue::Table(ConfigTable::default())
         };
         let node = ConfigNode::new(location.clone(), value);
         table.entries.push(ConfigTableEntry { key: key.clone(), key_location: location.clone(), node });
@@ -278,7 +282,7 @@ fn insert_below(
     value: ConfigNode,
 ) -> Result<(), String> {
     match &mut node.value {
-        ConfigValue::ConfigTable(table) => insert(table, path, location, value),
+        ConfigValue::Table(table) => insert(table, path, location, value),
         ConfigValue::List(items) => {
             let (part, rest) = path.split_first().expect("insert() hands on what is not empty");
             let length = items.len();
@@ -289,10 +293,7 @@ fn insert_below(
                 ));
             };
             if index == length {
-                items.push(ConfigNode::new(
-                    location.clone(),
-                    ConfigValue::ConfigTable(ConfigTable::default()),
-                ));
+                items.push(ConfigNode::new(location.clone(), ConfigValue::Table(ConfigTable::default())));
             }
             let item = items.get_mut(index).expect("index <= length, and one more was pushed for equal");
             if rest.is_empty() {

@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_of_webhooks_are_named() {
+    fn webhook_errors_are_reported() {
         let url = |url: &str| WEBHOOK.replace("https://b.example", url);
         for (text, expected) in [
             ("[[webhook]]\nname = 'a'".to_owned(), "3:1: webhook.0: lacks url"),
@@ -317,8 +317,8 @@ mod tests {
             (url("https://"), "has no valid host and port"),
             (url("https://b.example/a b"), "must be percent-encoded"),
         ] {
-            let told = parse(&text).expect_err(&text);
-            assert!(told.contains(expected) && !told.contains("hidden"), "{told}");
+            let message = parse(&text).expect_err(&text);
+            assert!(message.contains(expected) && !message.contains("hidden"), "{message}");
         }
         assert!(parse(&url("http://[::1]:8000")).is_ok());
     }
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn members_agree_on_what_makes_events() {
+    fn digest_covers_the_event_filter() {
         let digest = |more: &str| settings_digest(&parse(&format!("{WEBHOOK}{more}")).unwrap());
         assert_ne!(digest(""), settings_digest(&parse("").unwrap()));
         for different in ["text = true", "events = ['room.created']", "domains = ['example.org']"] {

@@ -56,7 +56,7 @@ pub(crate) async fn csv(
         return Err(ControlError::not_found("there is no such list"));
     }
     let head = [BYTE_ORDER_MARK.as_bytes(), &lines([columns.clone()])?].concat();
-    let export = CsvExport { visit: request.clone(), entry, columns };
+    let export = CsvExport { request: request.clone(), entry, columns };
     let (first, after) = export.page(None).await?;
     let others = stream::try_unfold((export, after), async |(export, after): (CsvExport, Option<String>)| {
         let Some(after) = after else { return Ok::<_, io::Error>(None) };
@@ -69,7 +69,7 @@ pub(crate) async fn csv(
 }
 
 struct CsvExport {
-    visit: ConsoleRequest,
+    request: ConsoleRequest,
     entry: &'static OperationEntry,
     columns: Vec<String>,
 }
@@ -77,9 +77,9 @@ struct CsvExport {
 impl CsvExport {
     /// Returns the CSV lines of one page, and the cursor of the next.
     async fn page(&self, after: Option<String>) -> OperationResult<(Vec<u8>, Option<String>)> {
-        let mut form = self.visit.query.0.clone();
+        let mut form = self.request.query.0.clone();
         form.extend(after.map(|after| ("after".to_owned(), after)));
-        let output = self.visit.dispatch(self.entry.metadata.name, self.entry.parse_form(&form)?).await?;
+        let output = self.request.dispatch(self.entry.metadata.name, self.entry.parse_form(&form)?).await?;
         let row =
             |entry: &Value| self.columns.iter().map(|key| escape_formula(plain(at(entry, &[key])))).collect();
         let rows = at(&output, &["entries"]).as_array().into_iter().flatten().map(row);

@@ -314,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answer_to_another_question_is_ignored() {
+    fn response_to_another_request_is_ignored() {
         let resume = AttachRequest::Resume(StreamId(1), StanzaCounter(0));
         let failed = ToSession::ResumeFailed { handled: None };
         assert!(resume.is_answered_by(&failed));

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
     use rcgen::{CertifiedKey, generate_simple_self_signed};
 
-    fn made() -> (String, String, CertificateDer<'static>, Vec<u8>) {
+    fn generate_certificate() -> (String, String, CertificateDer<'static>, Vec<u8>) {
         let CertifiedKey { cert, signing_key } =
             generate_simple_self_signed(["example.org".to_owned()]).expect("made");
         (cert.pem(), signing_key.serialize_pem(), cert.der().clone(), signing_key.serialize_der())
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn line_ends_do_not_matter() {
-        let (certificate, key, certificate_der, key_der) = made();
+        let (certificate, key, certificate_der, key_der) = generate_certificate();
         let changes: [fn(&str) -> String; 8] = [
             |text| text.replace('\n', "\r\n"),
             |text| text.replace('\n', "\r"),
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn error_names_the_cause_without_quoting() {
-        let (certificate, key, certificate_der, _) = made();
+        let (certificate, key, certificate_der, _) = generate_certificate();
         let secret = key.lines().nth(1).expect("base64").to_owned();
         let of_key = |text: &str, expected: &str| {
             let message = private_key(text.as_bytes()).expect_err("no key").to_string();

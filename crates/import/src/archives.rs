@@ -149,7 +149,7 @@ impl ImportSpool {
             (message_header.hash, message_header.location.row, message_header.location.byte_range)
         });
         let mut row_cache = RowCache::default();
-        let mut repeated = Vec::new();
+        let mut duplicates = Vec::new();
         let mut failure = Ok(());
         // Sources have an offline message both in the queue and in the archive.
         all.dedup_by(|second, first| {
@@ -167,7 +167,7 @@ impl ImportSpool {
                 }
             }
             if first.is_archived == second.is_archived {
-                repeated.push(*second);
+                duplicates.push(*second);
                 return true;
             }
             let is_pending = first.location.is_pending || second.location.is_pending;
@@ -179,6 +179,6 @@ impl ImportSpool {
         all.sort_unstable_by_key(|message_header| {
             (message_header.position, message_header.location.row, message_header.location.byte_range)
         });
-        failure.map(|()| (all, repeated))
+        failure.map(|()| (all, duplicates))
     }
 }

@@ -86,8 +86,8 @@ impl<R: Read> ParserInput<R> {
     pub(crate) fn take_run(&mut self, is_wanted: impl Fn(u8) -> bool) -> &[u8] {
         let rest = self.buffer.get(self.position..).unwrap_or_default();
         let length = rest.iter().position(|byte| *byte == b'\n' || !is_wanted(*byte)).unwrap_or(rest.len());
-        self.position = self.position + length;
-        self.bytes = self.bytes + length;
+        self.position += length;
+        self.bytes += length;
         rest.get(..length).unwrap_or_default()
     }
 
@@ -98,8 +98,8 @@ impl<R: Read> ParserInput<R> {
         let rest = self.buffer.get(self.position..)?.strip_prefix(before)?;
         let (text, rest) = rest.split_at_checked(memchr::memchr3(b'"', b'\\', b'\n', rest)?)?;
         let length = rest.starts_with(after).then_some(before.len() + text.len() + after.len())?;
-        self.position = self.position + length;
-        self.bytes = self.bytes + length;
+        self.position += length;
+        self.bytes += length;
         Some(text)
     }
 
@@ -107,9 +107,9 @@ impl<R: Read> ParserInput<R> {
     #[inline]
     pub(crate) fn take(&mut self) -> SyntaxResult<u8> {
         let Some(byte) = self.peek(0)? else { return Err(SyntaxError::Truncated(self.line)) };
-        self.position = self.position + 1;
-        self.bytes = self.bytes + 1;
-        self.line = self.line + u64::from(byte == b'\n');
+        self.position += 1;
+        self.bytes += 1;
+        self.line += u64::from(byte == b'\n');
         if self.bytes > VALUE_BYTES_MAX { Err(SyntaxError::LimitExceeded(self.line)) } else { Ok(byte) }
     }
 

@@ -32,7 +32,7 @@ pub enum WalkTarget {
 /// A position in the list of all accounts, rooms or hosts.
 pub struct EntityWalk<'a> {
     context: &'a JobContext,
-    owners: WalkTarget,
+    target: WalkTarget,
     /// The only host that it visits.
     scope: Option<&'a str>,
     /// The last host that it has finished.
@@ -49,7 +49,7 @@ impl<'a> EntityWalk<'a> {
     pub fn new(context: &'a JobContext, walk_target: WalkTarget, scope: Option<&'a str>) -> Self {
         Self {
             context,
-            owners: walk_target,
+            target: walk_target,
             scope,
             host: String::new(),
             after: None,
@@ -70,7 +70,7 @@ impl<'a> EntityWalk<'a> {
         }
         sleep(self.since.map_or(Duration::ZERO, |since| since.elapsed().min(WALK_RETRY_DELAY))).await;
         self.since = Some(Instant::now());
-        let page = match self.owners {
+        let page = match self.target {
             WalkTarget::Accounts | WalkTarget::Loaded => self.users().await?,
             WalkTarget::Rooms => self.rooms().await?,
             WalkTarget::Hosts => self.hosts(),
@@ -83,14 +83,14 @@ impl<'a> EntityWalk<'a> {
         let after = self.after.as_deref().and_then(address);
         let mut attempts = RetryAttempts::default();
         let listed = loop {
-            let listed = match self.owners {
+            let listed = match self.target {
                 WalkTarget::Loaded => members::loaded(administration, after.clone(), WALK_PAGE_SIZE)
                     .await
                     .map(|users| users.iter().map(BareJid::to_string).collect::<Vec<_>>()),
                 _ => administration
                     .accounts(self.scope, after.clone(), WALK_PAGE_SIZE)
                     .await
-                    .map(|owners| owners.iter().map(|owner| owner.address.to_string()).collect())
+                    .map(|target| target.iter().map(|owner| owner.address.to_string()).collect())
                     .map_err(ControlError::internal),
             };
             match listed {
@@ -214,11 +214,11 @@ impl JobContext {
         owners: Vec<EntityKey>,
         queries: &[StoreQuery],
     ) -> ControlResult<Vec<EntityKey>> {
-        let answers =
+        let results =
             try_join_all(owners.iter().map(|owner| self.read_with_retry(owner, queries.to_vec()))).await?;
         Ok(owners
             .into_iter()
-            .zip(answers)
+            .zip(results)
             .filter(|(_, rows)| has_rows(rows))
             .map(|(owner, _)| owner)
             .collect())

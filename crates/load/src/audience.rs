@@ -73,7 +73,7 @@ impl AudienceClient {
         let began = Instant::now();
         let mut suspended = lost.suspend();
         let mut server = run.target.home_server(self.account);
-        let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
+        let _permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         loop {
             server = (server + 1) % run.target.servers.len();
             match run.target.reconnect(server, self.account, "load", &mut suspended).await {
@@ -95,7 +95,7 @@ impl AudienceClient {
 
 impl ClientGroup for AudienceClient {
     async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
-        let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
+        let _permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         let mut link = run.log_in_now(self.account, Some("load")).await?;
         link.begin_stanza().extend_from_slice(b"<presence/>");
         link.end_stanza();

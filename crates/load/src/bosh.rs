@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answer_is_taken_once_it_is_whole() {
+    fn response_is_taken_once_it_is_complete() {
         let response = b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n<body/>HTTP";
         for length in 0..response.len() - 4 {
             assert_eq!(take_body(&mut BytesMut::from(&response[..length])).unwrap(), None);

@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_repeated_and_reordered_messages_are_counted() {
+    fn lost_duplicated_and_reordered_messages_are_counted() {
         let [zero, one, two] = [
             "<message id='load-RUN-4-0-0' type='chat'><body>hi</body></message>",
             "<message id='load-RUN-4-0-1' type='chat'><body>hi</body></message>",

@@ -97,19 +97,19 @@ mod tests {
     /// Checks the counts after these arrivals: (lost, duplicates, out of order, never sent).
     fn check(arrivals: &[u64], sent: u64, expected: (u64, u64, u64, u64)) {
         let mut tracker = SequenceTracker::default();
-        let mut doubled = 0;
+        let mut duplicates = 0;
         let mut out_of_order = 0;
         let mut never_sent = 0;
         for n in arrivals {
             match tracker.record(*n, sent) {
                 ArrivalOrder::InOrder => {}
                 ArrivalOrder::OutOfOrder => out_of_order += 1,
-                ArrivalOrder::Duplicate => doubled += 1,
+                ArrivalOrder::Duplicate => duplicates += 1,
                 ArrivalOrder::NeverSent => never_sent += 1,
             }
         }
         assert_eq!(
-            (tracker.lost(sent), doubled, out_of_order, never_sent),
+            (tracker.lost(sent), duplicates, out_of_order, never_sent),
             expected,
             "{arrivals:?} of {sent}"
         );
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn planted_faults_are_counted() {
+    fn injected_faults_are_counted() {
         check(&[0, 1, 2, 3], 4, (0, 0, 0, 0));
         check(&[], 0, (0, 0, 0, 0));
         check(&[], 3, (3, 0, 0, 0));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn identities_round_trip() {
+    fn stanza_tags_round_trip() {
         let stanza_tag = StanzaTag { run: 0xab, sender: 7, stream: 1, n: u64::MAX };
         assert_eq!(stanza_tag.to_string(), "load-000000ab-7-1-18446744073709551615");
         assert_eq!(StanzaTag::parse(&stanza_tag.to_string()), Some(stanza_tag));

@@ -132,8 +132,8 @@ impl CommonArgs {
     pub(crate) fn target_with(&self, domain: String, connect: &str) -> Result<LoadTarget, String> {
         let servers = vec![resolve(connect)?];
         let server_name = server_name(&domain)?;
-        let there = LoadTarget { domain, servers, server_name, ..self.target()? };
-        Ok(LoadTarget { remote: Some(Box::new(there)), ..self.target()? })
+        let remote = LoadTarget { domain, servers, server_name, ..self.target()? };
+        Ok(LoadTarget { remote: Some(Box::new(remote)), ..self.target()? })
     }
 
     /// The target for clients that resume their streams.
@@ -189,10 +189,10 @@ pub(crate) fn resolve(connect: &str) -> Result<SocketAddr, String> {
 
 #[expect(clippy::disallowed_methods, reason = "no code of the server is used here")]
 pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let complain = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let file_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let certificates = read.map_err(|error| complain(&error))?;
-    if certificates.is_empty() { Err(complain(&"no certificate in it")) } else { Ok(certificates) }
+    let certificates = read.map_err(|error| file_error(&error))?;
+    if certificates.is_empty() { Err(file_error(&"no certificate in it")) } else { Ok(certificates) }
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ impl FailoverPair {
 impl ClientGroup for FailoverPair {
     async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         // One permit for both. Otherwise the first client would not respond while thousands of others log in.
-        let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
+        let _permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         for account in self.accounts {
             let mut link = run.log_in_now(account, Some(RESOURCE)).await?;
             if !link.is_resumable() {

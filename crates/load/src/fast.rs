@@ -68,13 +68,13 @@ impl LoadTarget {
             authenticate("SCRAM-SHA-256", &BASE64.encode(scram_client.client_first()), &agent, &more);
         link.raw_output().extend_from_slice(request.as_bytes());
         expect(&mut link, "SASL2", "challenge", &mut text).await?;
-        let answer =
+        let client_final =
             scram_client.client_final(&payload(&text, "challenge")?, &self.password(account), &self.keys)?;
         let response =
-            format!("<response xmlns='urn:xmpp:sasl:2'>{}</response>", BASE64.encode(&answer.message));
+            format!("<response xmlns='urn:xmpp:sasl:2'>{}</response>", BASE64.encode(&client_final.message));
         link.raw_output().extend_from_slice(response.as_bytes());
         expect(&mut link, "SASL2", "success", &mut text).await?;
-        answer.verify(&payload(&text, "additional-data")?)?;
+        client_final.verify(&payload(&text, "additional-data")?)?;
         let mut credentials = FastCredentials { secret: String::new(), agent };
         credentials.renew(&text);
         let enabled = if credentials.secret.is_empty() {

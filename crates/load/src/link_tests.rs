@@ -34,10 +34,10 @@ async fn check(
         }
     };
     drop(link);
-    let mut answered = String::new();
-    server.read_to_string(&mut answered).await.unwrap();
+    let mut received = String::new();
+    server.read_to_string(&mut received).await.unwrap();
     assert_eq!((found, ended.as_str()), (elements.iter().map(|e| (*e).to_owned()).collect(), end), "{sent}");
-    assert_eq!(answered, responses, "answers to {sent}");
+    assert_eq!(received, responses, "answers to {sent}");
 }
 
 const CLOSED: &str = "the server closed the connection";

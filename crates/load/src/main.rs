@@ -114,14 +114,14 @@ async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
                 _ => common.target()?,
             };
             let senders = if target.remote.is_some() { pairs } else { common.clients };
-            let style = chat::ChatParams {
+            let params = chat::ChatParams {
                 window: pace.window,
                 interval: pace.interval(senders),
                 body_bytes,
                 is_to_full_jid: to_full_jid,
                 senders,
             };
-            let groups = (0..pairs).map(|number| chat::ChatPair::new(number, common.first, style)).collect();
+            let groups = (0..pairs).map(|number| chat::ChatPair::new(number, common.first, params)).collect();
             measure_at("chat", target, &common, groups, "message").await
         }
         ScenarioCommand::Presence { common, pace, rosters } => {
@@ -138,12 +138,12 @@ async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
         }
         ScenarioCommand::Failover { common, coming_back } => {
             let pairs = pairs(&common)?;
-            let style = coming_back.chat_params(common.clients)?;
+            let params = coming_back.chat_params(common.clients)?;
             let tracker = Arc::new(FailoverTracker::new(coming_back.reconnect_policy()));
             if coming_back.until_eof {
                 tracker.stop_on_eof(std::io::stdin());
             }
-            let pair = |number| failover::FailoverPair::new(number, common.first, style, tracker.clone());
+            let pair = |number| failover::FailoverPair::new(number, common.first, params, tracker.clone());
             let run = LoadRun::new("failover", common.resuming_target(coming_back.resumption())?, &common)
                 .map_err(|error| error.to_string())?;
             let report = run_and_report(run, (0..pairs).map(pair).collect(), "message").await;
@@ -246,7 +246,7 @@ async fn prepare(common: &CommonArgs) -> Result<bool, String> {
     for account in common.first..common.first.saturating_add(common.clients) {
         let run = run.clone();
         tasks.spawn(async move {
-            let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
+            let _permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
             run.target.register(account).await.inspect_err(|error| run.stats.record_error(error))
         });
     }

@@ -58,8 +58,8 @@ impl NodeLoadArgs {
         let group = |(index, mesh): (u32, ContactMesh)| {
             let service = service.clone();
             let create_lock = create_lock.clone();
-            let medium = NodeFanout { service, prefix: String::new(), count: nodes, create_lock };
-            FanoutGroup::new(medium, mesh, send_rate, index)
+            let channel = NodeFanout { service, prefix: String::new(), count: nodes, create_lock };
+            FanoutGroup::new(channel, mesh, send_rate, index)
         };
         let meshes = ContactMesh::split(common.first, common.clients, subscribers - 1);
         let groups = (0..).zip(meshes).map(group).collect();
@@ -76,10 +76,10 @@ impl NodeFanout {
         verb: impl Fn(&str) -> String,
     ) -> Result<(), ClientError> {
         let mut sent = 0;
-        let mut answered = 0;
+        let mut completed = 0;
         let mut text = String::new();
-        while answered < self.count {
-            while sent < self.count && sent - answered < REQUESTS_IN_FLIGHT_MAX {
+        while completed < self.count {
+            while sent < self.count && sent - completed < REQUESTS_IN_FLIGHT_MAX {
                 let verb = verb(&format!("{}{sent}", self.prefix));
                 let _ = write!(
                     link.begin_stanza(),
@@ -96,7 +96,7 @@ impl NodeFanout {
                 continue;
             }
             match element::attribute(&text, "type") {
-                Some("result") => answered += 1,
+                Some("result") => completed += 1,
                 Some("error") => return Err(ClientError::Rejected { stage, response: text }),
                 _ => {}
             }
@@ -127,7 +127,7 @@ impl FanoutChannel for NodeFanout {
             link.begin_stanza().extend_from_slice(b"<presence/>");
             link.end_stanza();
             if account == mesh.first {
-                let _turn = self.create_lock.lock().await;
+                let _lock = self.create_lock.lock().await;
                 let create = |node: &str| format!("<create node='{node}'/>{configuration}");
                 self.request_each(&mut link, "creating nodes", create).await?;
             }

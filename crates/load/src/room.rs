@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_presence_is_known_by_its_status() {
+    fn own_presence_is_recognised_by_status_code() {
         let presence = "<presence from='r@x/n'><status>110</status><x><item/><status code=\"201\"/>\
                         <status code='110'/></x></presence>";
         assert!(has_status(presence, "110") && has_status(presence, "201"));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn field_keeps_its_value_whole() {
+    fn field_value_may_contain_equals_sign_and_markup() {
         let field = RoomConfigField::from_str("a=b=<c>").map(|field| field.to_string());
         assert_eq!(field.as_deref(), Ok("<field var='a'><value>b=&lt;c&gt;</value></field>"));
         assert!(RoomConfigField::from_str("a").is_err());

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_counted() {
+    fn usage_is_divided_by_operations_and_sessions() {
         let both = || vec![process(1, 2_500, 20_000_000), process(2, 1_000, 10_000_000)];
         let server_usage = ServerUsage::new(&measured(both()), 1_000, 100).unwrap();
         assert_eq!(server_usage.cpu_seconds, 2.0);

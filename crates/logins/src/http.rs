@@ -259,12 +259,12 @@ mod tests {
         match verdict {
             Ok(person) => format!("yes {}", person.id.unwrap_or_default()),
             Err(ProviderLoginError::Denied(_)) => "no".to_owned(),
-            Err(ProviderLoginError::ProviderUnavailableError(_)) => "down".to_owned(),
+            Err(ProviderLoginError::Unavailable(_)) => "down".to_owned(),
         }
     }
 
     #[tokio::test]
-    async fn only_a_clear_answer_counts() {
+    async fn only_a_well_formed_response_is_a_verdict() {
         let service = MockService::start();
         let client = client(&service, HttpLoginProtocol::Json);
         for (status, body, expected) in [

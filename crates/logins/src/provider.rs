@@ -44,7 +44,7 @@ pub enum ProviderLoginError {
     Denied(String),
     /// The client may try again later.
     #[error(transparent)]
-    ProviderUnavailableError(#[from] ProviderUnavailableError),
+    Unavailable(#[from] ProviderUnavailableError),
 }
 
 /// A user's status at the provider, looked up without a password.

@@ -167,7 +167,7 @@ pub(crate) fn update(
     time: Duration,
 ) -> Result<bool, MongoCallError> {
     let command = doc! { "update": REGISTER, "updates": [{ "q": condition, "u": change }] };
-    let answer = connection.write(command, time).wait()?;
-    connection.advance_time(answer.get_timestamp("operationTime").ok());
-    Ok(answer.get_i32("n")? == 1)
+    let response = connection.write(command, time).wait()?;
+    connection.advance_time(response.get_timestamp("operationTime").ok());
+    Ok(response.get_i32("n")? == 1)
 }

@@ -238,9 +238,9 @@ async fn database(
         credential.password = Some(password);
     }
     // Without a file, the driver would trust a list of its own.
-    let authorities = config.ca_file.or_else(|| openssl_probe::probe().cert_file);
+    let ca_file = config.ca_file.or_else(|| openssl_probe::probe().cert_file);
     options.tls = Some(match config.is_tls {
-        true => Tls::Enabled(TlsOptions::builder().ca_file_path(authorities).build()),
+        true => Tls::Enabled(TlsOptions::builder().ca_file_path(ca_file).build()),
         false => Tls::Disabled,
     });
     options.app_name = Some("stentor".to_owned());
@@ -280,8 +280,8 @@ impl DriverThread {
 impl<T> PendingCall<T> {
     /// Blocks until the result is available, or the call times out.
     pub(crate) fn wait(self) -> Result<T, MongoCallError> {
-        let answer = self.result_within(self.deadline.saturating_duration_since(Instant::now()));
-        answer.unwrap_or_else(|| Err(MongoCallError::Transient("no answer came in time".to_owned())))
+        let result = self.result_within(self.deadline.saturating_duration_since(Instant::now()));
+        result.unwrap_or_else(|| Err(MongoCallError::Transient("no answer came in time".to_owned())))
     }
 
     /// The result, if it arrives within `time`.

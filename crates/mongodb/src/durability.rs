@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 /// # Errors
 /// The database cannot be reached, or is not suitable.
 pub fn risks(config: &MongoConfig) -> Result<Vec<String>, MongoOpenError> {
-    let impatient = MongoConfig { retry_timeout: std::time::Duration::ZERO, ..config.clone() };
-    let sets = MongoConnection::open(&impatient).and_then(|connection| replica_sets(&connection));
+    let without_retries = MongoConfig { retry_timeout: std::time::Duration::ZERO, ..config.clone() };
+    let sets = MongoConnection::open(&without_retries).and_then(|connection| replica_sets(&connection));
     Ok(sets.map_err(|error| config.database_error(error))?.iter().filter_map(|set| risk(set)).collect())
 }
 

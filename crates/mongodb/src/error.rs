@@ -171,7 +171,7 @@ mod tests {
     use mongodb::bson::doc;
 
     #[test]
-    fn errors_inside_an_answer_are_found() {
+    fn errors_inside_an_ok_response_are_found() {
         let check = |response| MongoCallError::check(response).err();
         assert_eq!(check(doc! { "ok": 1, "n": 1 }), None);
         let unreplicated = doc! { "ok": 1, "n": 1, "writeConcernError": { "code": 2, "errmsg": "late" } };

@@ -112,7 +112,7 @@ impl OwnerCursor {
         let tail = if self.owner.as_ref() == Some(&owner) { None } else { self.end() };
         self.owner.get_or_insert_with(|| owner.clone());
         let row = match document_kind {
-            DocumentKind::HeadDocument => {
+            DocumentKind::Head => {
                 self.head = HeadDocument::read(document)?;
                 None
             }

@@ -50,8 +50,8 @@ impl WriterFence {
         connection: &MongoConnection,
         version: i64,
     ) -> Result<Vec<Document>, MongoCallError> {
-        let holders = [&*self.removed, &*self.outdated].concat();
-        let filter = doc! { "m": { "$in": holders } };
+        let writers = [&*self.removed, &*self.outdated].concat();
+        let filter = doc! { "m": { "$in": writers } };
         let find = doc! { "find": ROWS, "filter": filter, "hint": BY_INDEX_ENTRY };
         let mut lanes = Vec::new();
         for lane in connection.find(find, ReadIsolation::Committed, REGISTER_TIMEOUT).wait()?.documents {

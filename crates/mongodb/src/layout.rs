@@ -115,7 +115,7 @@ pub(crate) fn after(key: &str) -> String {
 /// The meaning of the rest of an owner's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DocumentKind<'a> {
-    HeadDocument,
+    Head,
     Entry { generation: i64, id: LogId },
     IndexEntry,
     Record { collection: &'a str, key: &'a str },
@@ -141,7 +141,7 @@ fn parse_key(key: &str) -> Option<(RowOwner, DocumentKind<'_>)> {
     let (address, rest) = key.get(4..)?.split_once('\0')?;
     let owner = RowOwner { kind: *key.as_bytes().get(3)?, address: address.into() };
     let document_kind = match rest.split_at_checked(1)? {
-        ("h", "") => DocumentKind::HeadDocument,
+        ("h", "") => DocumentKind::Head,
         ("l", rest) => {
             let (generation, id) = rest.split_once(':')?;
             DocumentKind::Entry {
@@ -248,7 +248,7 @@ mod tests {
         let keys = DocumentKeys::new(&owner);
         let start = format!("{:03x}ua@b.org\0", owner.slot().number());
         for (key, rest, document_kind) in [
-            (keys.head(), "h", DocumentKind::HeadDocument),
+            (keys.head(), "h", DocumentKind::Head),
             (
                 keys.entry(2, LogId(255)),
                 "l2:00000000000000ff",

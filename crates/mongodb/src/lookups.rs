@@ -52,7 +52,7 @@ pub(crate) struct RowLoader<'a> {
 
 enum ReadRequest {
     Rows(Vec<String>),
-    RangeScan(RangeScan),
+    Scan(RangeScan),
 }
 
 /// A filter for the documents whose field is in one of the spans.
@@ -159,7 +159,7 @@ impl<'a> RowLoader<'a> {
         let (keys, scans) = self.missing.take();
         let keys = Vec::from_iter(keys);
         let rows = keys.chunks(FILTER_KEYS_MAX).map(|keys| ReadRequest::Rows(keys.into()));
-        let mut reads = rows.chain(scans.into_iter().map(ReadRequest::RangeScan)).peekable();
+        let mut reads = rows.chain(scans.into_iter().map(ReadRequest::Scan)).peekable();
         while reads.peek().is_some() {
             let begin =
                 |read: ReadRequest| (self.connection.find(read.command(), self.level, COMMAND_TIMEOUT), read);
@@ -187,10 +187,10 @@ impl<'a> RowLoader<'a> {
                     found?.into_iter().filter_map(|row| Some((key_of(&row).ok()?.to_owned(), Some(row))));
                 self.rows.extend(keys.into_iter().map(|key| (key, None)).chain(found));
             }
-            (ReadRequest::RangeScan(scan), Err(MongoCallError::Permanent(reason))) => {
+            (ReadRequest::Scan(scan), Err(MongoCallError::Permanent(reason))) => {
                 self.scans.insert(scan, Err(StoreError::Engine(reason)));
             }
-            (ReadRequest::RangeScan(scan), found) => {
+            (ReadRequest::Scan(scan), found) => {
                 self.scans.insert(scan, Ok(found?));
             }
         }
@@ -225,7 +225,7 @@ impl ReadRequest {
             Self::Rows(keys) => {
                 doc! { "find": ROWS, "filter": { "_id": { "$in": keys } }, "batchSize": FILTER_KEYS_MAX as i64 + 1 }
             }
-            Self::RangeScan(scan) => scan.command(),
+            Self::Scan(scan) => scan.command(),
         }
     }
 }

@@ -53,12 +53,12 @@ impl MongoReader {
         let mut late = late
             .into_iter()
             .map(|query_result| query_result.unwrap_or_else(|error| QueryResult::Failed(error.to_string())));
-        let answers = requests.iter().zip(early).map(|((_, queries), early)| match early {
+        let results = requests.iter().zip(early).map(|((_, queries), early)| match early {
             Ok(Some(query_result)) => query_result,
             Ok(None) => late.by_ref().take(queries.len()).collect(),
             Err(error) => vec![QueryResult::Failed(error.to_string()); queries.len()],
         });
-        Ok(answers.collect())
+        Ok(results.collect())
     }
 }
 
@@ -146,9 +146,9 @@ fn entry(document: &RawDocumentBuf) -> Result<LogRow, StoreError> {
 
 impl StoreReader for MongoReader {
     fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
-        let mut answers = Vec::new();
-        self.query_all(&[(owner.clone(), queries.to_vec())], &mut |_, query_result| answers = query_result);
-        answers
+        let mut results = Vec::new();
+        self.query_all(&[(owner.clone(), queries.to_vec())], &mut |_, query_result| results = query_result);
+        results
     }
 
     fn query_all(
@@ -156,13 +156,13 @@ impl StoreReader for MongoReader {
         requests: &[(EntityKey, Vec<StoreQuery>)],
         on_result: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
     ) {
-        let answers = self.0.with_retries(|| self.attempt(requests)).unwrap_or_else(|error| {
+        let results = self.0.with_retries(|| self.attempt(requests)).unwrap_or_else(|error| {
             requests
                 .iter()
                 .map(|(_, queries)| vec![QueryResult::Failed(error.to_string()); queries.len()])
                 .collect()
         });
-        for (at, query_result) in answers.into_iter().enumerate() {
+        for (at, query_result) in results.into_iter().enumerate() {
             on_result(at, query_result);
         }
     }
@@ -196,9 +196,9 @@ impl StoreReader for MongoReader {
         let ranges = list.ranges(last.map(IndexEntry::key).as_deref());
         let spans: Vec<KeyRange> =
             ranges.iter().map(|(start, end)| (after(&index_key_text(start)), index_key_text(end))).collect();
-        let mut marks = Vec::new();
+        let mut entries = Vec::new();
         for spans in spans.chunks(FILTER_RANGES_MAX) {
-            let rest = i64::try_from(limit.saturating_sub(marks.len())).unwrap_or(i64::MAX);
+            let rest = i64::try_from(limit.saturating_sub(entries.len())).unwrap_or(i64::MAX);
             if rest == 0 {
                 break;
             }
@@ -208,9 +208,9 @@ impl StoreReader for MongoReader {
                 self.0.connection.find(find.clone(), ReadIsolation::Committed, COMMAND_TIMEOUT).wait()
             })?;
             for document in &found.documents {
-                marks.push(parse_index_entry(document)?);
+                entries.push(parse_index_entry(document)?);
             }
         }
-        Ok(marks)
+        Ok(entries)
     }
 }

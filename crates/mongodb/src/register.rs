@@ -78,12 +78,12 @@ pub(crate) fn edit<T>(
                 continue;
             }
         };
-        let (RegisterEdit { condition, set, unset }, answer) = match decide(&mut cluster)? {
-            Break(answer) => return Ok(answer),
+        let (RegisterEdit { condition, set, unset }, result) = match decide(&mut cluster)? {
+            Break(result) => return Ok(result),
             Continue(decided) => decided,
         };
         if cluster.write(connection, condition, (set, unset), REGISTER_TIMEOUT)? {
-            return mongo_retry.run(|| fence::finish(connection, &mut cluster)).map(|()| answer);
+            return mongo_retry.run(|| fence::finish(connection, &mut cluster)).map(|()| result);
         }
         mongo_retry
             .wait(MongoCallError::Transient("other members keep changing the routing table".to_owned()))?;

@@ -46,17 +46,17 @@ impl MongosRouters {
         while self.all.len() > 1 {
             self.suspicion.notified().await;
             loop {
-                let answers =
+                let results =
                     join_all(self.all.iter().map(|router| probe(database.clone(), router.clone()))).await;
-                let failed = self.all.iter().zip(answers).filter(|(_, has_answered)| !has_answered);
+                let failed = self.all.iter().zip(results).filter(|(_, has_responded)| !has_responded);
                 let failed: Vec<_> = failed.map(|(router, _)| router.clone()).collect();
-                let is_well = failed.is_empty();
+                let is_healthy = failed.is_empty();
                 // If all fail, the fault is the shard's, and says nothing new about the routers.
                 if failed.len() < self.all.len() {
                     self.avoid(failed);
                 }
                 sleep(PROBE_INTERVAL).await;
-                if is_well {
+                if is_healthy {
                     break;
                 }
             }

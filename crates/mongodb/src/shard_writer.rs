@@ -135,9 +135,9 @@ impl ShardWriter {
             "upsert": self.number.is_none(),
             "new": true,
         };
-        let answer = connection.write(claim, COMMAND_TIMEOUT).wait()?;
-        connection.advance_time(answer.get_timestamp("operationTime").ok());
-        let Ok(document) = answer.get_document("value") else { return Ok(ClaimResult::Missing) };
+        let response = connection.write(claim, COMMAND_TIMEOUT).wait()?;
+        connection.advance_time(response.get_timestamp("operationTime").ok());
+        let Ok(document) = response.get_document("value") else { return Ok(ClaimResult::Missing) };
         let stored = document.get_i64("n")?;
         let claim_result = match stored - self.number.unwrap_or(0) {
             0 => ClaimResult::Unchanged,

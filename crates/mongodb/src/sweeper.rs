@@ -26,10 +26,10 @@ impl MongoSweeper {
 
 impl LogSweeper for MongoSweeper {
     fn sweep(&mut self) -> Result<Option<usize>, StoreError> {
-        let notes =
+        let erasures =
             self.find(doc! { "find": ROWS, "filter": { "m": ERASED }, "hint": BY_INDEX_ENTRY, "limit": 1 })?;
-        let Some(note) = notes.first() else { return Ok(None) };
-        let (owner, DocumentKind::Erasure { generation }) = parse(note)? else {
+        let Some(erasure) = erasures.first() else { return Ok(None) };
+        let (owner, DocumentKind::Erasure { generation }) = parse(erasure)? else {
             return Err(StoreError::Corrupt("the note of an erased log has no generation"));
         };
         let log = DocumentKeys::new(&owner).log(generation);
@@ -40,7 +40,7 @@ impl LogSweeper for MongoSweeper {
         }
         // A deletion can miss documents whose range is moving to another shard.
         if entries.len() < SWEPT_ENTRIES_MAX && self.find(batch)?.is_empty() {
-            self.delete(doc! { "_id": key_of(note)? })?;
+            self.delete(doc! { "_id": key_of(erasure)? })?;
         }
         Ok(Some(entries.len()))
     }

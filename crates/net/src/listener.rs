@@ -52,7 +52,7 @@ pub fn listen(address: SocketAddr, backlog: i32) -> io::Result<std::net::TcpList
 #[derive(Debug)]
 pub struct ReservedPort {
     socket: Socket,
-    security: TlsMode,
+    tls_mode: TlsMode,
     balancers: Vec<TrustedProxy>,
 }
 
@@ -62,7 +62,7 @@ impl ReservedPort {
     /// # Errors
     /// The address is in use, or does not belong to this machine.
     pub fn bind(address: SocketAddr, tls_mode: TlsMode, balancers: &[TrustedProxy]) -> io::Result<Self> {
-        Ok(Self { socket: bind(address)?, security: tls_mode, balancers: balancers.to_vec() })
+        Ok(Self { socket: bind(address)?, tls_mode, balancers: balancers.to_vec() })
     }
 
     /// Opens the port to clients. Must run in tokio.
@@ -70,9 +70,9 @@ impl ReservedPort {
     /// # Errors
     /// Another process, which had reserved the same port, has opened it first.
     pub fn listen(self) -> io::Result<PortListener> {
-        let Self { socket, security, balancers } = self;
+        let Self { socket, tls_mode, balancers } = self;
         socket.listen(BACKLOG)?;
-        Ok(PortListener { socket: TcpListener::from_std(socket.into())?, security, balancers })
+        Ok(PortListener { socket: TcpListener::from_std(socket.into())?, tls_mode, balancers })
     }
 }
 
@@ -80,7 +80,7 @@ impl ReservedPort {
 #[derive(Debug)]
 pub struct PortListener {
     socket: TcpListener,
-    security: TlsMode,
+    tls_mode: TlsMode,
     balancers: Vec<TrustedProxy>,
 }
 
@@ -94,8 +94,8 @@ impl PortListener {
     }
 
     /// The TLS mode of this port's connections.
-    pub(crate) fn security(&self) -> TlsMode {
-        self.security
+    pub(crate) fn tls_mode(&self) -> TlsMode {
+        self.tls_mode
     }
 
     /// Creates the acceptor for this port's connections.
@@ -119,7 +119,7 @@ impl PortListener {
         let mut refusal_log = LogThrottle::default();
         loop {
             let AcceptedConnection { socket, peer, address } = acceptor.accept().await;
-            if self.security == TlsMode::Proxied && !TrustedProxy::is_trusted(&self.balancers, peer) {
+            if self.tls_mode == TlsMode::Proxied && !TrustedProxy::is_trusted(&self.balancers, peer) {
                 if let Some(suppressed) = refusal_log.check(Instant::now()) {
                     tracing::warn!(%peer, unsaid = suppressed, "a port without TLS is only for load balancers; refused a connection");
                 }
@@ -139,10 +139,10 @@ impl PortListener {
 
     /// Accepts client connections until the future is dropped.
     pub async fn run(&self, runtime: &Runtime, services: &Arc<SessionServices>) {
-        let security = self.security;
+        let tls_mode = self.tls_mode;
         let shared = Arc::clone(services);
         let start = move |socket, address, guards, load| {
-            Session::start(socket, address, security, guards, Arc::clone(&shared), load);
+            Session::start(socket, address, tls_mode, guards, Arc::clone(&shared), load);
         };
         let admit = |address, now| services.addresses.admit_or_wait(address, now);
         self.serve(runtime, admit, "a client", start).await;

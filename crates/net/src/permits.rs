@@ -77,7 +77,7 @@ mod tests {
     use oneshot::error::TryRecvError::{Closed, Empty};
 
     #[test]
-    fn places_are_passed_on_in_order() {
+    fn permits_are_granted_in_order() {
         let mut permits = AddressPermits::default();
         assert_eq!([(); 2].map(|()| permits.try_acquire(1)), [true, false]);
         let [ended, mut first, mut second] = [(); 3].map(|()| permits.wait().unwrap());
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_behind_slow_holders_alone() {
+    fn waiting_is_refused_if_all_holders_are_slow() {
         let mut permits = AddressPermits::default();
         assert!(permits.try_acquire(2) && permits.try_acquire(2));
         permits.record_slow();

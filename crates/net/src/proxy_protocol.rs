@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn header_names_the_client_and_leaves_the_stream() {
+    fn header_yields_client_address_and_leaves_rest_unread() {
         check(b"PROXY TCP4 192.0.2.7 10.0.0.2 4711 5222\r\n<a>", Ok(Some(("192.0.2.7", "<a>"))));
         check(b"PROXY TCP6 2001:db8::7 ::1 4711 5222\r\n", Ok(Some(("2001:db8::7", ""))));
         check(b"PROXY TCP6 ::ffff:192.0.2.7 ::1 4711 5222\r\n<a>", Ok(Some(("192.0.2.7", "<a>"))));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn health_check_is_no_client() {
+    fn health_check_yields_no_client_address() {
         let local = binary(0x20, 0x00, &[]);
         for sent in [b"".as_slice(), &local, b"PROXY UNKNOWN\r\n", b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n"] {
             check(sent, Ok(None));

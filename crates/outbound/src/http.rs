@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_are_read_within_their_limits() {
+    async fn responses_are_read_within_their_limits() {
         let long = Duration::from_secs(60);
         let short = Duration::from_millis(50);
         for (response, timeout, expected) in [

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn listed_certificate_or_its_authority_is_trusted() {
+    fn pinned_certificate_or_its_ca_is_trusted() {
         // The verdicts with the check of the name, and without it.
         let check = |listed: &CertificateDer<'static>, shown: &CertificateDer<'_>| {
             [true, false].map(|checks_name| {

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn unanswered_writes_and_events_add_up() {
+    fn pending_writes_and_events_add_up() {
         for _ in 1..BACKLOG_MAX {
             record_write_started(&set(1));
         }
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn one_large_write_stops_nobody() {
+    fn one_large_write_causes_no_backpressure() {
         record_write_started(&set(2 * BACKLOG_MAX));
         assert!(!is_behind());
     }

@@ -69,7 +69,7 @@ mod tests {
     use stentor_store::PreloadReason;
 
     #[test]
-    fn store_marks_the_collections_of_entities() {
+    fn store_indexes_the_collections_of_entities() {
         let indexed = [PreloadReason::Online, PreloadReason::Occupants, PreloadReason::Resting]
             .map(PreloadReason::collection);
         assert_eq!(indexed, [ONLINE, OCCUPANTS, SUSPENDED].map(Some));

@@ -141,7 +141,7 @@ fn install_call_functions(global: &FunctionRegistrar<'_>) -> Result<()> {
     })?;
     global.register("call", |_, running, (operation, input): (String, Value)| {
         let input = if input.is_nil() { json!({}) } else { running.json(&input)? };
-        running.with(|call| call.add_action(ScriptAction::HookCall { operation, input }))
+        running.with(|call| call.add_action(ScriptAction::Call { operation, input }))
     })?;
     global.register("ask", |lua, running, (service, body): (String, Value)| {
         let body = running.json(&body)?;

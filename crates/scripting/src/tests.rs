@@ -117,7 +117,7 @@ fn no_variable_outlives_a_call() {
 }
 
 #[test]
-fn question_stands_even_if_the_script_catches_it() {
+fn web_request_is_made_even_if_the_script_catches_it() {
     let script =
         script("function sent() local _, it = pcall(ask, 's', { 1 }) return refuse(it.word) end").unwrap();
     assert_eq!(call(&script).run().0.effects.request.unwrap().body, json!([1]));
@@ -127,7 +127,7 @@ fn question_stands_even_if_the_script_catches_it() {
 }
 
 #[test]
-fn mistakes_of_a_file_are_named() {
+fn errors_in_a_file_are_reported() {
     for (text, expected) in [
         ("function sent()\nif then end", "t.luau:2: "),
         ("\n\nerror('no')", "t.luau:3: no"),

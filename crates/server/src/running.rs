@@ -46,7 +46,7 @@ pub(crate) struct ConnectionServices {
     /// The domains, certificates, webhooks and providers.
     pub(crate) jobs: stentor_jobs::JobContext,
     /// The rate limits of the API and the console.
-    pub(crate) shares: Arc<CallerQuotas>,
+    pub(crate) quotas: Arc<CallerQuotas>,
 }
 
 impl RunningServer {
@@ -85,11 +85,11 @@ impl RunningServer {
         let reloaded = match self.reread_config() {
             Ok((mut report, hosts, derive)) => {
                 let digest = settings_digest(&self.config());
-                let waits = self.connections.jobs.catalog_sync.reload(hosts, derive, digest).await;
+                let pending_warning = self.connections.jobs.catalog_sync.reload(hosts, derive, digest).await;
                 wiring::warn_of_level(&self.hosts());
                 self.connections.jobs.keystore.request_rescan();
                 wiring::warn_of_certificates(&self.config(), &self.connections.jobs.keystore);
-                if let Some(warning) = waits {
+                if let Some(warning) = pending_warning {
                     tracing::warn!(warning, "the reload waits for other members");
                     report.warnings.push(warning);
                 }
@@ -115,7 +115,7 @@ impl RunningServer {
         let mut config = self.config.lock();
         let changes = Config::diff(&config, &loaded.config);
         let next = config.reloaded(&loaded.config);
-        let table = wiring::LiveDomainTable(self.connections.services.administration.clone());
+        let table = wiring::LiveDomainTable(self.connections.services.runtime.clone());
         let key_settings =
             KeystoreSettings::new(&next, &self.connections.jobs.keystore.table()).map_err(refused)?;
         let certificates = wiring::load_certificates(&next, &table, &self.connections.jobs.keystore);
@@ -135,8 +135,8 @@ impl RunningServer {
         }
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
-        let ConnectionServices { services, federation, jobs, shares } = &self.connections;
-        shares.set_rate(next.admin.requests_per_second_max);
+        let ConnectionServices { services, federation, jobs, quotas } = &self.connections;
+        quotas.set_rate(next.admin.requests_per_second_max);
         self.hosts().upload_space.set_limit(Some(next.web.uploads_bytes_max).filter(|bytes| *bytes > 0));
         jobs.webhooks.reconfigure(endpoints);
         jobs.providers.replace(provider_table);
@@ -152,7 +152,7 @@ impl RunningServer {
         services.limits.store(Arc::new(wiring::session_limits(&next)));
         services.addresses.set_limits(wiring::address_limits(&next));
         let key_deriver = wiring::derive(&next);
-        services.administration.set_password_length_min(next.auth.password_length_min);
+        services.runtime.set_password_length_min(next.auth.password_length_min);
         *config = Arc::new(next);
         loaded.warnings.log();
         self.log_reload(&changes);
@@ -170,7 +170,7 @@ impl RunningServer {
         let ConnectionServices { services, federation: Some(federation), .. } = &self.connections else {
             return;
         };
-        let table = wiring::LiveDomainTable(services.administration.clone());
+        let table = wiring::LiveDomainTable(services.runtime.clone());
         let secret = services.settings.load().secret().dialback();
         let hosts = self.hosts();
         federation.replace_settings(wiring::federation_settings(
@@ -219,7 +219,7 @@ impl RunningServer {
     }
 
     fn hosts(&self) -> Arc<Hosts> {
-        self.connections.services.administration.hosts()
+        self.connections.services.runtime.hosts()
     }
 }
 

@@ -111,9 +111,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     wiring::warn_of_certificates(&config, &jobs.keystore);
     wiring::warn_of_level(&jobs.hosts());
     let monitor = HealthMonitor::new(jobs.clone());
-    let asked = Arc::clone(&monitor);
+    let request_handler = Arc::clone(&monitor);
     runtime.shared().set_member_request_handler(move |_, query| {
-        Box::pin(Arc::clone(&asked).handle_member_request(query))
+        Box::pin(Arc::clone(&request_handler).handle_member_request(query))
     });
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     tokio::spawn(stentor_admin::upgrade::follow_format_level(runtime.handle(), cluster.clone()));
@@ -127,9 +127,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         let services = Arc::clone(&services);
         async move { listener.run(&runtime, &services).await }
     })?;
-    let for_pages = Arc::default();
+    let page_context = Arc::default();
     let (accepting_web, files) =
-        wiring::accept_web(web_ports, &config, slots, &runtime, &services, &for_pages)?;
+        wiring::accept_web(web_ports, &config, slots, &runtime, &services, &page_context)?;
     accepting.extend(accepting_web);
     if let Some(federation) = &federation {
         accepting.extend(accept(peer_ports, |listener| {
@@ -148,7 +148,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         services: Arc::clone(&services),
         federation: federation.clone(),
         jobs: jobs.clone(),
-        shares: Arc::clone(&quotas),
+        quotas: Arc::clone(&quotas),
     };
     let server =
         Arc::new(RunningServer::new(config, source, logs, connections, cluster.clone(), sender.clone()));
@@ -168,7 +168,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
     runtime.shared().set_call_handler(context.call_handler());
     wiring::accept_admin(admin_ports, &context)?;
-    for_pages.get_or_init(|| context.clone());
+    page_context.get_or_init(|| context.clone());
     control_service.set_running(context.clone());
     if let (Some(http), Some(probe_account)) = (&http, probe_account) {
         http.set_running(ReadyState { context, probe_account });

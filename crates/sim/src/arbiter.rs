@@ -75,7 +75,9 @@ impl SimDriver<'_> {
             MemberEvent::Peer(key, epoch, event) => {
                 self.decide().deliver_own(&key, epoch, EntityEvent::Peer(event))
             }
-            MemberEvent::Mail(key, number, message) => self.handle_mail(&key, number, message),
+            MemberEvent::Mailbox(key, number, message) => {
+                self.handle_supervisor_message(&key, number, message)
+            }
             MemberEvent::Offer(table, offer) => {
                 if let Some(epoch) = self.decide().epoch_for_offer(&offer.recipient, table) {
                     self.post(&offer.recipient, epoch, SupervisorMessage::Offer(Arc::clone(&offer)));
@@ -93,7 +95,7 @@ impl SimDriver<'_> {
                 self.with_session(serial, |session, sim| session.on_flushed(n, sim))
             }
             MemberEvent::Cut(serial) => self.with_session(serial, SimSession::on_connection_lost),
-            MemberEvent::SimSessionTimer(serial, timer) => {
+            MemberEvent::SessionTimer(serial, timer) => {
                 self.with_session(serial, |session, sim| session.on_timer(timer, sim));
             }
             MemberEvent::End(_) => {

@@ -145,7 +145,7 @@ impl SimContext {
         self.trace(|| format!("{fault:?}"));
         self.coverage.faults += 1;
         self.coverage.overlapping += self.faults.begin(fault);
-        self.coverage.faults_amid += u64::from(self.draining.is_some());
+        self.coverage.faults_during_drain += u64::from(self.draining.is_some());
     }
 
     /// Injects a fault of the network or the store. Returns how long it lasts.

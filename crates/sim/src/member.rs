@@ -49,7 +49,7 @@ pub(crate) struct MemberEnvelope {
     pub from: u16,
     pub table: u64,
     pub to: MemberId,
-    pub what: ToMember,
+    pub message: ToMember,
 }
 
 /// The results of an event for the rest of the process.
@@ -325,7 +325,7 @@ impl SimMember {
 fn arbiter_of(event: &MemberEvent, sim: &SimContext) -> Option<u16> {
     Some(match event {
         MemberEvent::Event(key, _)
-        | MemberEvent::Mail(key, ..)
+        | MemberEvent::Mailbox(key, ..)
         | MemberEvent::Rows(key, ..)
         | MemberEvent::Peer(key, ..) => sim.arbiter_of(key),
         MemberEvent::Offer(_, offer) => sim.arbiter_of(&offer.recipient),
@@ -333,7 +333,7 @@ fn arbiter_of(event: &MemberEvent, sim: &SimContext) -> Option<u16> {
         | MemberEvent::Wire(serial, _)
         | MemberEvent::Flushed(serial, _)
         | MemberEvent::Cut(serial)
-        | MemberEvent::SimSessionTimer(serial, _) => (serial % u64::from(sim.plan.arbiters)) as u16,
+        | MemberEvent::SessionTimer(serial, _) => (serial % u64::from(sim.plan.arbiters)) as u16,
         MemberEvent::Arbiter(arbiter, _) | MemberEvent::Timer(arbiter, _) | MemberEvent::End(arbiter) => {
             *arbiter
         }

@@ -26,7 +26,7 @@ pub(crate) enum MemberEvent {
     /// A stanza of this connection may have to be retried.
     Retry(u64),
     /// A message for the mailbox of the actor with this number.
-    Mail(EntityKey, u64, SupervisorMessage),
+    Mailbox(EntityKey, u64, SupervisorMessage),
     /// A write set for the lane.
     Set(stentor_engine::WriteSet),
     /// An offer, with the version of its sender's table.
@@ -48,7 +48,7 @@ pub(crate) enum MemberEvent {
     /// A session notices that its connection is lost.
     Cut(u64),
     /// A timer of a session.
-    SimSessionTimer(u64, SimSessionTimer),
+    SessionTimer(u64, SimSessionTimer),
     /// The process ends, and with it all sessions of an arbiter.
     End(u16),
 }

@@ -225,8 +225,8 @@ impl SimProcess {
     /// without a link are routed again if there is a newer table, and otherwise returned as well.
     fn send(&mut self, envelopes: Vec<MemberEnvelope>, sim: &mut SimContext) -> Vec<(u16, ToMember)> {
         let mut batches: BTreeMap<(u16, MemberId, u64), Vec<ToMember>> = BTreeMap::new();
-        for MemberEnvelope { from, table, to, what } in envelopes {
-            batches.entry((from, to, table)).or_default().push(what);
+        for MemberEnvelope { from, table, to, message } in envelopes {
+            batches.entry((from, to, table)).or_default().push(message);
         }
         let mut unsent = Vec::new();
         for ((from, to, table), items) in batches {
@@ -247,7 +247,7 @@ impl SimProcess {
         match report {
             ArbiterReport::Quiesced(slot) => coordinator.on_quiesced(now, slot),
             ArbiterReport::HandedOver { arbiter, version } => {
-                self.handovers.record(arbiter, version, version);
+                self.handovers.log(arbiter, version, version);
                 if let Some(version) = self.handovers.take_completed(self.version) {
                     coordinator.on_handed_over(now, version);
                 }

@@ -76,7 +76,7 @@ pub fn export(
         return Err(error);
     }
     let sha256 = data_encoding::HEXLOWER.encode(&out.hash.clone().finalize());
-    write_line(&mut out, &ExportLine::EndLine(EndLine { rows, sha256 }))?;
+    write_line(&mut out, &ExportLine::End(EndLine { rows, sha256 }))?;
     out.to.flush()?;
     Ok(ExportSummary { rows })
 }

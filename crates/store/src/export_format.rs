@@ -30,7 +30,7 @@ pub struct StoreSecret(pub [u8; 32]);
 
 impl StoreSecret {
     pub(crate) fn line(&self) -> ExportLine {
-        ExportLine::StoreSecret(SecretLine { owner: Box::default(), base64: STANDARD.encode(self.0) })
+        ExportLine::Secret(SecretLine { owner: Box::default(), base64: STANDARD.encode(self.0) })
     }
 
     pub(crate) fn decode(text: &str) -> Option<Self> {
@@ -48,13 +48,11 @@ impl std::fmt::Debug for StoreSecret {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum ExportLine {
     StentorExport(u32),
-    #[serde(rename = "secret")]
-    StoreSecret(SecretLine),
+    Secret(SecretLine),
     Record(OwnedLine<RecordLine>),
     Entry(OwnedLine<EntryLine>),
     Tail(OwnedLine<TailLine>),
-    #[serde(rename = "end")]
-    EndLine(EndLine),
+    End(EndLine),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -98,8 +96,7 @@ pub(crate) struct TailLine {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ExportValue {
-    #[serde(rename = "value")]
-    ExportValue(String),
+    Value(String),
     Base64(String),
 }
 
@@ -144,7 +141,7 @@ impl TryFrom<ExportLine> for OwnedRow {
             ExportLine::Tail(OwnedLine { kind, owner, row: TailLine { id } }) => {
                 (kind, owner, StoredRow::Tail(LogId(id)))
             }
-            ExportLine::StentorExport(_) | ExportLine::StoreSecret(_) | ExportLine::EndLine(_) => {
+            ExportLine::StentorExport(_) | ExportLine::Secret(_) | ExportLine::End(_) => {
                 return Err("it is no row");
             }
         };
@@ -181,7 +178,7 @@ fn check(address: &str, row: &StoredRow) -> Result<(), &'static str> {
 impl From<Bytes> for ExportValue {
     fn from(value: Bytes) -> Self {
         match std::str::from_utf8(&value) {
-            Ok(text) => Self::ExportValue(text.to_owned()),
+            Ok(text) => Self::Value(text.to_owned()),
             Err(_) => Self::Base64(STANDARD.encode(&value)),
         }
     }
@@ -192,7 +189,7 @@ impl TryFrom<ExportValue> for Bytes {
 
     fn try_from(value: ExportValue) -> Result<Self, Self::Error> {
         match value {
-            ExportValue::ExportValue(text) => Ok(text.into()),
+            ExportValue::Value(text) => Ok(text.into()),
             ExportValue::Base64(text) => {
                 Ok(STANDARD.decode(text).map_err(|_| "its value is no base64")?.into())
             }

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn export_rests_only_beside_writes() {
+    fn export_pauses_only_during_writes() {
         let start = Instant::now();
         let step = Duration::from_millis(1);
         let mut throttle = ExportThrottle { batches: 7, busy_until: start, worked: Duration::ZERO };

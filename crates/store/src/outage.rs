@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn outage_begins_with_the_first_unanswered_call() {
+    fn outage_begins_with_the_first_failed_call() {
         let start = Instant::now();
         let mut state = OutageState::default();
         let [five, nine] = [5, 9].map(Duration::from_secs);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn changing_answers_do_not_flood_the_log() {
+    fn flapping_database_does_not_flood_the_log() {
         check(
             |at| at < 20 && at % 2 == 0,
             &[(0, "fails", 0), (1, "answers", 1), (10, "fails", 0), (11, "answers", 1)],

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn wait_ends_with_the_wanted_items() {
+    fn wait_ends_at_the_wake_threshold() {
         let queue = BoundedQueue::new(9, 9);
         let now = Some(Instant::now());
         queue.set_wake_threshold(2);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn each_item_finds_a_waiting_consumer() {
+    fn each_item_wakes_a_waiting_consumer() {
         let queue = BoundedQueue::new(9, 9);
         std::thread::scope(|scope| {
             let takes = [(); 4].map(|()| scope.spawn(|| queue.take(1, true, &mut Vec::new())));

@@ -196,9 +196,9 @@ impl ReaderPool {
 }
 
 /// Gives each request exactly one reply, even if the engine panics.
-fn run_queries(reader: &dyn StoreReader, questions: Vec<QueryRequest>) {
+fn run_queries(reader: &dyn StoreReader, batch: Vec<QueryRequest>) {
     let parts = |QueryRequest { owner, queries, reply, .. }| ((owner, queries), Some(reply));
-    let (requests, mut replies): (Vec<_>, Vec<_>) = questions.into_iter().map(parts).unzip();
+    let (requests, mut replies): (Vec<_>, Vec<_>) = batch.into_iter().map(parts).unzip();
     let mut done = |at: usize, query_result| {
         if let Some(reply) = replies.get_mut(at).and_then(Option::take) {
             catch_panic(|| reply(query_result));
@@ -236,14 +236,14 @@ fn query_by_owner(
         }));
         counts.push(parts.len() - before);
     }
-    let mut answers = vec![Vec::new(); parts.len()];
+    let mut results = vec![Vec::new(); parts.len()];
     reader.query_all(&parts, &mut |at, query_result| {
-        if let Some(result) = answers.get_mut(at) {
+        if let Some(result) = results.get_mut(at) {
             *result = query_result;
         }
     });
-    let mut answers = answers.into_iter();
+    let mut results = results.into_iter();
     for (at, count) in counts.into_iter().enumerate() {
-        done(at, answers.by_ref().take(count).flatten().collect());
+        done(at, results.by_ref().take(count).flatten().collect());
     }
 }

@@ -173,13 +173,13 @@ fn read_rows(
         let Some((line, hash_before)) = reader.next_line()? else {
             return Err(RestoreError::Truncated(reader.line));
         };
-        if let ExportLine::EndLine(end) = line {
+        if let ExportLine::End(end) = line {
             if end != (EndLine { rows, sha256: data_encoding::HEXLOWER.encode(&hash_before.finalize()) }) {
                 return Err(RestoreError::Damaged);
             }
             break;
         }
-        if let (ExportLine::StoreSecret(given), None, 0) = (&line, secret, rows) {
+        if let (ExportLine::Secret(given), None, 0) = (&line, secret, rows) {
             let invalid = || reader.line_error("the secret is not 32 bytes in base64".to_owned());
             secret = Some(StoreSecret::decode(&given.base64).ok_or_else(invalid)?);
             continue;

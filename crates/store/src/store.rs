@@ -73,7 +73,7 @@ pub enum StoreOpenError {
     Directory(#[from] StoreDirectoryError),
     /// The engine reported an error. Its files were not changed, except by its own recovery.
     #[error("the engine {engine} could not open {}: {error}", directory.display())]
-    StorageEngine {
+    Engine {
         /// The engine.
         engine: &'static str,
         /// The directory.
@@ -101,7 +101,7 @@ pub fn open_backend(config: &StoreConfig) -> Result<Box<dyn StoreBackend>, Store
         return Err(StoreOpenError::NotBuilt(engine));
     }
     let directory = StoreDirectory::open(&config.directory, engine)?;
-    open_engine(config, directory).map_err(|error| StoreOpenError::StorageEngine {
+    open_engine(config, directory).map_err(|error| StoreOpenError::Engine {
         engine,
         directory: config.directory.clone(),
         error,

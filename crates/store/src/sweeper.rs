@@ -22,7 +22,7 @@ pub(crate) fn run(mut sweeper: Box<dyn LogSweeper>, erasures: &BoundedQueue<()>)
         let swept = catch_panic(|| sweeper.sweep())
             .unwrap_or_else(|| Err(StoreError::Engine("it panicked".to_owned())));
         failures = if swept.is_ok() { 0 } else { (failures + 1) % FAILURES_LOGGED };
-        let rest = match &swept {
+        let sleep_time = match &swept {
             Ok(Some(_)) => (began.elapsed() * SLEEP_FACTOR).min(SLEEP_MAX),
             Ok(None) => SLEEP_MAX,
             Err(error) => {
@@ -33,7 +33,7 @@ pub(crate) fn run(mut sweeper: Box<dyn LogSweeper>, erasures: &BoundedQueue<()>)
             }
         };
         erasures.set_wake_threshold(usize::MAX);
-        erasures.wait(Some(Instant::now() + rest));
+        erasures.wait(Some(Instant::now() + sleep_time));
         if swept == Ok(None) {
             erasures.set_wake_threshold(1);
             erasures.wait(Some(Instant::now() + POLL_INTERVAL));

@@ -13,7 +13,7 @@ pub enum ClientStreamProgress {
     /// A response to the last [`ClientStreamAction`] is pending: call again after it, with the remaining input.
     Wait,
     /// Do this, then call again with the input that is left, even if there is none.
-    ClientStreamAction(ClientStreamAction),
+    Action(ClientStreamAction),
     /// The stream is over: write what is in `output`, then close the connection. Nothing more is read.
     Ended,
 }

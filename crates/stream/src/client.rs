@@ -63,10 +63,10 @@ impl ClientStream {
     pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> ClientStreamProgress {
         loop {
             if let Some(action) = self.shared.action.take() {
-                return ClientStreamProgress::ClientStreamAction(action);
+                return ClientStreamProgress::Action(action);
             }
             if let Some(error) = self.shared.failed.take() {
-                return ClientStreamProgress::ClientStreamAction(ClientStreamAction::Failed(*error));
+                return ClientStreamProgress::Action(ClientStreamAction::Failed(*error));
             }
             if let ClientStage::Binding(stage) = &mut self.stage
                 && stage.is_due()

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions() {
+    fn version_1_0_or_later_is_recognized() {
         for (version, expected) in [
             ("1.0", true),
             ("1.1", true),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn languages() {
+    fn only_well_formed_language_tags_are_accepted() {
         for (lang, expected) in [
             ("en", true),
             ("de-CH-1996", true),

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn in_the_long_run_the_rate_holds() {
+    fn average_rate_matches_the_limit() {
         let mut rate = ByteRateLimiter::for_client(ms(0));
         let mut now = Duration::ZERO;
         let mut sent = 0_u64;

@@ -45,7 +45,7 @@ const HEADER: &str = "<?xml version='1.0'?><stream:stream to='im.example.com' ve
 fn feed(stream: &mut ClientStream, input: &str, out: &mut Vec<u8>) -> Option<ClientStreamAction> {
     let mut input = input.as_bytes();
     let mut last = None;
-    while let ClientStreamProgress::ClientStreamAction(action) = stream.receive(&mut input, out) {
+    while let ClientStreamProgress::Action(action) = stream.receive(&mut input, out) {
         last = Some(action);
     }
     assert!(input.is_empty());

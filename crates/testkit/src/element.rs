@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn an_element_is_read_once_it_is_whole() {
+    fn element_is_parsed_only_when_complete() {
         let text = "<message to='a/b>c' id=\"it's\"><body>x &lt;&amp; y</body><z:e z='&apos;' /></message>";
         for end in 0..text.len() {
             assert_eq!(TestElement::parse(&text[..end]), Ok(None), "{end}");

@@ -23,7 +23,7 @@ pub enum XmlError {
     UnsupportedEncoding,
     /// A limit was exceeded (`policy-violation`).
     #[error("limit passed: {0:?}")]
-    XmlLimitKind(XmlLimitKind),
+    Limit(XmlLimitKind),
 }
 
 /// The exceeded limit. Each is a field of [`XmlLimits`](crate::XmlLimits).

@@ -47,7 +47,7 @@ pub struct Framer {
     /// True if a frame is incomplete.
     is_partial: bool,
     /// True if the last frame's bytes are in the scratch buffer.
-    is_lent: bool,
+    is_last_frame_buffered: bool,
     scratch: Option<Box<ScratchBuffer>>,
 }
 
@@ -88,7 +88,7 @@ impl Framer {
             header: Box::default(),
             stage: FramerStage::Start,
             is_partial: false,
-            is_lent: false,
+            is_last_frame_buffered: false,
             scratch: None,
         }
     }
@@ -126,7 +126,7 @@ impl Framer {
     /// # Errors
     /// The bytes are invalid. The framer can then only be used again after [`restart`](Self::restart).
     pub fn next<'a, 'i: 'a>(&'a mut self, input: &mut &'i [u8]) -> Result<Option<XmlFrame<'a>>, XmlError> {
-        if std::mem::take(&mut self.is_lent)
+        if std::mem::take(&mut self.is_last_frame_buffered)
             && let Some(scratch) = &mut self.scratch
         {
             scratch.buffer.clear();
@@ -238,7 +238,7 @@ impl Framer {
                     Some((target, Some(bytes)))
                 }
                 None if window.len() >= bytes_max => {
-                    return Err(XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes));
+                    return Err(XmlError::Limit(XmlLimitKind::StanzaBytes));
                 }
                 None => {
                     scratch.buffer.extend_from_slice(window);
@@ -255,7 +255,7 @@ impl Framer {
                 self.offset += bytes.map_or(scratch.buffer.len(), <[u8]>::len) as u64;
                 scratch.buffer.clear();
             }
-            self.is_lent = target.is_some() && bytes.is_none();
+            self.is_last_frame_buffered = target.is_some() && bytes.is_none();
         }
         self.scratch = Some(scratch);
         Ok(found)
@@ -283,7 +283,7 @@ impl Framer {
                 return Ok(Some(target));
             }
             if scratch.buffer.len() >= bytes_max {
-                return Err(XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes));
+                return Err(XmlError::Limit(XmlLimitKind::StanzaBytes));
             }
             *input = input.get(step.len()..).unwrap_or_default();
         }

@@ -216,7 +216,7 @@ impl XmlScanner {
     fn count_element(&mut self) -> Result<(), XmlError> {
         self.elements += 1;
         if self.elements > self.limits.elements_max {
-            return Err(XmlError::XmlLimitKind(XmlLimitKind::Elements));
+            return Err(XmlError::Limit(XmlLimitKind::Elements));
         }
         Ok(())
     }

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn escapes_what_a_reader_would_change() {
+    fn escapes_characters_that_a_parser_would_change() {
         let check = |input: &str, text: &str, attribute: &str| {
             let mut as_text = String::new();
             let mut as_attribute = String::new();

@@ -23,7 +23,7 @@ fn scenario(testbed: &FederationTestbed) -> Result {
         if is_first {
             is_first = false;
             check_subscriptions(&mut juliet, &mut romeo)?;
-            only_the_large_message_returns(&mut juliet, &mut romeo)?;
+            only_the_large_message_bounces(&mut juliet, &mut romeo)?;
         } else {
             romeo.try_send("<presence/>")?;
             read_until(&mut juliet, "<presence from='romeo@their.test/home'/>")?;
@@ -38,7 +38,7 @@ fn scenario(testbed: &FederationTestbed) -> Result {
 }
 
 /// Prosody ends the stream because of the second of three messages.
-fn only_the_large_message_returns(juliet: &mut TestClient, romeo: &mut TestClient) -> Result {
+fn only_the_large_message_bounces(juliet: &mut TestClient, romeo: &mut TestClient) -> Result {
     let chat_pattern = |body: &str| {
         format!("<message from='juliet@our.test/home' type='chat'><body>{body}</body></message>")
     };

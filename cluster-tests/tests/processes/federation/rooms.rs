@@ -8,10 +8,10 @@ use stentor_testkit::client::TestClient;
 #[test]
 #[ignore = "needs Prosody, namespaces"]
 fn rooms_survive_the_crash_of_one_server() -> Result {
-    run_isolated("rooms::rooms_survive_the_crash_of_one_server", "prosody", meet)
+    run_isolated("rooms::rooms_survive_the_crash_of_one_server", "prosody", run_scenario)
 }
 
-fn meet(testbed: &FederationTestbed) -> Result {
+fn run_scenario(testbed: &FederationTestbed) -> Result {
     let _stentor = testbed.stentor(DomainProof::Certificate)?;
     testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let prosody = PeerServer::Prosody { is_managed: true }.start(testbed, DomainProof::Certificate)?;

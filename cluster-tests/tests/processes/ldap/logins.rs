@@ -40,7 +40,7 @@ fn only_the_right_password_logs_in() {
 
 #[test]
 #[ignore = "needs OpenLDAP"]
-fn wrong_settings_are_never_a_wrong_password() {
+fn misconfiguration_is_not_reported_as_wrong_password() {
     let slapd = Slapd::start("security tls=1\n", &user_entry("juliet"));
     let other = Slapd::start("", &user_entry("juliet"));
     let plain = slapd.plain;
@@ -67,7 +67,7 @@ fn wrong_settings_are_never_a_wrong_password() {
 
 #[test]
 #[ignore = "needs OpenLDAP"]
-fn logins_pass_stopped_and_hanging_servers() {
+fn logins_fail_over_from_stopped_and_hanging_servers() {
     let users = user_entry("juliet") + &user_entry("romeo");
     let mut first = Slapd::start("", &users);
     let mut second = Slapd::start("", &users);

@@ -58,7 +58,7 @@ fn cluster_follows_the_directory_through_a_crash() {
 
 #[test]
 #[ignore = "needs OpenLDAP"]
-fn doubtful_listings_disable_nobody() {
+fn suspicious_listings_disable_no_account() {
     let each = |numbers: std::ops::Range<u32>, ldif: fn(&str) -> String| -> String {
         numbers.map(|number| ldif(&format!("p{number:03}"))).collect()
     };
@@ -100,7 +100,7 @@ fn doubtful_listings_disable_nobody() {
 
 #[test]
 #[ignore = "needs OpenLDAP"]
-fn operators_ban_outlasts_the_directory() {
+fn directory_sync_keeps_an_operators_ban() {
     let slapd = Slapd::start("", &["juliet", "romeo", "tybalt"].map(user_entry).concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     run_command(&server, "user disable romeo@DOMAIN").unwrap();

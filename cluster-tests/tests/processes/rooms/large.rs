@@ -10,7 +10,7 @@ use stentor_testkit::server::{self, OfferedMechanisms, TlsMode};
 const USERS: (usize, usize) = (8, 15);
 
 #[test]
-fn who_enters_a_large_room_sees_everybody() -> Result {
+fn joining_a_large_room_shows_all_occupants() -> Result {
     let _alone = lock_serial();
     let server = server::start("stentor", OfferedMechanisms::PlainToo)?;
     let mut clients: Vec<TestClient> = Vec::new();

@@ -31,7 +31,7 @@ pub(crate) fn request_handler(context: &AdminContext) -> CallHandler {
         };
         let context = context.clone();
         runtime.spawn(async move {
-            reply(&context, &request, answer(&context, &request, lookup_permit).await);
+            reply(&context, &request, handle_request(&context, &request, lookup_permit).await);
         });
     })
 }
@@ -114,7 +114,7 @@ impl AdHocCommand {
     }
 }
 
-async fn answer(
+async fn handle_request(
     context: &AdminContext,
     request: &Stanza,
     lookup_permit: OwnedSemaphorePermit,

@@ -99,13 +99,13 @@ async fn operation(
     if request.method() != Method::POST {
         return method_not_allowed("POST");
     }
-    match answer(&request, body, &context).await {
+    match run_operation(&request, body, &context).await {
         Ok(output) => response_builder(200).json(output),
         Err(refusal) => refusal.into_response(),
     }
 }
 
-async fn answer(
+async fn run_operation(
     request: &HttpRequest,
     body: web::Payload,
     context: &AdminContext,

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn choices_are_enums_and_answers_have_names() {
+    fn choices_are_enums_and_responses_have_names() {
         let description = description();
         let text = description.to_string();
         let schemas = &description["components"]["schemas"];

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_cannot_take_all_places() {
+    fn one_address_cannot_take_all_permits() {
         let connections = AdminConnections::default();
         let all_of = |address| {
             (1..1_000).map_while(|port| connections.try_acquire(endpoints(address, port))).collect::<Vec<_>>()

@@ -62,7 +62,7 @@ pub struct UnreachableServer {
     pub reason: String,
 }
 
-pub(super) fn concern(subject: AlertSubject, is_urgent: bool, text: impl Into<String>) -> HealthAlert {
+pub(super) fn alert(subject: AlertSubject, is_urgent: bool, text: impl Into<String>) -> HealthAlert {
     HealthAlert { subject, is_urgent, text: text.into() }
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn find(context: &AdminContext) -> Vec<HealthAlert> {
     }
     for warning in context.keystore.warnings() {
         let text = format!("Renewal is overdue: {warning}. `stentor certificate list` says more.");
-        found.push(concern(AlertSubject::Certificate, true, text));
+        found.push(alert(AlertSubject::Certificate, true, text));
     }
     let data = context.config().data.clone();
     if let Ok(Ok(disk)) = spawn_blocking(move || rustix::fs::statvfs(&data)).await {
@@ -101,21 +101,21 @@ pub(super) async fn find(context: &AdminContext) -> Vec<HealthAlert> {
     {
         let text =
             "The member cannot renew its lease, so it sends nothing. Look at the database and the network.";
-        found.push(concern(AlertSubject::Database, true, text));
+        found.push(alert(AlertSubject::Database, true, text));
     }
     for (owner, reason) in context.providers.failures() {
         let text = format!("The login provider of {owner} does not answer: {reason}");
-        found.push(concern(AlertSubject::Provider, true, text));
+        found.push(alert(AlertSubject::Provider, true, text));
     }
     // A webhook has a job for each of its queues, and one alert for them all.
     for job in context.job_statuses.all().into_iter().filter(|job| !job.name.starts_with("webhook ")) {
         let text = job.error.map(|error| format!("The job \"{}\" has failed: {error}", job.name));
-        found.extend(text.map(|text| concern(AlertSubject::Job, false, text)));
+        found.extend(text.map(|text| alert(AlertSubject::Job, false, text)));
     }
     let waiting = context.process.settings_needing_restart();
     if !waiting.is_empty() {
         let text = format!("Changed settings wait for a restart: {}.", summarize_names(&waiting));
-        found.push(concern(AlertSubject::Settings, false, text));
+        found.push(alert(AlertSubject::Settings, false, text));
     }
     found
 }
@@ -132,7 +132,7 @@ fn certificate(domain: &str, seconds: i64) -> HealthAlert {
         0.. => "expires within two days".to_owned(),
         _ => "has expired".to_owned(),
     };
-    concern(AlertSubject::Certificate, days < 2, format!("The certificate of {domain} {state}. Renew it."))
+    alert(AlertSubject::Certificate, days < 2, format!("The certificate of {domain} {state}. Renew it."))
 }
 
 /// A space of size 0 has not been measured yet, or has no size.
@@ -140,7 +140,7 @@ fn space(name: &str, free: u64, size: u64) -> Option<HealthAlert> {
     let percent = free.saturating_mul(100).checked_div(size)?;
     let text = format!("{name} has only {} MB free, which is {percent}%.", free / 1_000_000);
     (percent < FREE_PERCENT_MIN && free < FREE_BYTES_ENOUGH)
-        .then(|| concern(AlertSubject::Disk, percent < 2, text))
+        .then(|| alert(AlertSubject::Disk, percent < 2, text))
 }
 
 /// `first` and `last` are the counters at both ends of the history.
@@ -148,17 +148,17 @@ pub(super) fn load_alerts(first: &CounterSnapshot, last: &CounterSnapshot) -> Ve
     let mut found = Vec::new();
     if last.failed_writes > first.failed_writes {
         let text = "The store has refused writes in the last minutes. The log has the reason.";
-        found.push(concern(AlertSubject::Database, true, text));
+        found.push(alert(AlertSubject::Database, true, text));
     }
     if let Some(seconds) = percentile(&bucket_deltas(&first.commits, &last.commits), 0.99)
         && seconds > COMMIT_SECONDS_MAX
     {
         let text = format!("The slowest writes of the last minutes took about {seconds:.1} seconds.");
-        found.push(concern(AlertSubject::Database, false, text));
+        found.push(alert(AlertSubject::Database, false, text));
     }
     if last.rejected > first.rejected {
         let text = "Messages were refused in the last minutes, because too many were waiting.";
-        found.push(concern(AlertSubject::Load, true, text));
+        found.push(alert(AlertSubject::Load, true, text));
     }
     found
 }
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn concern_grows_as_time_and_space_run_out() {
+    fn alert_escalates_as_time_and_space_run_out() {
         const DAY: i64 = 86_400;
         const GB: u64 = 1_000_000_000;
         for (found, expected) in [

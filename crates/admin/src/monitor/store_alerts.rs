@@ -2,7 +2,7 @@
 
 use tokio::time::timeout;
 
-use super::alerts::{AlertSubject, HealthAlert, concern, summarize_names};
+use super::alerts::{AlertSubject, HealthAlert, alert, summarize_names};
 use crate::limits::{MEMBER_REPORT_TIMEOUT, REPORTS_PAGE_SIZE};
 use crate::operations::{reports, webhooks};
 use crate::providers::ldap::LdapSyncReport;
@@ -57,7 +57,7 @@ async fn domains(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let found = found.into_iter().filter(|(.., domains)| !domains.is_empty());
     Ok(found
         .map(|(subject, is_urgent, text, domains)| {
-            concern(subject, is_urgent, format!("{text}: {}.", summarize_names(&domains)))
+            alert(subject, is_urgent, format!("{text}: {}.", summarize_names(&domains)))
         })
         .collect())
 }
@@ -67,7 +67,7 @@ async fn webhooks(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let failing = list.webhooks.into_iter().filter_map(|webhook| {
         Some(format!("The webhook {} gets no events: {}", webhook.name, webhook.failure?))
     });
-    Ok(failing.map(|text| concern(AlertSubject::Webhook, false, text)).collect())
+    Ok(failing.map(|text| alert(AlertSubject::Webhook, false, text)).collect())
 }
 
 async fn reports(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
@@ -79,5 +79,5 @@ async fn reports(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
         (count, false) => format!("{count} reports of spam or abuse are open."),
         (count, true) => format!("At least {count} reports of spam or abuse are open."),
     };
-    Ok(vec![concern(AlertSubject::Report, false, text)])
+    Ok(vec![alert(AlertSubject::Report, false, text)])
 }

@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_rows_and_files_are_named() {
+    fn doubtful_rows_and_files_are_reported() {
         let row = |row: &str, problem: &str| {
             check(&format!("jid,password\n\na,{row}\n"), &[&format!("3 a ! {problem}…")])
         };

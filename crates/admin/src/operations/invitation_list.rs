@@ -143,7 +143,7 @@ impl PerHostList for List {
         let contact = self.contact.as_ref().map(AccountJid::to_string);
         let after = after.map(str::to_owned);
         let page =
-            query_invitations(context, host, AdminCommand::InvitationPage { contact, after, limit }).await?;
+            query_invitations(context, host, AdminCommand::Invitations { contact, after, limit }).await?;
         Ok((page.entries.into_iter().map(|invited| entry(host, invited)).collect(), page.next))
     }
 }
@@ -197,7 +197,7 @@ async fn issued_by(
     account: &BareJid,
 ) -> OperationResult<(Vec<InvitationSummary>, Vec<InvitationSummary>)> {
     let task =
-        |after| AdminCommand::InvitationPage { contact: Some(account.to_string()), after, limit: u32::MAX };
+        |after| AdminCommand::Invitations { contact: Some(account.to_string()), after, limit: u32::MAX };
     let host = EntityKey::User(account.to_domain());
     let mut of_host = Vec::new();
     let mut after = None;

@@ -74,13 +74,13 @@ impl Operation for Check {
                 Err(ProviderLoginError::Denied(why)) => {
                     Err(ProviderLoginError::Denied(caller.redact_provider_reason(why)))
                 }
-                Err(ProviderLoginError::ProviderUnavailableError(why)) => {
+                Err(ProviderLoginError::Unavailable(why)) => {
                     Err(ProviderUnavailableError(caller.redact_provider_reason(why)).into())
                 }
             },
             None => check_local_credentials(context, &jid, secret, &mut login_trace).await?,
         };
-        let is_outage = matches!(result, Err(ProviderLoginError::ProviderUnavailableError(_)));
+        let is_outage = matches!(result, Err(ProviderLoginError::Unavailable(_)));
         Ok(LoginReport {
             steps: login_trace.take(),
             failure: result.err().map(|error| error.to_string()),

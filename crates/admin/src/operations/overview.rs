@@ -313,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dead_member_stays_in_the_past() {
+    fn removed_member_remains_in_history() {
         let samples = |sessions: &[u64]| {
             sessions
                 .iter()

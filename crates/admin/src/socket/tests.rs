@@ -70,7 +70,7 @@ impl TestControlServer {
 }
 
 #[tokio::test]
-async fn requests_are_carried_out_and_answered() {
+async fn requests_are_executed_and_get_responses() {
     let server = TestControlServer::start();
     let path = server.path();
     let mode = std::fs::metadata(&path).expect("the socket").permissions().mode();
@@ -127,7 +127,7 @@ async fn invalid_request_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_peer_is_left_and_progress_is_sent() {
+async fn idle_peer_is_disconnected_and_progress_is_sent() {
     let server = TestControlServer::start();
     assert_eq!(server.send_raw(b"{\"version\":1,").await, "", "a silent peer is left");
     let request =
@@ -174,7 +174,7 @@ async fn only_a_dead_socket_is_replaced() {
 }
 
 #[test]
-fn too_large_answer_becomes_an_error() {
+fn oversized_reply_becomes_an_error() {
     let line = encode_reply(None, Ok("x".repeat(CONTROL_REPLY_BYTES_MAX).into()));
     let error = decode_reply("status", &line).expect_err("too large");
     assert_eq!((error.kind, error.message.as_str()), (ControlErrorKind::Fault, "the answer is too large"));

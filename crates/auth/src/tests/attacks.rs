@@ -200,7 +200,7 @@ fn channel_binding_must_match_flag_and_mechanism() {
 }
 
 #[test]
-fn foreign_authorization_identity_is_refused() {
+fn authorization_identity_of_another_account_is_refused() {
     let offer = tls(ChannelBindings::default());
     let check = |authzid: &str, expected: Option<SaslFailure>| {
         let step = run(
@@ -281,7 +281,7 @@ fn mechanism_that_is_not_offered_is_refused() {
 
 /// Calls out of order, and after the end.
 #[test]
-fn message_out_of_turn_never_succeeds() {
+fn out_of_order_message_never_succeeds() {
     let offer = tls(ChannelBindings::default());
     let begin = || start(&offer, "SCRAM-SHA-256", "srv");
 

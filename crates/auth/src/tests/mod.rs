@@ -69,13 +69,13 @@ pub(crate) fn client_final(
     server_first: &str,
     binding: &[u8],
 ) -> String {
-    let gs2_header = &client_first[..bare_at(client_first)];
+    let gs2_header = &client_first[..bare_message_offset(client_first)];
     let binding = STANDARD.encode([gs2_header.as_bytes(), binding].concat());
     let without_proof = format!("c={binding},r={}", value_of(server_first, "r="));
     with_proof(hash, password, client_first, server_first, &without_proof)
 }
 
-fn bare_at(client_first: &str) -> usize {
+fn bare_message_offset(client_first: &str) -> usize {
     client_first.match_indices(',').nth(1).unwrap().0 + 1
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn with_proof(
     server_first: &str,
     without_proof: &str,
 ) -> String {
-    let bare = &client_first[bare_at(client_first)..];
+    let bare = &client_first[bare_message_offset(client_first)..];
     let salt = STANDARD.decode(value_of(server_first, "s=")).unwrap();
     let salted =
         hash.salted_password(password.as_bytes(), &salt, value_of(server_first, "i=").parse().unwrap());

@@ -55,7 +55,7 @@ proptest! {
 }
 
 #[test]
-fn disabled_account_is_told_to_its_owner_alone() {
+fn disabled_account_is_revealed_only_with_correct_password() {
     for (password, expected) in
         [("pencil", SaslFailure::AccountDisabled), ("crayon", SaslFailure::NotAuthorized)]
     {

@@ -52,7 +52,7 @@ fn log_in(names: Vec<SanType>, authzid: &str) -> Result<String, SaslFailure> {
 }
 
 #[test]
-fn certificate_address_decides_who_logs_in() {
+fn certificate_address_selects_the_account() {
     let check = |names: &[&str], authzid: &str, expected: Result<&str, SaslFailure>| {
         let names: Vec<_> = names.iter().map(|name| address(name)).collect();
         assert_eq!(log_in(names.clone(), authzid), expected.map(str::to_owned), "{names:?} {authzid:?}");
@@ -184,7 +184,7 @@ fn server_end_point_uses_the_signature_hash() {
 }
 
 #[test]
-fn common_name_counts_only_where_a_host_asks() {
+fn common_name_is_used_only_for_hosts_that_enable_it() {
     let read = |name, names, domains: &[&str]| {
         ClientIdentities::from_certificate(&certificate(name, names), domains.iter().copied()).unwrap()
     };

@@ -22,7 +22,7 @@ impl FrameBatch {
         let mut owners = Vec::new();
         let mut coalescer = FanoutCoalescer::default();
         for item in items {
-            coalescer.push(carried(item, &mut owners), &mut all);
+            coalescer.push(to_payload(item, &mut owners), &mut all);
         }
         coalescer.flush(&mut all);
         let frames = all.into_iter().map(|payload| {
@@ -49,7 +49,7 @@ impl FrameBatch {
     }
 }
 
-fn carried(item: ToMember, owners: &mut Vec<(SessionKey, EntityKey)>) -> FramePayload {
+fn to_payload(item: ToMember, owners: &mut Vec<(SessionKey, EntityKey)>) -> FramePayload {
     match item {
         ToMember::Event { source, key, epoch, event } => {
             FramePayload::Event { source, target: key, epoch, event }
@@ -58,7 +58,7 @@ fn carried(item: ToMember, owners: &mut Vec<(SessionKey, EntityKey)>) -> FramePa
             owners.extend(owner.map(|owner| (session, owner)));
             FramePayload::Session { source, session, message }
         }
-        ToMember::Reply(request_id, reply) => FramePayload::Reply { ask: request_id, reply },
+        ToMember::Reply(request_id, reply) => FramePayload::Reply { request_id, reply },
         ToMember::Request(RequestId(id), body) => FramePayload::Request { id, body },
         ToMember::Response(RequestId(id), body) => FramePayload::Response { id, body },
         // The sender and its epoch are not needed when the event is routed again.
@@ -103,7 +103,9 @@ pub fn unpack(frame_payload: FramePayload, items: &mut Vec<ToMember>) {
             let message = |(session, message)| ToMember::Session { owner: None, source, session, message };
             items.extend(outbounds.into_messages().map(message));
         }
-        FramePayload::Reply { ask: request_id, reply } => items.push(ToMember::Reply(request_id, reply)),
+        FramePayload::Reply { request_id, reply } => {
+            items.push(ToMember::Reply(request_id, reply))
+        }
         FramePayload::Returned { target, event, version, .. } => {
             items.push(ToMember::Returned { version, key: target, event });
         }

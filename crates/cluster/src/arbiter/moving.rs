@@ -87,7 +87,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// The sessions of `arbiter` have attached up to this version. Their messages that pass through this arbiter have
     /// arrived.
     pub(super) fn on_arbiter_attached(&mut self, arbiter: u16, table: u64, version: u64) {
-        self.0.state().handovers.record(arbiter, table, version);
+        self.0.state().handovers.log(arbiter, table, version);
         self.report_handed_over();
     }
 

@@ -82,7 +82,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             RouteDecision::Remote(member, epoch, event) => {
                 self.send_to_owner(source, key, (member, epoch), event)
             }
-            RouteDecision::HeldSlot => self.0.record_metric(MetricEvent::Held),
+            RouteDecision::Held => self.0.record_metric(MetricEvent::Held),
             RouteDecision::Rejected(event) => self.reject(RejectReason::Slot, &key, event),
         }
     }

@@ -72,21 +72,21 @@ impl PendingAttachments {
 pub struct HandoverProgress {
     /// For each arbiter: the version of its table when it reported, and the version up to which its sessions have
     /// attached.
-    record: Vec<(u64, u64)>,
+    log: Vec<(u64, u64)>,
     last_reported: u64,
 }
 
 impl HandoverProgress {
     /// Creates the state in which no arbiter has reported yet.
     pub fn new(arbiters: usize) -> Self {
-        Self { record: vec![(0, 0); arbiters], last_reported: 0 }
+        Self { log: vec![(0, 0); arbiters], last_reported: 0 }
     }
 
     /// An arbiter reports that its sessions have attached up to `version`. `table` is the version of the table that
     /// it uses.
-    pub fn record(&mut self, arbiter: u16, table: u64, version: u64) {
-        if let Some(record) = self.record.get_mut(usize::from(arbiter)) {
-            *record = (table.max(record.0), version.max(record.1));
+    pub fn log(&mut self, arbiter: u16, table: u64, version: u64) {
+        if let Some(log) = self.log.get_mut(usize::from(arbiter)) {
+            *log = (table.max(log.0), version.max(log.1));
         }
     }
 
@@ -94,8 +94,8 @@ impl HandoverProgress {
     /// message that was sent by a table which is not installed here waits for that table, so this result waits as
     /// well.
     pub fn take_completed(&mut self, installed: u64) -> Option<u64> {
-        let completed = self.record.iter().map(|(_, version)| *version).min()?;
-        let are_tables_installed = self.record.iter().all(|(table, _)| *table <= installed);
+        let completed = self.log.iter().map(|(_, version)| *version).min()?;
+        let are_tables_installed = self.log.iter().all(|(table, _)| *table <= installed);
         if !are_tables_installed || completed <= self.last_reported {
             return None;
         }
@@ -267,7 +267,7 @@ mod tests {
     use stentor_xmpp::Stanza;
 
     #[test]
-    fn presence_that_came_back_may_be_older_than_what_went_since() {
+    fn returned_presence_counts_as_overtaken() {
         let check = |xml: &str, expected: bool| {
             let event = EntityEvent::Relay(Stanza::parse(xml).expect("a stanza"));
             assert_eq!(is_overtaken(&event), expected, "{xml}");
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn ended_session_gets_no_answer() {
+    fn ended_session_gets_no_rejection() {
         let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
         let is_answered = |event| rejection_for(EntityEvent::Session(session, event), |_| None).is_some();
         assert!(is_answered(FromSession::AckRequest { attachment: 1 }));
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arbiter_has_handed_over_once_its_sessions_have_attached_and_what_was_given_back_is_on_its_way() {
+    fn round_completes_after_attachments_and_returned_events() {
         let member = MemberId(7);
         let mut attachments = PendingAttachments::default();
         attachments.begin(5, BTreeSet::from([1, 2]), BTreeSet::from([member]));
@@ -308,23 +308,23 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_over_once_the_last_has_heard() {
+    fn barrier_completes_at_the_last_arbiter() {
         let barrier = ArbiterBarrier::new(3);
         let received = [barrier.clone(), barrier.clone(), barrier].map(|barrier| barrier.is_last());
         assert_eq!(received, [false, false, true]);
     }
 
     #[test]
-    fn all_is_handed_over_once_every_arbiter_has_said_so_and_what_it_sent_is_not_held() {
+    fn handover_completes_when_all_arbiters_report_with_installed_tables() {
         let mut progress = HandoverProgress::new(2);
-        progress.record(0, 5, 5);
+        progress.log(0, 5, 5);
         assert_eq!(progress.take_completed(5), None, "the other has not");
-        progress.record(1, 6, 5);
+        progress.log(1, 6, 5);
         assert_eq!(progress.take_completed(5), None, "what it sent waits for the table by which it was sent");
         assert_eq!(progress.take_completed(6), Some(5));
         assert_eq!(progress.take_completed(6), None, "once");
-        progress.record(0, 7, 7);
-        progress.record(1, 7, 6);
+        progress.log(0, 7, 7);
+        progress.log(1, 7, 6);
         assert_eq!(progress.take_completed(7), Some(6));
     }
 }

@@ -92,7 +92,7 @@ mod tests {
     const FAR: MemberId = MemberId(3);
 
     #[test]
-    fn slot_is_quiet_when_all_messages_have_arrived() {
+    fn slot_is_quiesced_when_all_members_have_acknowledged() {
         let [one, two, three] = [1, 2, 3].map(|number| Slot::new(number).expect("a slot"));
         let mut move_barrier = MoveBarrier::default();
         assert_eq!(move_barrier.start_request(0, [NEAR].into_iter()), None);

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn member_without_room_leaves_the_buffer_empty() {
+    fn member_that_does_not_fit_leaves_the_buffer_empty() {
         let mut bytes = Vec::new();
         let member = Member::alive(identity(1, "10.0.0.1:5270"));
         assert_eq!(GossipCodec.encode_member(&member, (&mut bytes).limit(20)), Err(GossipCodecError::NoRoom));

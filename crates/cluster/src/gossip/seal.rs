@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_or_unknown_seal_is_refused() {
+    fn datagram_of_another_cluster_or_unknown_key_is_rejected() {
         let mut rng = ChaCha20Rng::from_seed([1; 32]);
         let seal = GossipCipher::new("c1", keys(&[1, 2]));
         let datagram = seal.seal(b"hello", &mut rng).unwrap();

@@ -94,9 +94,9 @@ impl LinkReceiver {
     pub(super) fn read_hello(&mut self) -> Result<Option<Result<LinkHello, HandshakeError>>, WireError> {
         let Some(frame) = Frame::read_hello(&mut self.input)? else { return Ok(None) };
         match ControlFrame::decode(&frame)? {
-            ControlFrame::LinkHello(hello) => Ok(Some(Ok(hello))),
+            ControlFrame::Hello(hello) => Ok(Some(Ok(hello))),
             ControlFrame::Refused(error) => Ok(Some(Err(error))),
-            ControlFrame::LinkStatus(_) => Err(WireError::Malformed("the first frame is no greeting")),
+            ControlFrame::Status(_) => Err(WireError::Malformed("the first frame is no greeting")),
         }
     }
 
@@ -104,7 +104,7 @@ impl LinkReceiver {
         while let Some(frame) = Frame::read(&mut self.input)? {
             match frame.class() {
                 FrameClass::Control => match ControlFrame::decode(&frame) {
-                    Ok(ControlFrame::LinkStatus(status)) => {
+                    Ok(ControlFrame::Status(status)) => {
                         self.table = self.table.max(status.table);
                         return Ok(LinkInput::Status(status));
                     }
@@ -203,6 +203,6 @@ impl LinkReceiver {
         self.last_status = Some(status);
         self.granted = CreditCost { events: status.events_max, bytes: status.bytes_max };
         self.status_due_since = None;
-        ControlFrame::LinkStatus(status).encode().ok().map(|frame| frame.bytes().clone())
+        ControlFrame::Status(status).encode().ok().map(|frame| frame.bytes().clone())
     }
 }

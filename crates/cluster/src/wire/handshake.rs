@@ -70,9 +70,9 @@ pub struct LinkStatus {
 /// A frame of the link's own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ControlFrame {
-    LinkHello(LinkHello),
+    Hello(LinkHello),
     Refused(HandshakeError),
-    LinkStatus(LinkStatus),
+    Status(LinkStatus),
 }
 
 impl ControlFrame {
@@ -93,7 +93,7 @@ impl LinkHello {
     /// # Errors
     /// [`WireError::TooLong`] if the name is too long.
     pub fn encode(&self) -> Result<EncodedFrame, WireError> {
-        let encoded = ControlFrame::LinkHello(self.clone()).encode()?;
+        let encoded = ControlFrame::Hello(self.clone()).encode()?;
         let bytes = encoded.bytes().len();
         if bytes > HELLO_BYTES_MAX { Err(WireError::TooLong(bytes)) } else { Ok(encoded) }
     }
@@ -105,7 +105,7 @@ impl LinkHello {
     pub fn read(input: &mut BytesMut) -> Result<Option<Self>, WireError> {
         let Some(frame) = Frame::read_hello(input)? else { return Ok(None) };
         match ControlFrame::decode(&frame)? {
-            ControlFrame::LinkHello(hello) => Ok(Some(hello)),
+            ControlFrame::Hello(hello) => Ok(Some(hello)),
             _ => Err(WireError::Malformed("the first frame is no greeting")),
         }
     }

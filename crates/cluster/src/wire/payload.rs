@@ -47,7 +47,7 @@ pub enum FramePayload {
     /// The reply to an [`EntityEvent::Command`] of the receiving member.
     Reply {
         /// The command's request id.
-        ask: RequestId,
+        request_id: RequestId,
         /// The entity's reply.
         reply: CommandReply,
     },

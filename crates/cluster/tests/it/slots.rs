@@ -64,7 +64,7 @@ fn initial_table() -> Arc<RoutingTable> {
 fn events_for_unowned_slot_wait_for_its_owner() {
     for owner in [OTHER, ME] {
         let mut slot_router = SlotRouter::new(ME, initial_table());
-        assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::HeldSlot));
+        assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
         assert!(!slot_router.is_gathering(key().slot()) && slot_router.quiesce([key().slot()]).is_empty());
         assert_eq!(numbers(&slot_router.finish_gathering([key().slot()])), [0; 0], "it is nobody's");
         let table = next(slot_router.table(), owner);
@@ -72,7 +72,7 @@ fn events_for_unowned_slot_wait_for_its_owner() {
         assert!(moved.slots.contains(&key().slot()) && moved.lost.is_empty());
         assert_eq!((numbers(&moved.released), slot_router.waiting()), (vec![1], 0));
         match slot_router.admit(&key(), event(1)) {
-            RouteDecision::HeldSlot => assert!(owner == ME && slot_router.is_gathering(key().slot())),
+            RouteDecision::Held => assert!(owner == ME && slot_router.is_gathering(key().slot())),
             RouteDecision::Remote(member, Epoch(1), _) => assert_eq!((member, owner), (OTHER, OTHER)),
             other => panic!("{other:?}"),
         }
@@ -86,10 +86,10 @@ fn gathering_slot_accepts_only_session_ends() {
     let table = next(slot_router.table(), ME);
     slot_router.install(table);
     let session = SessionKey { member: OTHER, arbiter: 0, serial: 1 };
-    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::HeldSlot));
+    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
     let gone = EntityEvent::Session(session, FromSession::Aborted);
     assert!(matches!(slot_router.admit(&key(), gone), RouteDecision::Local(Epoch(1), _)));
-    assert!(matches!(slot_router.admit(&key(), event(2)), RouteDecision::HeldSlot));
+    assert!(matches!(slot_router.admit(&key(), event(2)), RouteDecision::Held));
     assert_eq!(slot_router.waiting(), 2);
     assert!(slot_router.is_gathering(key().slot()));
     assert_eq!(numbers(&slot_router.finish_gathering([key().slot()])), [1, 2]);
@@ -108,7 +108,7 @@ fn dead_members_session_events_are_dropped() {
         EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None })
     };
     for event in [bind(OTHER), event(1), bind(ME)] {
-        assert!(matches!(slot_router.admit(&key(), event), RouteDecision::HeldSlot));
+        assert!(matches!(slot_router.admit(&key(), event), RouteDecision::Held));
     }
     slot_router.on_member_removed(OTHER);
     assert_eq!(slot_router.waiting(), 2);
@@ -124,8 +124,8 @@ fn waiting_events_follow_a_moved_slot() {
     slot_router.finish_gathering([key().slot()]);
     assert_eq!(slot_router.quiesce([key().slot()]), [key().slot()]);
     assert!(!slot_router.is_gathering(key().slot()));
-    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::HeldSlot));
-    assert!(matches!(slot_router.admit(&key(), EntityEvent::Timer(7)), RouteDecision::HeldSlot));
+    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
+    assert!(matches!(slot_router.admit(&key(), EntityEvent::Timer(7)), RouteDecision::Held));
     assert_eq!(numbers(&slot_router.finish_gathering([key().slot()])), [0; 0], "it is not gathering");
     let table = next(slot_router.table(), OTHER);
     let moved = slot_router.install(table);
@@ -142,11 +142,11 @@ fn waiting_events_return_to_a_slot_that_stays() {
     slot_router.install(table);
     slot_router.finish_gathering([key().slot()]);
     slot_router.quiesce([key().slot()]);
-    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::HeldSlot));
+    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
     let moved = slot_router.install(next(slot_router.table(), ME));
     assert!(moved.lost.contains(&key().slot()) && moved.slots.contains(&key().slot()));
     let (key, event) = moved.released.into_iter().next().expect("what waited");
-    assert!(matches!(slot_router.admit(&key, event), RouteDecision::HeldSlot));
+    assert!(matches!(slot_router.admit(&key, event), RouteDecision::Held));
     assert_eq!(numbers(&slot_router.finish_gathering([key.slot()])), [1]);
     assert!(matches!(slot_router.admit(&key, self::event(2)), RouteDecision::Local(Epoch(2), _)));
 }
@@ -160,7 +160,7 @@ fn waiting_presence_does_not_follow_a_moved_slot() {
         slot_router.quiesce([key().slot()]);
         let presence = EntityEvent::Relay(Stanza::parse("<presence/>").unwrap());
         for event in [event(1), presence] {
-            assert!(matches!(slot_router.admit(&key(), event), RouteDecision::HeldSlot));
+            assert!(matches!(slot_router.admit(&key(), event), RouteDecision::Held));
         }
         let moved = slot_router.install(next(slot_router.table(), owner));
         let stays = usize::from(owner == ME);
@@ -171,7 +171,7 @@ fn waiting_presence_does_not_follow_a_moved_slot() {
 
 /// The slot counts as handed over gracefully while the previous owner lives, and also if it drained and left.
 #[test]
-fn slot_counts_as_taken_when_its_giver_dies() {
+fn handover_is_not_graceful_if_the_previous_owner_dies() {
     for (leaves, is_graceful) in [(false, false), (true, true)] {
         let mut slot_router = SlotRouter::new(ME, initial_table());
         slot_router.install(next(slot_router.table(), OTHER));
@@ -214,7 +214,7 @@ fn number_of_waiting_events_is_limited() {
     let table = next(slot_router.table(), ME);
     slot_router.install(table);
     for number in 0..HELD_EVENTS_MAX as u64 {
-        assert!(matches!(slot_router.admit(&key(), event(number)), RouteDecision::HeldSlot));
+        assert!(matches!(slot_router.admit(&key(), event(number)), RouteDecision::Held));
     }
     assert!(matches!(slot_router.admit(&key(), event(0)), RouteDecision::Rejected(_)));
 }

@@ -235,7 +235,7 @@ fn others() -> Vec<(&'static str, FramePayload)> {
         entry: (None, LogId(0)),
         to: vec![(SESSION, 5), (SessionKey { serial: 1, ..SESSION }, 6)],
     };
-    let reply = |reply| FramePayload::Reply { ask: RequestId(9), reply };
+    let reply = |reply| FramePayload::Reply { request_id: RequestId(9), reply };
     vec![
         ("relays", FramePayload::RelayFanout(RelayFanout { source, stanza: presence, to: relayed.to_vec() })),
         ("outbounds", FramePayload::OutboundFanout(fanout)),

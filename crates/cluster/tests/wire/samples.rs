@@ -321,7 +321,7 @@ pub(crate) fn carried() -> BoxedStrategy<FramePayload> {
                 FramePayload::OutboundFanout(OutboundFanout { source, stanza, entry, to })
             },
         ),
-        1 => (n(), reply()).prop_map(|(request_id, reply)| FramePayload::Reply { ask: RequestId(request_id), reply }),
+        1 => (n(), reply()).prop_map(|(request_id, reply)| FramePayload::Reply { request_id: RequestId(request_id), reply }),
         1 => (alone(), n()).prop_map(|((source, target, epoch, event), version)| {
             FramePayload::Returned { source, target, epoch, event, version }
         }),

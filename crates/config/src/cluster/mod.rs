@@ -58,13 +58,13 @@ impl Default for ClusterConfig {
     /// Settings without a default are empty.
     fn default() -> Self {
         // A placeholder that nobody configures by accident. An invalid value is reported separately.
-        let nowhere = SocketAddr::from(([255, 255, 255, 255], 0));
+        let placeholder = SocketAddr::from(([255, 255, 255, 255], 0));
         Self {
             id: String::new(),
             name: String::new(),
-            link: nowhere,
+            link: placeholder,
             advertise_link: None,
-            gossip: nowhere,
+            gossip: placeholder,
             advertise_gossip: None,
             weight: 1,
             authority: PathBuf::new(),
@@ -192,8 +192,9 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         let what = "needs a store that its members share";
         reader.report_at(root, &["cluster"], what, &format!("{SHARED_ENGINES} in [store]"));
     }
-    let places = [("link", cluster.link, "advertise_link"), ("gossip", cluster.gossip, "advertise_gossip")];
-    for (key, address, advertise) in places {
+    let addresses =
+        [("link", cluster.link, "advertise_link"), ("gossip", cluster.gossip, "advertise_gossip")];
+    for (key, address, advertise) in addresses {
         // A value there that cannot be read is reported separately.
         if address.ip().is_unspecified() && root.node(&["cluster", advertise]).is_none() {
             let what = format!("is {address}, where no other member can find it");

@@ -28,7 +28,7 @@ fn example_configuration_is_valid() {
 }
 
 #[test]
-fn each_mistake_names_place_and_allowed_values() {
+fn each_error_names_location_and_allowed_values() {
     let check = |text: &str, expected: &[&str]| {
         let found = parse(&text.replace("HOST\n", HOST), &[]).err().unwrap_or_default();
         assert_eq!(found.lines().collect::<Vec<_>>(), expected, "{text}");
@@ -213,24 +213,24 @@ fn different_settings_are_named() {
     let parsed = |text: &str| parse(text, &[]).expect("no mistakes");
     let second = "[[host]]\ndomain = 'a.example'\ncertificate = 'a.crt'\nkey = 'a.key'\n";
     let one = member(|text| text);
-    let keeps_not =
+    let with_keep_off =
         |text: &str| text.replace("key = 'a.key'\n[store]", "key = 'a.key'\nkeep = false\n[store]");
     let two = format!("{second}{one}");
     let unnamed = "the others have a host that this member does not have, or profiles, webhooks, scripts or several settings differ";
     for (ours, theirs, expected) in [
         (
             one.clone(),
-            keeps_not(&one),
+            with_keep_off(&one),
             "`keep` of the host example.org is true on this member, and false on the others",
         ),
         (
-            keeps_not(&two),
+            with_keep_off(&two),
             two.clone(),
             "`keep` of the host example.org is false on this member, and true on the others",
         ),
         (two.clone(), one.clone(), "this member has the host a.example, and the others do not"),
         (one.clone(), two.clone(), unnamed),
-        (two, keeps_not(&one), unnamed),
+        (two, with_keep_off(&one), unnamed),
     ] {
         assert_eq!(describe_difference(&parsed(&ours), settings_digest(&parsed(&theirs))), expected);
     }

@@ -28,7 +28,7 @@ const FLASH_MESSAGE_IDS: [&str; 2] = ["account-saved", "password-changed"];
 
 pub(super) struct AccountOwnerRequest<'a> {
     context: &'a AdminContext,
-    frame: &'a PageLayout<'a>,
+    layout: &'a PageLayout<'a>,
     peer: IpAddr,
     jid: AccountJid,
     pub login: ConsoleLogin,
@@ -89,7 +89,7 @@ impl<'a> AccountOwnerRequest<'a> {
         );
         Self {
             context,
-            frame: page_layout,
+            layout: page_layout,
             peer,
             jid,
             login: ConsoleLogin { caller, secret: secret.to_owned() },
@@ -118,7 +118,7 @@ impl<'a> AccountOwnerRequest<'a> {
 
     async fn page(&self, status: StatusCode, account_notice: AccountNotice) -> OperationResult<HttpResponse> {
         let overview = AccountOverview {
-            words: self.frame.language,
+            words: self.layout.language,
             jid: self.jid.as_str(),
             csrf_token: self.login.csrf_token(),
             note: account_notice,
@@ -127,7 +127,7 @@ impl<'a> AccountOwnerRequest<'a> {
             invitations: self.invitations().await?,
             length_min: self.length_min(),
         };
-        Ok(page(self.frame, status, &overview))
+        Ok(page(self.layout, status, &overview))
     }
 
     pub(super) async fn show(&self, query: &str) -> OperationResult<HttpResponse> {
@@ -193,7 +193,8 @@ impl<'a> AccountOwnerRequest<'a> {
             ("password", Some(length_min)) => return self.change_password(values, length_min).await,
             ("delete", Some(_)) => {
                 self.call(users::Remove { jid }).await?;
-                let page = self.frame.page(StatusCode::OK, &self.frame.language.text("account-deleted"), "");
+                let page =
+                    self.layout.page(StatusCode::OK, &self.layout.language.text("account-deleted"), "");
                 return Ok(Ok(with_login(page, "")));
             }
             ("profile", _) => {

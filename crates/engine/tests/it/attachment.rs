@@ -121,7 +121,7 @@ fn session_hands_over_its_copies_and_counts() {
 }
 
 #[test]
-fn unanswered_enable_request_is_repeated() {
+fn pending_enable_request_is_retried() {
     let mut attachment = attachment();
     attachment.receive(vec![Stanza::presence(PresenceType::Available)]);
     attachment.enable(StreamId(7), true, Some(9));

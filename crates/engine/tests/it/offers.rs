@@ -85,7 +85,7 @@ fn forward_is_either_taken_or_sent() {
 }
 
 #[test]
-fn reloaded_entity_has_no_part_in_offers() {
+fn reloaded_entity_neither_makes_nor_takes_offers() {
     let [mut juliet, mut romeo] = ["juliet", "romeo"].map(shell);
     let leader = send(&mut juliet);
     for shell in [&mut juliet, &mut romeo] {

@@ -12,7 +12,7 @@ fn message(room: &str, by: &str, id: &str) -> String {
 }
 
 #[test]
-fn last_message_of_each_stay_is_remembered() {
+fn last_message_of_each_occupant_session_is_recorded() {
     let mut room_cursors = RoomCursors::default();
     for (room, id) in [("x@rooms.b", 1), ("a@rooms.b", 2), ("entering@rooms.b", 3)] {
         assert!(room_cursors.begin(room, id));
@@ -52,7 +52,7 @@ fn last_message_of_each_stay_is_remembered() {
 
 /// The names have different lengths, and some begin with others.
 #[test]
-fn stays_behave_like_a_map() {
+fn cursors_behave_like_a_map() {
     let mut room_cursors = RoomCursors::default();
     let mut map = BTreeMap::<String, (u64, Option<String>)>::new();
     for step in 0..5_000_u64 {
@@ -96,7 +96,7 @@ fn stays_behave_like_a_map() {
 }
 
 #[test]
-fn stays_have_a_limit() {
+fn occupant_sessions_are_limited() {
     let mut room_cursors = RoomCursors::default();
     assert_eq!((0..4_000).filter(|n| room_cursors.begin(&format!("r{n}@b"), *n)).count(), 3_000);
     assert!(room_cursors.begin("r7@b", 9), "a new stay replaces the earlier one in its room");

@@ -161,7 +161,7 @@ fn sessions_reattach_when_their_entity_is_lost() {
 }
 
 #[test]
-fn reloaded_entity_ignores_answers_for_the_lost_one() {
+fn reloaded_entity_ignores_query_results_of_its_predecessor() {
     let mut outputs = Vec::new();
     let mut shell = shell(&mut outputs);
     let mut query_numbers = Vec::new();

@@ -70,7 +70,7 @@ fn panic_trigger() -> SupervisorMessage {
 }
 
 #[test]
-fn broken_entity_is_loaded_again_and_its_session_attaches() {
+fn panicked_entity_is_reloaded_and_its_session_reattaches() {
     let mut supervisor = supervisor();
     handle(&mut supervisor, write());
     let (failure, outputs) = handle(&mut supervisor, panic_trigger());
@@ -88,7 +88,7 @@ fn broken_entity_is_loaded_again_and_its_session_attaches() {
 }
 
 #[test]
-fn entity_that_breaks_again_and_again_is_given_up() {
+fn entity_is_abandoned_after_too_many_panics() {
     let mut supervisor = supervisor();
     for _ in 0..=PANICS_MAX {
         assert!(matches!(handle(&mut supervisor, panic_trigger()).0, Some(EntityFailure::Panicked(_))));
@@ -101,7 +101,7 @@ fn entity_that_breaks_again_and_again_is_given_up() {
 }
 
 #[test]
-fn entity_ends_after_a_rest_that_nothing_disturbed() {
+fn entity_stops_after_uninterrupted_idle_period() {
     let mut supervisor = supervisor();
     assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Idle { is_vacant: false }));
     handle(&mut supervisor, write());

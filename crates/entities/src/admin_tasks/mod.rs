@@ -44,8 +44,7 @@ pub enum AdminCommand {
     Dismiss(Vec<String>),
     /// To a host: list its invitations. To an account: list its tokens for new contacts. The response is
     /// [`InvitationPage`].
-    #[serde(rename = "invitations")]
-    InvitationPage {
+    Invitations {
         /// Only those in the name of this account.
         contact: Option<String>,
         /// [`InvitationPage::next`] of the page before.

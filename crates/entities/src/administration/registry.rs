@@ -83,7 +83,7 @@ pub(crate) struct AdminRegistry {
 #[derive(Debug)]
 enum RegistryQuery {
     Take(RequestId, Vec<String>),
-    AuditEntryCount(Box<str>),
+    Count(Box<str>),
 }
 
 /// A record of [`AUDIT_COUNTS`].
@@ -154,7 +154,7 @@ impl AdminRegistry {
             let limit = REMOVAL_BATCH_MAX;
             let oldest = StoreQuery::LogBetween { contact, after, before, is_backward: false, limit };
             let count = StoreQuery::Record { collection: AUDIT_COUNTS, key: domain.clone() };
-            self.queries.query(RegistryQuery::AuditEntryCount(domain), vec![count, oldest], effects);
+            self.queries.query(RegistryQuery::Count(domain), vec![count, oldest], effects);
         }
     }
 
@@ -218,7 +218,7 @@ impl Entity for AdminRegistry {
                 Some(RegistryQuery::Take(request_id, names)) => {
                     Self::on_take_result(request_id, names, &rows, effects)
                 }
-                Some(RegistryQuery::AuditEntryCount(domain)) => self.on_count_result(&domain, &rows, effects),
+                Some(RegistryQuery::Count(domain)) => self.on_count_result(&domain, &rows, effects),
                 None => {}
             },
             _ => {}

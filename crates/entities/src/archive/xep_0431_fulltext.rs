@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_words_count_in_any_case_and_script() {
+    fn search_matches_all_words_in_any_case_and_script() {
         let cases = [
             ("WORLD hello", "<body>Hello, world!</body>", true),
             ("hello moon", "<body>Hello, world!</body>", false),

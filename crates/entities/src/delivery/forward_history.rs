@@ -148,7 +148,7 @@ mod tests {
     use stentor_xmpp::BareJid;
 
     #[test]
-    fn oldest_senders_are_forgotten_when_there_are_too_many() {
+    fn oldest_senders_are_evicted_at_the_limit() {
         let sender = |number: usize| EntityKey::User(BareJid::parse(&format!("{number}@b.example")).unwrap());
         let mut delivery = ReliableDelivery::new(sender(0), InjectedBugs::default());
         let tenth = SENDERS_MAX / 10;

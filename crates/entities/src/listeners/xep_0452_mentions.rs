@@ -26,13 +26,13 @@ impl RoomListener for MentionListener {
 
 impl RoomView<'_, MentionListener> {
     /// Notifies the people whom a message mentions. `message` is the message as occupants get it.
-    pub(super) fn notify_mentioned(&mut self, said: &Stanza) {
-        if !self.config().forwards_mentions || !said.has_child("reference", REFERENCES) {
+    pub(super) fn notify_mentioned(&mut self, message: &Stanza) {
+        if !self.config().forwards_mentions || !message.has_child("reference", REFERENCES) {
             return;
         }
-        let references = said.children().filter(|child| child.is("reference", REFERENCES));
+        let references = message.children().filter(|child| child.is("reference", REFERENCES));
         let mentioned = references.filter_map(|child| {
-            let reference = said.element(child);
+            let reference = message.element(child);
             if reference.attribute("type") != Some("mention") {
                 return None;
             }
@@ -41,9 +41,9 @@ impl RoomView<'_, MentionListener> {
         });
         let mentioned: BTreeSet<BareJid> =
             mentioned.filter(|user| self.occupants().clients().of_user(user).next().is_none()).collect();
-        let Some(forwarded) = ForwardedMessage::new(said, Some(self.now.unix)).element() else { return };
+        let Some(forwarded) = ForwardedMessage::new(message, Some(self.now.unix)).element() else { return };
         let mentions = ElementBuilder::new("mentions", NS).child(forwarded.root()).build();
-        let speaker = said.from().and_then(Jid::resource).and_then(|nick| self.occupants().get(nick));
+        let speaker = message.from().and_then(Jid::resource).and_then(|nick| self.occupants().get(nick));
         let client = speaker.and_then(|occupant| Some(occupant.primary_client()?.jid.clone()));
         let author = if self.config().is_non_anonymous { client.as_ref() } else { None };
         let mut left_out = 0;
@@ -54,12 +54,13 @@ impl RoomView<'_, MentionListener> {
                 left_out += 1;
                 continue;
             }
-            let mut told = Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(user.to_jid());
-            told.push(&mentions);
+            let mut notification =
+                Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(user.to_jid());
+            notification.push(&mentions);
             if let Some(author) = author {
-                protocol::rooms::add_author(&mut told, author, self.hosts());
+                protocol::rooms::add_author(&mut notification, author, self.hosts());
             }
-            self.post([(target, told)]);
+            self.post([(target, notification)]);
         }
         if left_out > 0
             && let Some(client) = client

@@ -42,8 +42,8 @@ pub trait InternalElement: Sized {
 
     /// Sends this value to an entity as an IQ request, in the name of that entity's domain. It may be lost.
     fn send(&self, to: EntityKey, effects: &mut Effects) {
-        let order = self.to_command(to.jid());
-        effects.send(to, EntityEvent::Relay(order));
+        let command = self.to_command(to.jid());
+        effects.send(to, EntityEvent::Relay(command));
     }
 
     /// The value of an element, if that has this name.

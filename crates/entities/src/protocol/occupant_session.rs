@@ -41,8 +41,8 @@ impl<'a> OccupantSignal<'a> {
     pub(crate) fn parse(stanza: &'a Stanza) -> Option<Self> {
         // Only this server writes them, and no value needs an escape.
         let (_, element) = stanza.child_in(NS)?;
-        if let Some(said) = Self::parse_live_message(element.bytes) {
-            return Some(said);
+        if let Some(signal) = Self::parse_live_message(element.bytes) {
+            return Some(signal);
         }
         let text = |name| raw_attribute(element.bytes.as_bytes(), name);
         let number = |name| text(name)?.parse().ok();
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_cut_reads_only_new_messages() {
+    fn fast_path_parses_only_live_messages() {
         for id in [Some("b"), None] {
             let signal = OccupantSignal::Message { after: "a", id };
             let mut stanza = Stanza::message(MessageType::Groupchat);

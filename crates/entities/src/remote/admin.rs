@@ -17,10 +17,10 @@ impl RemoteDomain {
         request: &Stanza,
         effects: &mut Effects,
     ) -> CommandReply {
-        let Some(asked) = RemoteLinkRequest::decode(request.payload().as_ref()) else {
+        let Some(link_request) = RemoteLinkRequest::decode(request.payload().as_ref()) else {
             return CommandReply::NotFound;
         };
-        match &asked {
+        match &link_request {
             RemoteLinkRequest::ConnectRemote(ConnectRemote { from })
                 if !self.is_component() && !self.hosts.serves(self.domain.as_str()) =>
             {

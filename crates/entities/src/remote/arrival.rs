@@ -28,15 +28,15 @@ impl Hosts {
             let refusal = self.entity_of(&from).zip(stanza.error_reply(condition.into()));
             return refusal.map_or(InboundRoute::Drop, |(sender, error)| InboundRoute::Relay(sender, error));
         }
-        let is_answer =
+        let is_response =
             stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
         let key = match self.resolve(&to) {
             // The entity of the other server sends pings in the name of each served domain, also of rooms and components.
-            _ if is_answer && is_ping_response(&stanza) => EntityKey::Domain(from.to_bare().to_domain()),
+            _ if is_response && is_ping_response(&stanza) => EntityKey::Domain(from.to_bare().to_domain()),
             RouteTarget::Entity(key) => self.handler_key(&stanza, key),
             RouteTarget::Server if is_for_operator(&stanza) => EntityKey::User(to.to_bare()),
             // The server's other requests are about delegated namespaces. The domain's entity drops any other response.
-            RouteTarget::Server if is_answer => self
+            RouteTarget::Server if is_response => self
                 .delegation_requester(&stanza)
                 .unwrap_or_else(|| EntityKey::Domain(from.to_bare().to_domain())),
             RouteTarget::Server => {

@@ -69,8 +69,8 @@ impl RemoteDomain {
     }
 
     /// The component has responded on this older connection. The newer ones are refused once it has done so on all.
-    pub(super) fn reject_conflicting(&mut self, answered: PeerConnectionId, effects: &mut Effects) {
-        self.conflicts.unresponsive.retain(|link| *link != answered);
+    pub(super) fn reject_conflicting(&mut self, responded: PeerConnectionId, effects: &mut Effects) {
+        self.conflicts.unresponsive.retain(|link| *link != responded);
         if self.conflicts.unresponsive.is_empty() {
             self.reject_waiting(effects);
         }

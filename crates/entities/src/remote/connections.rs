@@ -68,15 +68,16 @@ impl RemoteDomain {
             return;
         }
         let is_connected = self.links.values().any(is_open);
-        let is_left =
+        let is_orphaned =
             |key: &str, link: &RemoteLink| !is_open(link) && (is_connected || served_domain(key) != key);
-        let left: Vec<_> = self.links.extract_if(.., |key, link| is_left(key, link)).collect();
+        let orphaned: Vec<_> = self.links.extract_if(.., |key, link| is_orphaned(key, link)).collect();
         let mut chosen: HashMap<Box<str>, Box<str>> = HashMap::new();
-        for (key, link) in left {
+        for (key, link) in orphaned {
             for item in link.into_items() {
-                let heir = chosen.entry(sender_of(&item.stanza).into());
-                let heir = heir.or_insert_with(|| self.choose_connection(served_domain(&key), &item.stanza));
-                self.links.entry(heir.clone()).or_default().adopt(item);
+                let target_key = chosen.entry(sender_of(&item.stanza).into());
+                let target_key =
+                    target_key.or_insert_with(|| self.choose_connection(served_domain(&key), &item.stanza));
+                self.links.entry(target_key.clone()).or_default().adopt(item);
             }
         }
     }

@@ -119,20 +119,20 @@ impl InboundQueue {
     pub fn on_reply(&mut self, now: u64, number: u64, reply: Option<&CommandReply>) {
         let index = number.checked_sub(self.handled + 1).and_then(|index| usize::try_from(index).ok());
         let Some(index) = index else { return };
-        let line = self.ordered_indices(index);
+        let ordered = self.ordered_indices(index);
         if reply == Some(&CommandReply::Done) {
             // The earlier ones are handled too, even if their replies were lost.
-            for earlier in line.into_iter().filter(|other| *other <= index) {
+            for earlier in ordered.into_iter().filter(|other| *other <= index) {
                 self.complete(earlier);
             }
             self.advance();
             return;
         }
-        let is_turned_down = reply.is_some() && line.first() == Some(&index);
-        for other in line {
+        let is_rejected = reply.is_some() && ordered.first() == Some(&index);
+        for other in ordered {
             if let Some(Some(pending)) = self.pending.get_mut(other) {
                 pending.due = pending.due.min(now + RETRY_DELAY);
-                pending.failures += u32::from(is_turned_down);
+                pending.failures += u32::from(is_rejected);
             }
         }
     }
@@ -204,10 +204,10 @@ impl InboundQueue {
     /// The indices of the pending stanzas that must stay in order with the one at `index`, including `index` itself.
     fn ordered_indices(&self, index: usize) -> Vec<usize> {
         let Some(Some(pending)) = self.pending.get(index) else { return Vec::new() };
-        let is_in_line = |other: &Option<PendingInbound>| {
+        let is_ordered = |other: &Option<PendingInbound>| {
             other.as_ref().is_some_and(|other| other.is_ordered_with(pending))
         };
-        self.pending.iter().enumerate().filter(|(_, other)| is_in_line(other)).map(|(at, _)| at).collect()
+        self.pending.iter().enumerate().filter(|(_, other)| is_ordered(other)).map(|(at, _)| at).collect()
     }
 
     fn complete(&mut self, index: usize) -> Option<PendingInbound> {

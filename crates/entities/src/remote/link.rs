@@ -331,11 +331,11 @@ impl RemoteLink {
 
     /// Removes a message that the peer has handled without acknowledging it. Returns whether it was here.
     pub(super) fn take_arrived(&mut self, name: &ForwardId) -> bool {
-        let is_it = |queued_stanza: &QueuedStanza| queued_stanza.name.as_ref() == Some(name);
-        let mut has_arrived = !self.take_waiting(is_it).is_empty();
+        let has_name = |queued_stanza: &QueuedStanza| queued_stanza.name.as_ref() == Some(name);
+        let mut has_arrived = !self.take_waiting(has_name).is_empty();
         if let RemoteLinkState::Open(open) = &mut self.state {
             let before = open.in_flight.len();
-            open.in_flight.retain(|(_, queued_stanza)| !is_it(queued_stanza));
+            open.in_flight.retain(|(_, queued_stanza)| !has_name(queued_stanza));
             has_arrived |= open.in_flight.len() < before;
         }
         has_arrived

@@ -159,15 +159,15 @@ impl Entity for RemoteDomain {
                     _ => self.on_relay(now, stanza, effects),
                 }
             }
-            EntityEvent::Peer(news) => self.on_peer_event(now, news, effects),
+            EntityEvent::Peer(peer_event) => self.on_peer_event(now, peer_event, effects),
             EntityEvent::Timer(_) => self.next_poll = None,
-            EntityEvent::Command(ask, EntityCommand::Request(request)) => {
+            EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
                 let reply = self
                     .purge(&request, effects)
                     .unwrap_or_else(|| self.handle_admin_request(now, &request, effects));
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
-            EntityEvent::Command(ask, command) => {
+            EntityEvent::Command(request_id, command) => {
                 if matches!(command, EntityCommand::PeerConnected) {
                     // In most cases the peer offers its stream in the next moment, and no other one is needed.
                     let at = now.monotonic + POLL_INTERVAL_RANGE.0;
@@ -177,7 +177,7 @@ impl Entity for RemoteDomain {
                         link.watchers.resume_retrying(until);
                     }
                 }
-                effects.reply(ask, CommandReply::Done);
+                effects.reply(request_id, CommandReply::Done);
             }
             EntityEvent::Session(session, message) => self.on_session_event(now, session, &message, effects),
             EntityEvent::MemberLost { member, .. } => self.on_member_lost(member, effects),
@@ -215,11 +215,11 @@ impl Entity for RemoteDomain {
         self.is_retired = true;
         let links = std::mem::take(&mut self.links);
         if why == RetireReason::Move {
-            let unrepeated = links
+            let inherited_stanzas = links
                 .into_values()
                 .flat_map(RemoteLink::into_handover_stanzas)
                 .map(inherited::mark_inherited);
-            for stanza in unrepeated {
+            for stanza in inherited_stanzas {
                 effects.send(self.key.clone(), EntityEvent::Relay(stanza));
             }
         }
@@ -252,9 +252,9 @@ impl RemoteDomain {
             return;
         };
         let link = self.links.entry(from).or_default();
-        let is_pausing = matches!(link.state, RemoteLinkState::Backoff { .. });
+        let is_backing_off = matches!(link.state, RemoteLinkState::Backoff { .. });
         if link.contains(&name) {
-            if is_pausing {
+            if is_backing_off {
                 self.confirm(name, ForwardOutcome::Deferred, effects);
             }
             return;
@@ -287,7 +287,7 @@ impl RemoteDomain {
         let at = outcome::sent_at(&stanza).unwrap_or(now.unix);
         let item = link.new_item(stanza, Some(name.clone()), at);
         link.push(item);
-        if is_pausing {
+        if is_backing_off {
             self.confirm(name, ForwardOutcome::Deferred, effects);
         }
     }

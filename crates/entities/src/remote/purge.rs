@@ -12,7 +12,7 @@ impl RemoteDomain {
     /// Executes a purge command. `None` for other requests.
     pub(super) fn purge(&mut self, request: &Stanza, effects: &mut Effects) -> Option<CommandReply> {
         let AdminCommand::Purge(admin_command) = AdminCommand::from_stanza(request)? else { return None };
-        let is_meant = |queued_stanza: &QueuedStanza| {
+        let is_purged = |queued_stanza: &QueuedStanza| {
             let is_of_client = queued_stanza
                 .stanza
                 .from()
@@ -22,7 +22,7 @@ impl RemoteDomain {
                 && queued_stanza.name.as_ref().is_some_and(|name| name.id > admin_command.start())
         };
         let taken: Vec<QueuedStanza> =
-            self.links.values_mut().flat_map(|link| link.take_waiting(is_meant)).collect();
+            self.links.values_mut().flat_map(|link| link.take_waiting(is_purged)).collect();
         let purge_result = PurgeResult { waiting: taken.len() as u64, ..PurgeResult::default() };
         for queued_stanza in taken {
             self.reject(queued_stanza, StanzaCondition::Forbidden.into(), effects);

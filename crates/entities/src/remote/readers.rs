@@ -109,10 +109,10 @@ impl RemoteDomain {
 
     /// The peer has handled these stanzas. Reports that to the rooms whose messages are among them.
     pub(super) fn report_handled(&self, stanzas: &[Stanza], effects: &mut Effects) {
-        let mark =
+        let progress_of =
             |stanza: &Stanza| Some((ReaderProgress::from_stanza(stanza)?.handled, stanza.from()?.to_bare()));
         let last: BTreeMap<BareJid, LogId> =
-            stanzas.iter().filter_map(mark).map(|(id, room)| (room, id)).collect();
+            stanzas.iter().filter_map(progress_of).map(|(id, room)| (room, id)).collect();
         for (room, handled) in last {
             let is_behind = self
                 .readers
@@ -129,12 +129,12 @@ impl RemoteDomain {
             queued_stanza.stanza.from().is_some_and(|from| from.bare() == room.as_str())
                 && queued_stanza.stanza.has_child("stanza-id", stentor_xmpp::ns::STANZA_IDS)
         };
-        let has_some = |link: &RemoteLink| {
+        let has_room_messages = |link: &RemoteLink| {
             link.waiting.iter().any(is_of_room)
                 || matches!(&link.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, item)| is_of_room(item)))
         };
         if let Some(reader) = self.readers.0.get(room)
-            && !self.links.values().any(has_some)
+            && !self.links.values().any(has_room_messages)
         {
             let progress = ReaderProgress { handled: reader.position, is_behind: reader.is_behind };
             self.report(room.clone(), progress, effects);

@@ -16,14 +16,14 @@ const ROOM_USERS_MAX: usize = 10_000;
 impl RemoteDomain {
     /// Remembers the sender of a stanza that enters a room or pings one.
     pub(super) fn track_room_user(&mut self, stanza: &Stanza) {
-        let is_of_guest = match stanza.kind() {
+        let is_of_room_user = match stanza.kind() {
             StanzaKind::Presence => stanza.has_child("x", ns::MUC),
             StanzaKind::Iq => {
                 stanza.has_child("ping", ns::PING) && stanza.to().is_some_and(|to| !to.is_bare())
             }
             StanzaKind::Message => false,
         };
-        if is_of_guest
+        if is_of_room_user
             && self.room_users.len() < ROOM_USERS_MAX
             && let Some(EntityKey::User(sender)) = stanza.from().and_then(|from| self.hosts.entity_of(from))
         {
@@ -47,9 +47,9 @@ impl RemoteDomain {
 
     /// Notifies the users. An open connection was lost, or the domain can be reached again.
     pub(super) fn notify_room_users(&mut self, effects: &mut Effects) {
-        for guest in std::mem::take(&mut self.room_users) {
-            let told = ConnectionLossNotice {}.to_message(&self.domain, &guest);
-            effects.send(EntityKey::User(guest), EntityEvent::Relay(told));
+        for user in std::mem::take(&mut self.room_users) {
+            let notice = ConnectionLossNotice {}.to_message(&self.domain, &user);
+            effects.send(EntityKey::User(user), EntityEvent::Relay(notice));
         }
     }
 }

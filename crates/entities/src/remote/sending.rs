@@ -132,22 +132,22 @@ impl RemoteDomain {
             PeerDisconnect::PermanentFailure(_) => remote_link.watchers.stop_retrying(),
             PeerDisconnect::Closed | PeerDisconnect::StanzaRejected(_) => {}
         }
-        let is_unanswered =
+        let has_unacknowledged =
             matches!(&remote_link.state, RemoteLinkState::Open(open) if !open.in_flight.is_empty());
         // The peer, or the connection, may have failed at one of these stanzas. A single time can be chance, for
         // example if the peer closes an idle stream.
-        let (is_again, culprit) = match &why {
+        let (has_failed_again, culprit) = match &why {
             PeerDisconnect::Failed(_) | PeerDisconnect::PermanentFailure(_) => (true, None),
             PeerDisconnect::StanzaRejected(_) => {
-                let is_again = remote_link.record_failure();
-                (is_again, remote_link.blame(&why))
+                let has_failed_again = remote_link.record_failure();
+                (has_failed_again, remote_link.blame(&why))
             }
-            PeerDisconnect::Closed if !is_unanswered => (false, None),
+            PeerDisconnect::Closed if !has_unacknowledged => (false, None),
             PeerDisconnect::Closed | PeerDisconnect::Interrupted(_) => {
-                let is_again = remote_link.record_failure();
-                let is_blamed = is_again || remote_link.has_suspect();
+                let has_failed_again = remote_link.record_failure();
+                let is_blamed = has_failed_again || remote_link.has_suspect();
                 let culprit = if is_blamed { remote_link.blame(&why) } else { None };
-                (is_again, culprit)
+                (has_failed_again, culprit)
             }
         };
         remote_link.was_interrupted = remote_link.requeue_in_flight();
@@ -165,7 +165,7 @@ impl RemoteDomain {
         if let Some(culprit) = culprit {
             self.reject(culprit, why.clone(), effects);
         }
-        if is_again {
+        if has_failed_again {
             self.back_off(now, &from, (why, is_permanent), jitter, effects);
         }
     }
@@ -243,19 +243,19 @@ impl RemoteDomain {
 
     /// Refuses stanzas that have waited longer than their time to live.
     fn expire(&mut self, now: Now, from: &str, effects: &mut Effects) {
-        let lives = self.message_ttl();
+        let ttl = self.message_ttl();
         let Some(link) = self.links.get_mut(from) else { return };
-        let is_over = |queued_stanza: &QueuedStanza| queued_stanza.at.saturating_add(lives) <= now.unix;
+        let is_expired = |queued_stanza: &QueuedStanza| queued_stanza.at.saturating_add(ttl) <= now.unix;
         // Presence that old is dropped without an error.
-        link.take_presence(is_over);
-        if !link.waiting.iter().any(is_over) {
+        link.take_presence(is_expired);
+        if !link.waiting.iter().any(is_expired) {
             return;
         }
         let why = match &link.state {
             RemoteLinkState::Backoff { why, .. } => why.clone(),
             _ => StanzaCondition::RemoteServerTimeout.into(),
         };
-        let expired = link.take_waiting(is_over);
+        let expired = link.take_waiting(is_expired);
         for queued_stanza in expired {
             self.reject(queued_stanza, why.clone(), effects);
         }
@@ -304,7 +304,7 @@ impl RemoteDomain {
     fn send(&mut self, now: Now, from: &str, effects: &mut Effects) -> Option<u64> {
         let is_component = self.is_component();
         let mut too_large = Vec::new();
-        let mut told = Vec::new();
+        let mut sent_to_component = Vec::new();
         let mut arrived = Vec::new();
         let link = self.links.get_mut(from)?;
         while let Some(item) = link.pop_next() {
@@ -326,31 +326,32 @@ impl RemoteDomain {
             open.sent += 1;
             open.last_used = now.monotonic;
             // A component gets all presence again when it reconnects.
-            let is_told = is_component && item.name.is_none() && item.stanza.kind() == StanzaKind::Presence;
-            if item.needs_ack() && !is_told {
+            let is_component_presence =
+                is_component && item.name.is_none() && item.stanza.kind() == StanzaKind::Presence;
+            if item.needs_ack() && !is_component_presence {
                 if open.in_flight.is_empty() {
                     open.last_progress = now.monotonic;
                 }
                 open.in_flight.push_back((open.sent, item));
             } else if is_component {
-                told.push(item);
+                sent_to_component.push(item);
             }
         }
-        for item in told {
+        for item in sent_to_component {
             link.record_sent_presence(item, effects);
         }
         let RemoteLinkState::Open(open) = &mut link.state else { return None };
-        let waits = !open.in_flight.is_empty();
-        if waits && !open.is_managed {
+        let awaits_ack = !open.in_flight.is_empty();
+        if awaits_ack && !open.is_managed {
             open.ping(now, from, self.domain.as_str(), effects);
         }
-        let is_theirs = open.session.is_some();
+        let is_opened_by_peer = open.session.is_some();
         let until_ping =
             open.pending_ping.map(|last| (last.at + PING_RETRY_INTERVAL).saturating_sub(now.monotonic));
         let number = open.link;
         let last_used = open.last_used;
         let silent = now.monotonic.saturating_sub(open.last_progress);
-        if waits && silent >= ACK_TIMEOUT {
+        if awaits_ack && silent >= ACK_TIMEOUT {
             open.close(effects);
         }
         for name in arrived {
@@ -362,16 +363,16 @@ impl RemoteDomain {
         for item in too_large {
             self.reject(item, error.clone(), effects);
         }
-        if waits && silent >= ACK_TIMEOUT {
+        if awaits_ack && silent >= ACK_TIMEOUT {
             let error = StanzaError::from(StanzaCondition::RemoteServerTimeout)
                 .with_text("The other server does not answer.");
             self.on_disconnect(now, number, PeerDisconnect::Failed(error), effects);
             return Some(POLL_INTERVAL_RANGE.0);
         }
-        if waits {
+        if awaits_ack {
             return Some((ACK_TIMEOUT - silent).min(until_ping.unwrap_or(ACK_TIMEOUT)));
         }
-        if is_theirs {
+        if is_opened_by_peer {
             return None;
         }
         let unused = now.monotonic.saturating_sub(last_used);

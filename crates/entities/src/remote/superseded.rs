@@ -50,10 +50,10 @@ impl SupersedingPresence {
             return false;
         }
         let Some((from, to)) = stanza.from().cloned().zip(stanza.to().cloned()) else { return false };
-        let stay = (from.to_bare(), to.clone());
+        let occupant_session = (from.to_bare(), to.clone());
         let is_departure =
             || is_presence(stanza, PresenceType::Unavailable) && !codes(stanza).contains(&SELF_PRESENCE);
-        if self.rejoined.contains(&stay) && !is_departure() {
+        if self.rejoined.contains(&occupant_session) && !is_departure() {
             return queued_stanza.is_groupchat() || stanza.kind() == StanzaKind::Presence;
         }
         if queued_stanza.is_error() {
@@ -62,7 +62,7 @@ impl SupersedingPresence {
         self.observe(stanza);
         if is_presence(stanza, PresenceType::Unavailable) && self.available.contains(&(from, to)) {
             if ends_occupant_session(stanza) {
-                self.rejoined.insert(stay);
+                self.rejoined.insert(occupant_session);
             }
             return true;
         }

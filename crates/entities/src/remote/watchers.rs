@@ -162,8 +162,8 @@ impl RemoteDomain {
             has_more |= !link.watchers.to_notify.is_empty();
         }
         for user in users {
-            let told = DomainReachableNotice {}.to_message(&self.domain, &user);
-            effects.send(EntityKey::User(user), EntityEvent::Relay(told));
+            let notice = DomainReachableNotice {}.to_message(&self.domain, &user);
+            effects.send(EntityKey::User(user), EntityEvent::Relay(notice));
         }
         has_more
     }

@@ -139,7 +139,7 @@ pub struct Room {
     queries: PendingQueries<RoomQuery>,
     /// Requests to the archive that wait for their turn.
     archive_requests: VecDeque<Stanza>,
-    mail: ReliableDelivery,
+    delivery: ReliableDelivery,
     relayed_messages: RelayedMessages,
     remote_invitations: RemoteInvitations,
     relayed_iqs: LazyBox<RelayedIqs>,
@@ -188,7 +188,7 @@ impl Entity for Room {
             unreported: UnreportedEntries::default(),
             queries: PendingQueries::default(),
             archive_requests: VecDeque::new(),
-            mail: ReliableDelivery::new(key, hosts.injected_bugs),
+            delivery: ReliableDelivery::new(key, hosts.injected_bugs),
             relayed_messages: RelayedMessages::default(),
             remote_invitations: RemoteInvitations::default(),
             relayed_iqs: LazyBox::default(),
@@ -231,7 +231,7 @@ impl Entity for Room {
         self.record_changes(now, changed, effects);
         self.emit_fact(now, RoomFact::EventHandled, effects);
         self.report_settled(effects);
-        self.mail.record_skew(effects);
+        self.delivery.record_skew(effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
@@ -261,7 +261,7 @@ impl Entity for Room {
 
     fn is_idle(&self) -> bool {
         self.occupants.is_empty()
-            && self.mail.is_idle()
+            && self.delivery.is_idle()
             && !self.probes.is_waiting()
             && self.occupant_lists.is_empty()
             && self.queries.is_empty()
@@ -290,11 +290,13 @@ impl Room {
             EntityEvent::Forward(forward) => self.handle_forward(now, forward, effects),
             EntityEvent::Relay(stanza) => _ = self.handle_stanza(now, stanza, effects),
             EntityEvent::Confirm(confirm) => {
-                self.mail.on_confirm(now, confirm, effects);
+                self.delivery.on_confirm(now, confirm, effects);
                 self.clear_settled_relays(now, effects);
             }
             EntityEvent::Rows(token, rows) => match self.queries.complete(token) {
-                Some(RoomQuery::Archive(asked)) => self.resume_archive_query(*asked, rows, effects),
+                Some(RoomQuery::Archive(archive_query)) => {
+                    self.resume_archive_query(*archive_query, rows, effects)
+                }
                 Some(RoomQuery::Expired) => self.remove_expired(&rows, effects),
                 Some(RoomQuery::Page(position)) => self.on_page_result(now, position, &rows, effects),
                 Some(RoomQuery::OlderHistory) => self.load_older(now, &rows, effects),
@@ -306,21 +308,25 @@ impl Room {
                 None => {}
             },
             EntityEvent::Timer(token) => RoomTimer::dispatch(self, now, token, effects),
-            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
-                self.deliver_remote(now, ask, delivery, effects)
+            EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
+                self.deliver_remote(now, request_id, delivery, effects)
             }
-            EntityEvent::Command(ask, EntityCommand::Expire) => self.expire_and_respond(now, ask, effects),
-            EntityEvent::Command(ask, EntityCommand::Request(request)) if AdminCommand::is_in(&request) => {
-                self.handle_admin_command(ask, request, effects);
+            EntityEvent::Command(request_id, EntityCommand::Expire) => {
+                self.expire_and_respond(now, request_id, effects)
             }
-            EntityEvent::Command(ask, EntityCommand::Request(request))
+            EntityEvent::Command(request_id, EntityCommand::Request(request))
+                if AdminCommand::is_in(&request) =>
+            {
+                self.handle_admin_command(request_id, request, effects);
+            }
+            EntityEvent::Command(request_id, EntityCommand::Request(request))
                 if request.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
             {
-                self.moderate_as_operator(ask, request, effects);
+                self.moderate_as_operator(request_id, request, effects);
             }
-            EntityEvent::Command(ask, command) => {
+            EntityEvent::Command(request_id, command) => {
                 let reply = self.handle_command(now, command, effects);
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
             _ => {}
         }
@@ -334,10 +340,10 @@ impl Room {
         delivery: InboundDelivery,
         effects: &mut Effects,
     ) {
-        let reply = match self.mail.check_inbound(&delivery) {
+        let reply = match self.delivery.check_inbound(&delivery) {
             Some(reply) => reply,
             None if self.handle_stanza(now, delivery.stanza.clone(), effects) => {
-                self.mail.record_inbound(&delivery, effects)
+                self.delivery.record_inbound(&delivery, effects)
             }
             None => {
                 self.parked.wrap_last(|_| EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
@@ -357,22 +363,22 @@ impl Room {
         let ForwardedStanza { name, previous, stanza } = forward;
         if stanza.kind() != StanzaKind::Message {
             // Nobody can subscribe to a room's presence. The confirmation only stops the sender from retrying.
-            self.mail.confirm(name, ForwardOutcome::Accepted, effects);
+            self.delivery.confirm(name, ForwardOutcome::Accepted, effects);
             return;
         }
         if !self.lifecycle.exists() {
             // The outcome for a room that does not exist is always the same, so it need not be remembered.
             let outcome = self.handle_message(now, stanza, effects);
-            self.mail.confirm(name, outcome, effects);
+            self.delivery.confirm(name, outcome, effects);
             return;
         }
-        match self.mail.known_outcome(&name, previous) {
-            Some(outcome) => self.mail.confirm(name, outcome, effects),
+        match self.delivery.known_outcome(&name, previous) {
+            Some(outcome) => self.delivery.confirm(name, outcome, effects),
             None => match self.handle_message(now, stanza, effects) {
                 ForwardOutcome::Deferred => self
                     .parked
                     .wrap_last(|stanza| EntityEvent::Forward(ForwardedStanza { name, previous, stanza })),
-                outcome => self.mail.record_and_confirm(name, previous, outcome, effects),
+                outcome => self.delivery.record_and_confirm(name, previous, outcome, effects),
             },
         }
     }

@@ -66,11 +66,11 @@ impl Room {
     /// Handles a request, and returns the response. `None` if the response was sent already, or is sent later.
     pub(super) fn reply_to(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Option<Stanza> {
         let request = RoomRequest { now, stanza, payload: &stanza.payload()?, from: stanza.from()? };
-        let answer = match stanza.to().and_then(Jid::to_full) {
+        let result = match stanza.to().and_then(Jid::to_full) {
             Some(address) => self.handle_occupant_request(request, &address, effects),
             None => self.handle_room_request(request, effects),
         };
-        response::reply_to(stanza, answer)
+        response::reply_to(stanza, result)
     }
 
     fn handle_room_request(&mut self, request: RoomRequest<'_>, effects: &mut Effects) -> IqResult {

@@ -66,7 +66,7 @@ impl RoomTimer {
     pub(super) fn dispatch(room: &mut Room, now: Now, token: u64, effects: &mut Effects) {
         match HANDLERS.iter().find(|(timer, _)| *timer as u64 == token) {
             Some((_, handler)) => handler(room, now, effects),
-            None if token == RETRY_TIMER => room.mail.on_retry_timer(now, effects),
+            None if token == RETRY_TIMER => room.delivery.on_retry_timer(now, effects),
             None => room.on_listener_timer(now, token, effects),
         }
     }

@@ -143,7 +143,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     }
 
     pub(crate) fn mail(&self) -> &ReliableDelivery {
-        &self.room.mail
+        &self.room.delivery
     }
 
     /// Queries the store, and calls `callback` with the results. Returns false if too many such queries are pending.
@@ -168,13 +168,13 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
 
     /// Sends stanzas that must not be lost.
     pub(crate) fn post(&mut self, stanzas: impl IntoIterator<Item = (EntityKey, Stanza)>) {
-        self.room.mail.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
+        self.room.delivery.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
     /// Notifies the listeners of an event, and sends it to each webhook that wants it.
     pub(crate) fn emit_event(&mut self, event_draft: EventDraft<'_>) {
         self.room.emit_fact(self.now, RoomFact::EventEmitted(&event_draft), self.out.effects);
-        self.room.mail.emit_event(self.now, &self.room.hosts, event_draft, self.out.effects);
+        self.room.delivery.emit_event(self.now, &self.room.hosts, event_draft, self.out.effects);
     }
 
     /// Sends a stanza to its address. It may be lost.

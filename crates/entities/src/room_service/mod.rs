@@ -80,20 +80,26 @@ impl Entity for RoomService {
                 None => {}
             },
             EntityEvent::Timer(BUILD_TIMER) => self.index.resume(),
-            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+            EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
                 let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
                     self.handle_stanza(&delivery.stanza, effects);
                     self.delivery.record_inbound(&delivery, effects)
                 });
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
-            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
-            EntityEvent::Command(ask, EntityCommand::Request(request)) if EraseEntity::is_in(&request) => {
+            EntityEvent::Command(request_id, EntityCommand::Flush) => {
+                effects.reply(request_id, CommandReply::Done)
+            }
+            EntityEvent::Command(request_id, EntityCommand::Request(request))
+                if EraseEntity::is_in(&request) =>
+            {
                 let reply = self.erase(&request, effects);
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
-            EntityEvent::Command(ask, EntityCommand::Request(stanza)) => self.list_all(ask, stanza, effects),
-            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
+            EntityEvent::Command(request_id, EntityCommand::Request(stanza)) => {
+                self.list_all(request_id, stanza, effects)
+            }
+            EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             _ => {}
         }
         self.advance(effects);

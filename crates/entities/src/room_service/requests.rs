@@ -36,7 +36,7 @@ const FEATURES: &[&str] = &[
 pub(super) struct RoomServiceRequest {
     stanza: Stanza,
     /// The operator's command, if the request is one.
-    ask: Option<RequestId>,
+    request_id: Option<RequestId>,
     query: RoomListQuery,
 }
 
@@ -67,8 +67,8 @@ impl RoomServiceRequest {
 
     /// The entity ends. Returns the event for the next one. An operator's command fails.
     pub(super) fn hand_over(self, effects: &mut Effects) -> Option<EntityEvent> {
-        let Some(ask) = self.ask else { return Some(EntityEvent::Relay(self.stanza)) };
-        effects.reply(ask, CommandReply::Failed);
+        let Some(request_id) = self.request_id else { return Some(EntityEvent::Relay(self.stanza)) };
+        effects.reply(request_id, CommandReply::Failed);
         None
     }
 }
@@ -90,9 +90,10 @@ impl RoomService {
             Ok(RoomServiceResponse::Ready(payload)) => self.reply(stanza, None, Ok(payload), effects),
             Ok(RoomServiceResponse::Deferred(query)) => {
                 match self.hosts.check_directory_access(self.service.domain(), stanza) {
-                    Ok(()) => {
-                        self.enqueue(RoomServiceRequest { stanza: stanza.clone(), ask: None, query }, effects)
-                    }
+                    Ok(()) => self.enqueue(
+                        RoomServiceRequest { stanza: stanza.clone(), request_id: None, query },
+                        effects,
+                    ),
                     Err(condition) => self.reply(stanza, None, Err(condition.into()), effects),
                 }
             }
@@ -103,7 +104,9 @@ impl RoomService {
     /// Handles the operator's request for a page. It has hidden rooms as well.
     pub(super) fn list_all(&mut self, request_id: RequestId, stanza: Stanza, effects: &mut Effects) {
         match stanza.payload().and_then(|payload| items(&payload, PageSource::All).ok()) {
-            Some(query) => self.enqueue(RoomServiceRequest { stanza, ask: Some(request_id), query }, effects),
+            Some(query) => {
+                self.enqueue(RoomServiceRequest { stanza, request_id: Some(request_id), query }, effects)
+            }
             None => effects.reply(request_id, CommandReply::NotFound),
         }
     }
@@ -142,7 +145,7 @@ impl RoomService {
 
     fn enqueue(&mut self, request: RoomServiceRequest, effects: &mut Effects) {
         let searcher = request.searcher();
-        let (what, most) = if self.requests.is_full() && request.ask.is_none() {
+        let (what, max) = if self.requests.is_full() && request.request_id.is_none() {
             ("requests that wait", QUEUED_MAX)
         } else if searcher.is_some()
             && self.requests.iter().filter(|queued| queued.searcher() == searcher).count() >= SEARCHES_MAX
@@ -152,11 +155,11 @@ impl RoomService {
             self.requests.push(request, &self.reports);
             return;
         };
-        let mut error = limit::full(what, most);
+        let mut error = limit::full(what, max);
         if searcher.is_some() {
             error = error.with_application(search::RATE_LIMIT);
         }
-        self.reply(&request.stanza, request.ask, Err(error.with_type(StanzaErrorType::Wait)), effects);
+        self.reply(&request.stanza, request.request_id, Err(error.with_type(StanzaErrorType::Wait)), effects);
     }
 
     /// Queries the store for the next records that a request needs.
@@ -175,23 +178,23 @@ impl RoomService {
         query_result: Vec<QueryResult>,
         effects: &mut Effects,
     ) {
-        let Some(answers) = directory::records(query_result) else {
+        let Some(results) = directory::records(query_result) else {
             let error =
                 StanzaError::new(StanzaCondition::InternalServerError).with_type(StanzaErrorType::Wait);
-            self.reply(&request.stanza, request.ask, Err(error), effects);
+            self.reply(&request.stanza, request.request_id, Err(error), effects);
             return;
         };
         let is_complete = match &mut request.query {
             RoomListQuery::Items(pager) | RoomListQuery::All(pager) => {
-                answers.first().is_none_or(|records| pager.add_records(records))
+                results.first().is_none_or(|records| pager.add_records(records))
             }
-            RoomListQuery::Search(finder) => finder.add_results(answers),
+            RoomListQuery::Search(finder) => finder.add_results(results),
         };
         if !is_complete {
             self.query_for(request, effects);
             return;
         }
-        let answer = match request.query {
+        let response = match request.query {
             RoomListQuery::Items(pager) => Ok(self.page_element(&request.stanza, pager)),
             RoomListQuery::All(pager) => {
                 let (rooms, set) = pager.finish(&self.index);
@@ -199,7 +202,7 @@ impl RoomService {
             }
             RoomListQuery::Search(finder) => finder.finish(),
         };
-        self.reply(&request.stanza, request.ask, answer.map(Some), effects);
+        self.reply(&request.stanza, request.request_id, response.map(Some), effects);
     }
 
     fn page_element(&self, request: &Stanza, pager: DirectoryPager<RoomListing>) -> Element {
@@ -218,10 +221,10 @@ impl RoomService {
         &self,
         request: &Stanza,
         request_id: Option<RequestId>,
-        answer: Result<Option<Element>, StanzaError>,
+        response: Result<Option<Element>, StanzaError>,
         effects: &mut Effects,
     ) {
-        let reply = match answer {
+        let reply = match response {
             Ok(payload) => Some(request.result_reply(payload.as_ref())),
             Err(error) => request.error_reply(error),
         };

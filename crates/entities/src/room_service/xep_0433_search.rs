@@ -80,14 +80,14 @@ impl ChannelSearch {
 
     /// True if the room has all the words.
     pub(super) fn matches(&self, room: &str, listing: &RoomListing) -> bool {
-        let places = [
+        let fields = [
             (self.in_name, listing.name.as_str()),
             (self.in_description, listing.description.as_str()),
             (self.in_address, room),
         ];
-        let places = places.into_iter().filter(|(is_searched, _)| *is_searched);
-        let places: Vec<String> = places.map(|(_, text)| text.to_lowercase()).collect();
-        self.words.iter().all(|word| places.iter().any(|place| place.contains(word)))
+        let fields = fields.into_iter().filter(|(is_searched, _)| *is_searched);
+        let fields: Vec<String> = fields.map(|(_, text)| text.to_lowercase()).collect();
+        self.words.iter().all(|word| fields.iter().any(|field| field.contains(word)))
     }
 }
 

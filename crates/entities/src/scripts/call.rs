@@ -33,8 +33,7 @@ pub enum ScriptAction {
     /// Sends a text to an address, in the name of the host.
     Send { to: String, text: String },
     /// Calls an operation of the API with this input.
-    #[serde(rename = "call")]
-    HookCall { operation: String, input: Value },
+    Call { operation: String, input: Value },
 }
 
 /// A request to a web service.
@@ -291,8 +290,8 @@ impl HookCall {
                 Jid::parse(to).map_err(|why| format!("{to:?} is no address: {why}"))?;
                 check_text(text)?;
             }
-            ScriptAction::HookCall { .. } if self.script.has_role => {}
-            ScriptAction::HookCall { .. } => {
+            ScriptAction::Call { .. } if self.script.has_role => {}
+            ScriptAction::Call { .. } => {
                 return Err("call needs a role in the script's settings".to_owned());
             }
         }

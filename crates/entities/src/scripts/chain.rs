@@ -153,10 +153,10 @@ impl ScriptRunner {
     ) -> HookDecision {
         let HookInvocation { hooks, predicate, stanza, context } = invocation;
         let bytes = if self.suspended.is_empty() { None } else { stanza.map(Stanza::to_bytes) };
-        let is_it = |suspended: &mut SuspendedInvocation| {
+        let is_resumed = |suspended: &mut SuspendedInvocation| {
             Some(&suspended.stanza.1) == bytes.as_ref() && suspended.pending_response().is_none()
         };
-        let known = self.suspended.extract_if(.., is_it).next();
+        let known = self.suspended.extract_if(.., is_resumed).next();
         let mut responses = known.map(|suspended| suspended.responses).unwrap_or_default();
         let mut decision = HookDecision::default();
         let mut done = Vec::new();
@@ -182,8 +182,9 @@ impl ScriptRunner {
                     self.request_count += 1;
                     let number = self.request_count;
                     let id = format!("{}-{}", to.now.unix, self.request_count);
-                    let asks = ScriptServiceRequest { id: id.clone(), script: script.name.clone(), request };
-                    to.out.call(asks.to_iq().with_from(owner.to_jid()));
+                    let service_request =
+                        ScriptServiceRequest { id: id.clone(), script: script.name.clone(), request };
+                    to.out.call(service_request.to_iq().with_from(owner.to_jid()));
                     to.out.set_timer(script.answer_milliseconds_max + RESPONSE_GRACE, number);
                     self.suspended.push(SuspendedInvocation {
                         number,

@@ -101,7 +101,7 @@ mod tests {
     use NotificationKind::{Call, Contact, Message};
 
     #[test]
-    fn only_notable_stanzas_wake_a_client() {
+    fn only_relevant_stanzas_cause_a_notification() {
         let own = BareJid::parse("juliet@a.example").unwrap();
         let check = |expected: Option<NotificationKind>, stanza: &str| {
             let parsed = Stanza::parse(&stanza.replacen(' ', " from='romeo@b.example/x' ", 1)).unwrap();

@@ -23,7 +23,7 @@ pub(crate) fn self_presence_codes(request: &Stanza, address: &FullJid, others: &
     let is_other = request.to().is_some_and(|to| to.as_str() != address.as_str())
         || codes(request).contains(&NICKNAME_ASSIGNED);
     let all = others.iter().copied().chain([(NICKNAME_ASSIGNED, is_other)]);
-    all.filter_map(|(code, is_so)| is_so.then_some(code)).collect()
+    all.filter_map(|(code, applies)| applies.then_some(code)).collect()
 }
 
 /// The element `x` about somebody who is not in the room. Status codes can follow.

@@ -12,16 +12,16 @@ pub(crate) fn must_store(stanza: &Stanza) -> bool {
 
 /// True if a message has more content than a typing notice (XEP-0085 5.4), and may be stored.
 pub(crate) fn is_storable(stanza: &Stanza) -> bool {
-    let mut says_something = false;
+    let mut has_content = false;
     for child in stanza.children() {
         match (child.namespace, child.name) {
             // A result of an archive is in that archive already (XEP-0313 4.2).
             (ns::HINTS, "no-store") | (ns::ARCHIVE, "result") => return false,
-            (ns::HINTS, "store") => says_something = true,
+            (ns::HINTS, "store") => has_content = true,
             // A room adds the id of the occupant to every message.
             (ns::HINTS | ns::CHAT_STATES | ns::OCCUPANT_ID, _) | (ns::CLIENT, "thread") => {}
-            _ => says_something = true,
+            _ => has_content = true,
         }
     }
-    says_something
+    has_content
 }

@@ -28,13 +28,13 @@ impl fmt::Debug for ListenerStates {
 
 impl ListenerStates {
     pub(crate) fn get<T: Any>(&self) -> Option<&T> {
-        let link = self.0.as_deref()?;
-        link.state.downcast_ref().or_else(|| link.next.get())
+        let node = self.0.as_deref()?;
+        node.state.downcast_ref().or_else(|| node.next.get())
     }
 
     pub(crate) fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
-        let link = self.0.as_deref_mut()?;
-        link.state.downcast_mut().or_else(|| link.next.get_mut())
+        let node = self.0.as_deref_mut()?;
+        node.state.downcast_mut().or_else(|| node.next.get_mut())
     }
 
     /// The value of this type. It begins as the default.
@@ -47,8 +47,8 @@ impl ListenerStates {
 
     pub(crate) fn remove<T: Any>(&mut self) {
         match &mut self.0 {
-            Some(link) if link.state.is::<T>() => *self = std::mem::take(&mut link.next),
-            Some(link) => link.next.remove::<T>(),
+            Some(node) if node.state.is::<T>() => *self = std::mem::take(&mut node.next),
+            Some(node) => node.next.remove::<T>(),
             None => {}
         }
     }

@@ -119,10 +119,10 @@ impl ParkedStanzas {
 
     /// Wraps the stanza that has just started a queue in the event by which it was received.
     pub(crate) fn wrap_last(&mut self, wrap: impl FnOnce(Stanza) -> EntityEvent) {
-        if let Some(line) = self.0.last_mut()
-            && let Some(EntityEvent::Relay(stanza)) = line.events.pop_front()
+        if let Some(queue) = self.0.last_mut()
+            && let Some(EntityEvent::Relay(stanza)) = queue.events.pop_front()
         {
-            line.events.push_front(wrap(stanza));
+            queue.events.push_front(wrap(stanza));
         }
     }
 
@@ -140,9 +140,10 @@ impl ParkedStanzas {
         attachment: u64,
         events: impl IntoIterator<Item = FromSession>,
     ) {
-        for line in &mut self.0 {
-            if let Some(client) = line.client.filter(|client| client.attachment == attachment) {
-                line.events
+        for queue in &mut self.0 {
+            if let Some(client) = queue.client.filter(|client| client.attachment == attachment) {
+                queue
+                    .events
                     .extend(events.into_iter().map(|event| EntityEvent::Session(client.session, event)));
                 return;
             }
@@ -156,23 +157,23 @@ impl ParkedStanzas {
         hosts: &Hosts,
         effects: &mut Effects,
     ) -> Option<EntityEvent> {
-        let bytes = self.0.iter().map(|line| line.bytes).sum::<usize>();
+        let bytes = self.0.iter().map(|queue| queue.bytes).sum::<usize>();
         if is_from_local_room(&event, hosts) {
             return Some(event);
         }
-        let Some(line) = self.0.iter_mut().find(|line| line.accepts(&event)) else { return Some(event) };
-        if line.client.is_none() && (line.events.len() > FOLLOWERS_MAX || bytes > FOLLOWERS_BYTES_MAX) {
+        let Some(queue) = self.0.iter_mut().find(|queue| queue.accepts(&event)) else { return Some(event) };
+        if queue.client.is_none() && (queue.events.len() > FOLLOWERS_MAX || bytes > FOLLOWERS_BYTES_MAX) {
             reject(event, hosts, effects);
         } else {
-            line.bytes += stanza_of(&event).map_or(0, Stanza::size);
-            line.events.push_back(event);
+            queue.bytes += stanza_of(&event).map_or(0, Stanza::size);
+            queue.events.push_back(event);
         }
         None
     }
 
     /// The sender of each queue.
     pub(crate) fn senders(&self) -> Vec<Jid> {
-        self.0.iter().map(|line| line.from.clone()).collect()
+        self.0.iter().map(|queue| queue.from.clone()).collect()
     }
 
     /// Removes and returns the queue of this sender.
@@ -182,8 +183,8 @@ impl ParkedStanzas {
 
     /// Declines the stanzas of others, since the entity ends. Sessions hand over their own.
     pub(crate) fn reject(&mut self, hosts: &Hosts, effects: &mut Effects) {
-        let lines = self.0.extract_if(.., |line| line.client.is_none());
-        for event in lines.flat_map(|line| line.events) {
+        let queues = self.0.extract_if(.., |queue| queue.client.is_none());
+        for event in queues.flat_map(|queue| queue.events) {
             reject(event, hosts, effects);
         }
     }
@@ -211,7 +212,7 @@ mod tests {
     use stentor_engine::{InboundDelivery, RequestId};
 
     #[test]
-    fn next_stanza_of_a_stream_waits_in_the_line() {
+    fn next_stanza_of_a_stream_joins_the_parked_queue() {
         let delivery = |sender: &str, stream, number, previous| {
             let stanza = Stanza::parse(&format!("<message from='{sender}@far.example'/>")).unwrap();
             EntityEvent::Command(

@@ -45,29 +45,31 @@ pub(crate) fn decode_checked<T: DeserializeOwned>(value: &[u8]) -> Result<T, Dec
 
 /// Reports each value that cannot be read, and fails the results that have a value of a newer version.
 pub(crate) fn validate(results: &mut [QueryResult], effects: &mut Effects) {
-    for answer in results {
-        let mut flaws = Vec::new();
-        match &*answer {
+    for result in results {
+        let mut unreadable_values = Vec::new();
+        match &*result {
             QueryResult::Record(record) => {
-                flaws.extend(record.iter().filter_map(|record| validate_record(record, effects)))
+                unreadable_values.extend(record.iter().filter_map(|record| validate_record(record, effects)))
             }
             QueryResult::Records(records) => {
-                flaws.extend(records.iter().filter_map(|record| validate_record(record, effects)))
+                unreadable_values.extend(records.iter().filter_map(|record| validate_record(record, effects)))
             }
-            QueryResult::Log(query_result) => flaws.extend(query_result.iter().filter_map(|row| {
-                let error = entry_error(&row.value)?;
-                Some(UnreadableValue { location: format!("log entry {}", row.id.0), error })
-            })),
+            QueryResult::Log(query_result) => {
+                unreadable_values.extend(query_result.iter().filter_map(|row| {
+                    let error = entry_error(&row.value)?;
+                    Some(UnreadableValue { location: format!("log entry {}", row.id.0), error })
+                }))
+            }
             QueryResult::Tail(_) | QueryResult::Failed(_) => {}
         }
         // One report is enough: all values of a result may be newer.
         if let Some(newer) =
-            flaws.iter().find(|unreadable| unreadable.error == DecodeError::NewerVersion).cloned()
+            unreadable_values.iter().find(|unreadable| unreadable.error == DecodeError::NewerVersion).cloned()
         {
-            *answer = QueryResult::Failed(format!("{} has a newer version", newer.location));
-            flaws = vec![newer];
+            *result = QueryResult::Failed(format!("{} has a newer version", newer.location));
+            unreadable_values = vec![newer];
         }
-        for unreadable in flaws {
+        for unreadable in unreadable_values {
             effects.report_unreadable(unreadable);
         }
     }

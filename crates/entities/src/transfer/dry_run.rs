@@ -49,14 +49,14 @@ impl DryRun {
     /// Imports the next batch at the time `unix`, in milliseconds since 1970 UTC.
     pub fn import_batch(&mut self, unix: u64, batch: &ImportBatch) -> Vec<ImportWarning> {
         let now = Now { unix, monotonic: 0 };
-        let mut remarks = Vec::new();
+        let mut warnings = Vec::new();
         let effects = &mut Effects::new();
         match &mut self.0 {
-            DryRunEntity::User(user) => import_batch(&mut **user, now, batch, &mut remarks, effects),
-            DryRunEntity::Room(room) => import_batch(&mut **room, now, batch, &mut remarks, effects),
-            DryRunEntity::Node(node) => import_batch(&mut **node, now, batch, &mut remarks, effects),
-            DryRunEntity::Group => return remarks,
+            DryRunEntity::User(user) => import_batch(&mut **user, now, batch, &mut warnings, effects),
+            DryRunEntity::Room(room) => import_batch(&mut **room, now, batch, &mut warnings, effects),
+            DryRunEntity::Node(node) => import_batch(&mut **node, now, batch, &mut warnings, effects),
+            DryRunEntity::Group => return warnings,
         };
-        remarks
+        warnings
     }
 }

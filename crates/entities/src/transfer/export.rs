@@ -24,7 +24,7 @@ pub(crate) enum ExportStage {
     Records(Collection, RecordExporter),
     /// The messages in the log. The collection has the key of their ids, and the record with this name: which messages
     /// a client has taken, or up to which one a room hides addresses.
-    LogExporter(Collection, &'static str),
+    Log(Collection, &'static str),
 }
 
 fn stages(key: &EntityKey) -> &'static [ExportStage] {
@@ -48,7 +48,7 @@ pub fn export_queries(key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery>
         Some(&ExportStage::Records(collection, _)) => {
             vec![StoreQuery::Records { collection, after: after.map(Into::into), limit: BATCH_SIZE }]
         }
-        Some(&ExportStage::LogExporter(collection, name)) => vec![
+        Some(&ExportStage::Log(collection, name)) => vec![
             StoreQuery::LogAfter {
                 after: LogId(after.and_then(|id| id.parse().ok()).unwrap_or(0)),
                 limit: BATCH_SIZE,
@@ -86,7 +86,7 @@ pub fn export_page(
             records.len()
         }
         (
-            ExportStage::LogExporter(..),
+            ExportStage::Log(..),
             [
                 QueryResult::Log(query_result),
                 QueryResult::Record(ids),

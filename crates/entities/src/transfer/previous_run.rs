@@ -59,7 +59,7 @@ fn collections() -> impl Iterator<Item = Collection> {
     each!(L => stages.extend(L::EXPORTED));
     stages
         .into_iter()
-        .map(|(ExportStage::Records(collection, _) | ExportStage::LogExporter(collection, _))| collection)
+        .map(|(ExportStage::Records(collection, _) | ExportStage::Log(collection, _))| collection)
 }
 
 /// The queries for the records of an account's nodes, which the account does not have in memory.

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_token_names_its_timer() {
+    fn timer_tokens_round_trip() {
         let last = (1 << ATTACHMENT_BITS) - 1;
         let attachments = [READ_RETRY, RESUMPTION, SILENCE, INITIAL_PRESENCE]
             .into_iter()

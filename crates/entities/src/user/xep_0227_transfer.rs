@@ -42,7 +42,7 @@ pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
         ExportStage::Records(ROSTER, exported_contact),
     ];
     each!(L => all.extend(L::EXPORTED));
-    all.push(ExportStage::LogExporter(STATE, DELIVERED_RECORD));
+    all.push(ExportStage::Log(STATE, DELIVERED_RECORD));
     all
 });
 

@@ -119,7 +119,7 @@ async fn show(
     let page_layout = PageLayout::new(&request, &site);
     match find(&site, &host, &token).await {
         Ok(invitation) => {
-            InvitationPage { frame: &page_layout, host: &host, invitation }.render(StatusCode::OK, "", "")
+            InvitationPage { layout: &page_layout, host: &host, invitation }.render(StatusCode::OK, "", "")
         }
         Err(error) => unavailable(&page_layout, &error),
     }
@@ -141,7 +141,7 @@ async fn submit(
         timeout(FORM_TIMEOUT, web::Form::<SignupForm>::from_request(&request, &mut body.into_inner())).await;
     let (host, token) = path.into_inner();
     let page = match find(&site, &host, &token).await {
-        Ok(invitation) => InvitationPage { frame: &page_layout, host: &host, invitation },
+        Ok(invitation) => InvitationPage { layout: &page_layout, host: &host, invitation },
         Err(error) => return unavailable(&page_layout, &error),
     };
     let Ok(Ok(web::Form(SignupForm { username, password, repeated }))) = signup_form else {
@@ -197,7 +197,7 @@ impl AccountLinkError {
 
 /// The page of a valid invitation.
 struct InvitationPage<'a> {
-    frame: &'a PageLayout<'a>,
+    layout: &'a PageLayout<'a>,
     host: &'a str,
     invitation: InvitationDetails,
 }
@@ -207,7 +207,7 @@ impl InvitationPage<'_> {
     /// sent back.
     fn render(&self, status: StatusCode, username: &str, problem: &str) -> HttpResponse {
         let InvitationDetails { uri, inviter, name, password_length_min, qr_code } = &self.invitation;
-        let language = self.frame.language;
+        let language = self.layout.language;
         let host = escaped(self.host);
         let title = match inviter {
             Some(inviter) => language.format("invite-by", inviter),
@@ -220,7 +220,7 @@ impl InvitationPage<'_> {
             None => (escaped(username), "", language.format("invite-free", &format!("@{host}"))),
         };
         let terms =
-            self.frame.terms().map(|link| format!("<p>{}</p>", language.format("invite-terms", &link)));
+            self.layout.terms().map(|link| format!("<p>{}</p>", language.format("invite-terms", &link)));
         let [heading, silent, name, password, again, create] =
             ["invite-form", "silent", "invite-username", "password", "password-again", "invite-create"]
                 .map(|id| language.text(id));
@@ -244,10 +244,10 @@ impl InvitationPage<'_> {
             problem = escaped(problem),
             length = language.format("length", &password_length_min.to_string()),
             terms = terms.unwrap_or_default(),
-            apps = apps::list(self.frame),
+            apps = apps::list(self.layout),
             uri = escaped(uri),
         );
-        self.frame.page(status, &title, &content)
+        self.layout.page(status, &title, &content)
     }
 }
 

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn browser_gets_the_language_that_it_likes_best() {
+    fn browser_gets_its_preferred_language() {
         for (header, expected) in [
             ("de-CH,de;q=0.9,en;q=0.8", "de"),
             ("ja, en;q=0.5, AR;q=0.7", "ar"),

@@ -61,12 +61,15 @@ pub(crate) fn read_database(
     domain: Option<&str>,
     collector: &ImportCollector<'_>,
 ) -> Result {
-    let place = database.display_name();
+    let source_name = database.display_name();
     let mut groups = SharedGroups::default();
     let host_of = |row: SqlRow<'_>| {
         let host = Some(row.get("server_host")).filter(|host| !host.is_empty()).or(domain).map(str::to_owned);
         host.ok_or_else(|| {
-            MigrationError::unreadable(&place, "its schema does not store the domain: name it with --domain")
+            MigrationError::unreadable(
+                &source_name,
+                "its schema does not store the domain: name it with --domain",
+            )
         })
     };
     for (table, order, known) in

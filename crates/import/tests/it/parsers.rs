@@ -73,7 +73,7 @@ fn erlang_terms_are_read() {
 }
 
 #[test]
-fn endless_input_meets_a_limit() {
+fn endless_input_exceeds_a_limit() {
     let is_limit = |error| matches!(error, Some(SyntaxError::LimitExceeded(_)));
     assert!(is_limit(lua(b"return ".chain(std::io::repeat(b'{'))).err()));
     assert!(is_limit(erlang(std::io::repeat(b'[')).err()));
@@ -84,7 +84,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn changed_inputs_keep_the_properties(changes in prop::collection::vec((any::<usize>(), any::<usize>()), 0..4)) {
+    fn mutated_seeds_satisfy_the_fuzz_properties(changes in prop::collection::vec((any::<usize>(), any::<usize>()), 0..4)) {
         for (seed, body) in [(LUA, fuzz::lua as fn(&[u8])), (ERLANG, fuzz::erlang)] {
             let mut input = seed.to_vec();
             for (to, from) in &changes {

@@ -89,7 +89,7 @@ const TABLES: &str = "{tables,[{passwd,[{attributes,[us,password]}]},{motd,[{att
     {sr_user,[{attributes,[us,group_host]}]}]}.\n";
 
 #[test]
-fn cut_and_empty_sources_are_errors() {
+fn truncated_and_empty_sources_are_errors() {
     let user = "<server-data xmlns='urn:xmpp:pie:0'><host jid='a.example'><user name='a'/>";
     let include = "<server-data xmlns='urn:xmpp:pie:0'><include xmlns='http://www.w3.org/2001/XInclude' href='../other'/>";
     for (name, content, source, expected) in [
@@ -111,7 +111,7 @@ fn cut_and_empty_sources_are_errors() {
 }
 
 #[test]
-fn prosody_folder_and_sqlite_give_the_same() {
+fn prosody_folder_and_sqlite_give_same_records() {
     let note = r#"{ "a<"; name = "note"; attr = { xmlns = "urn:n"; ["urn:x\001mood"] = "\195\169" } }"#;
     let files = [
         (
@@ -140,7 +140,7 @@ fn prosody_folder_and_sqlite_give_the_same() {
 
 #[test]
 fn ejabberd_dump_keeps_rooms_anonymous() {
-    let said = |room: &str, id: u8| {
+    let archived_message = |room: &str, id: u8| {
         format!(
             r#"{{archive_msg,{{<<"{room}">>,<<"r">>}},<<"{id}">>,{{1,0,{id}}},none,{{<<"a">>,<<"h">>,<<>>}},
             {{xmlel,<<"message">>,[{{<<"from">>,<<"a@h/phone">>}}],[]}},<<"Nick">>,groupchat,<<>>}}."#
@@ -150,8 +150,15 @@ fn ejabberd_dump_keeps_rooms_anonymous() {
         {roster,{<<"b">>,<<"h">>,x},x,{<<"c">>,<<"h">>,<<>>},<<>>,none,in,[],<<"hi">>,[]}. {motd,<<"h">>,x}.
         {sr_group,{<<"all">>,<<"h">>},[{all_users,true},{displayed_groups,[<<"all">>]}]}.
         {muc_room,{<<"hall">>,<<"r">>},[{password,<<"old">>},{password_protected,false},{moderated,true}]}."#;
-    let dump =
-        [TABLES, &said("hall", 2), &said("hall", 1), &said("hall", 1), &said("gone", 3), rest].concat();
+    let dump = [
+        TABLES,
+        &archived_message("hall", 2),
+        &archived_message("hall", 1),
+        &archived_message("hall", 1),
+        &archived_message("gone", 3),
+        rest,
+    ]
+    .concat();
     let (all, report) = pieces(&[("dump", &dump)], "dump").unwrap();
 
     let messages = pieces_by_kind(&all, "hall@r", "message");
@@ -269,7 +276,7 @@ fn locked_accounts_of_xep_0227_stay_disabled() {
 }
 
 #[test]
-fn include_is_also_sought_from_the_top() {
+fn include_is_also_resolved_from_root_folder() {
     let include = |path| format!("<include xmlns='http://www.w3.org/2001/XInclude' href='{path}'/>");
     let user = format!("<user xmlns='urn:xmpp:pie:0' name='a'>{}</user>", include("h/a/card.xml"));
     let files = [
@@ -281,7 +288,7 @@ fn include_is_also_sought_from_the_top() {
 }
 
 #[test]
-fn message_keeps_its_time_or_is_named() {
+fn message_keeps_its_timestamp_or_is_reported() {
     for (stamp, at) in [
         ("2016-01-21T13:17:35Z", 1_453_382_255_000_u64),
         ("Thu Jan 21 14:17:35 CET 2016", 1_453_382_255_000),
@@ -298,7 +305,7 @@ fn message_keeps_its_time_or_is_named() {
 }
 
 #[test]
-fn message_comes_once_for_its_id() {
+fn messages_with_same_id_are_imported_once() {
     let spool = ImportSpool::new().unwrap();
     let owner = stentor_transfer::TransferOwner::Account("a@h".into());
     let sent = [
@@ -323,7 +330,7 @@ fn message_comes_once_for_its_id() {
 }
 
 #[test]
-fn one_reading_names_all_damaged_files() {
+fn single_read_reports_all_damaged_files() {
     let damaged = [("h/archive/a.list", "item({"), ("h/private/a.dat", ""), ("h/roster/a.dat", "\0\0")];
     let folder = folder_with(&[&damaged[..], &[("h/accounts/a.dat", ACCOUNT)]].concat());
     let (spool, report) =
@@ -335,7 +342,7 @@ fn one_reading_names_all_damaged_files() {
 }
 
 #[test]
-fn files_of_mod_http_upload_come() {
+fn mod_http_upload_files_are_imported() {
     let list =
         "item({ dir = 'one'; filename = 'winmail.dat' }); item({ filename = '/old/http_upload/two/b.png' });
         item({ dir = '..'; filename = 'secret' });";
@@ -396,7 +403,7 @@ fn latest_activity_in_prosody_is_the_logout() {
 }
 
 #[test]
-fn newer_fields_of_ejabberd_come_or_are_named() {
+fn newer_ejabberd_fields_are_imported_or_reported() {
     let dump = r#"{tables,[{last_activity,[{attributes,[us,timestamp,status]}]},
         {roster,[{attributes,[usj,jid,approved,xs,colour]}]}]}.
         {last_activity,{<<"a">>,<<"h">>},7,<<"bye">>}.

@@ -75,7 +75,7 @@ mod tests {
     use stentor_outbound::header::RETRY_AFTER;
 
     #[test]
-    fn refusals_name_a_time() {
+    fn refusal_sets_retry_deadline() {
         for (status, header, expected) in [
             (429, "120", Some(1_120)),
             (429, "Thu, 01 Jan 1970 01:00:00 GMT", Some(3_600)),

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::limits::CHANGED_NAMES_MAX;
 use super::record::KeystoreRecord;
 use super::secrets::KeystoreSecrets;
-use super::table::{KeystoreEntry, KeystoreTable, KeystoreUpdate, news};
+use super::table::{KeystoreEntry, KeystoreTable, KeystoreUpdate, read_update};
 use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY};
 use crate::members::MemberAdminRequest;
 use crate::{ControlError, ControlResult};
@@ -157,7 +157,7 @@ impl Keystore {
         let store = self.administration.store();
         loop {
             let position = self.table().position;
-            match news(store, position).await? {
+            match read_update(store, position).await? {
                 Some(KeystoreUpdate::Changes(position, records)) => self.apply(position, records),
                 Some(KeystoreUpdate::Gap) => {
                     let all = KeystoreTable::read(store).await?;

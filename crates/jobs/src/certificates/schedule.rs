@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_unless_the_end_is_near() {
+    fn retry_delays_grow_unless_expiry_is_near() {
         let pauses = |expires| [1, 2, 3, 4, 5, 99].map(|attempts| retry_time(attempts, expires, 0) / 60);
         assert_eq!(pauses(None), [1, 10, 100, 360, 1_440, 1_440]);
         assert_eq!(pauses(Some(8 * 3_600)), [1, 10, 100, 120, 120, 120]);
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_pauses_only_those_it_is_for() {
+    fn rate_limit_pauses_only_affected_names() {
         for (reason, expected) in [
             (r#"too many certificates (50) already issued for "a.example" in the last 168h"#, [0, 5_000, 0]),
             (r#"too many failed authorizations (5) for "rooms.x.a.example" in the last 1h"#, [0, 0, 0]),

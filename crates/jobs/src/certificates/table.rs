@@ -159,7 +159,7 @@ impl KeystoreTable {
 
 /// A page of the changes after a position. `None` if there are none. The records may be newer than the new position,
 /// but then further changes follow.
-pub(super) async fn news(store: &Store, after: LogId) -> ControlResult<Option<KeystoreUpdate>> {
+pub(super) async fn read_update(store: &Store, after: LogId) -> ControlResult<Option<KeystoreUpdate>> {
     let log = StoreQuery::LogAfter { after, limit: KEYSTORE_PAGE_SIZE };
     let query_result = read(store, keystore::key(), vec![StoreQuery::Tail, log]).await?;
     let [QueryResult::Tail(tail), QueryResult::Log(entries)] = &query_result[..] else {

@@ -75,7 +75,7 @@ impl LimitedProvider {
             .with_limits(self.provider.verify(login, login_trace))
             .await
             .unwrap_or_else(|why| Err(why.into()));
-        self.record_result(if let Err(ProviderLoginError::ProviderUnavailableError(why)) = &verdict {
+        self.record_result(if let Err(ProviderLoginError::Unavailable(why)) = &verdict {
             Some(why)
         } else {
             None
@@ -112,11 +112,11 @@ impl LimitedProvider {
             ProviderUnavailableError(format!("{PROVIDER_REQUESTS_MAX} logins wait for the provider already"))
         };
         let _queue_permit = self.queue_permits.try_acquire().map_err(full)?;
-        let answer = tokio::time::timeout(self.timeout, async {
+        let response = tokio::time::timeout(self.timeout, async {
             let _call = self.call_permits.acquire().await;
             call.await
         });
-        answer.await.map_err(|_| {
+        response.await.map_err(|_| {
             ProviderUnavailableError(format!("no answer within {} seconds", self.timeout.as_secs()))
         })
     }

@@ -88,8 +88,8 @@ pub(super) fn token_expiry_cutoff(jwt: &JwtProvider) -> u64 {
 impl ProviderRegistry {
     async fn log_in(&self, login: &ProviderLogin) -> ProviderVerdict {
         // A reload has removed the provider since the stream began.
-        let gate = self.for_domain(&login.domain).ok_or(SaslFailure::TemporaryAuthFailure)?;
-        let (failure, reason) = match self.decide(&gate, login).await {
+        let provider = self.for_domain(&login.domain).ok_or(SaslFailure::TemporaryAuthFailure)?;
+        let (failure, reason) = match self.decide(&provider, login).await {
             Ok((account, admission)) => match admission.rejection_reason() {
                 None => {
                     self.record_outcome(ProviderOutcome::Accepted);
@@ -98,9 +98,9 @@ impl ProviderRegistry {
                 Some(reason) => (SaslFailure::AccountDisabled, reason.to_owned()),
             },
             Err(ProviderLoginError::Denied(reason)) => (SaslFailure::NotAuthorized, reason),
-            Err(ProviderLoginError::ProviderUnavailableError(ProviderUnavailableError(reason))) => {
+            Err(ProviderLoginError::Unavailable(ProviderUnavailableError(reason))) => {
                 self.record_outcome(ProviderOutcome::Unavailable);
-                gate.log_outage(&login.domain, &reason);
+                provider.log_outage(&login.domain, &reason);
                 return Err(SaslFailure::TemporaryAuthFailure);
             }
         };
@@ -140,14 +140,14 @@ impl ProviderRegistry {
 
     /// Implements [`LoginProviders::confirm`]. If the provider reports the user as disabled, the account is disabled.
     pub async fn is_still_admitted(&self, account: &BareJid, seen: u64) -> ControlResult<bool> {
-        let Some(gate) = self.for_domain(account.domain()) else { return Ok(true) };
-        if let LoginProvider::Jwt(jwt) = &gate.provider {
+        let Some(provider) = self.for_domain(account.domain()) else { return Ok(true) };
+        if let LoginProvider::Jwt(jwt) = &provider.provider {
             return Ok(self
                 .external_state(account)
                 .await?
                 .is_some_and(|state| state.identity.confirmed >= token_expiry_cutoff(jwt)));
         }
-        match gate
+        match provider
             .account_status(account.local().unwrap_or_default(), account.domain(), &mut LoginTrace::default())
             .await
         {
@@ -162,7 +162,7 @@ impl ProviderRegistry {
             Ok(ProviderUserStatus::Disabled(reason)) => self.suspend(account, &reason).await.map(|()| false),
             Ok(ProviderUserStatus::Unknown) => Ok(true),
             Err(ProviderUnavailableError(reason)) => {
-                gate.log_outage(account.domain(), &reason);
+                provider.log_outage(account.domain(), &reason);
                 let is_trusted =
                     JobContext::now() < seen.saturating_add(OUTAGE_GRACE_PERIOD.as_millis() as u64);
                 is_trusted

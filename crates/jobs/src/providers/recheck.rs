@@ -23,7 +23,7 @@ use crate::{ControlError, ControlResult, JobContext};
 struct RecheckJob {
     context: JobContext,
     owner: ProviderScope,
-    gate: Arc<LimitedProvider>,
+    limited: Arc<LimitedProvider>,
     /// The beginning of the next round.
     due: Instant,
 }
@@ -40,7 +40,7 @@ impl JobContext {
             let job = RecheckJob {
                 context: self.clone(),
                 owner: provider_scope,
-                gate: provider,
+                limited: provider,
                 due: Instant::now(),
             };
             async move { context.run_job(&name, None, job).await }
@@ -103,10 +103,10 @@ impl ProviderRegistry {
         // While the issuer is down, nobody could get a new token.
         jwt.refresh(&mut LoginTrace::default()).await.map_err(|why| why.0)?;
         let before = token_expiry_cutoff(jwt);
-        let lapse = |jid: BareJid| async move {
+        let expire = |jid: BareJid| async move {
             if self.has_sessions(&jid).await { self.expire_sessions(&jid, before).await } else { Ok(()) }
         };
-        let results = stream::iter(accounts).map(lapse).buffer_unordered(CONCURRENT_RECHECKS_MAX);
+        let results = stream::iter(accounts).map(expire).buffer_unordered(CONCURRENT_RECHECKS_MAX);
         results.fold(Ok(()), |all, one| async { all.and(one) }).await.map_err(|error| error.message)
     }
 
@@ -116,7 +116,7 @@ impl ProviderRegistry {
         provider: &LimitedProvider,
         accounts: Vec<BareJid>,
     ) -> Result<(), String> {
-        let ask = |jid: BareJid| async move {
+        let query_status = |jid: BareJid| async move {
             let user = jid.local()?;
             let mut login_trace = LoginTrace::default();
             if !self.has_sessions(&jid).await {
@@ -125,16 +125,16 @@ impl ProviderRegistry {
             let status = provider.account_status(user, jid.domain(), &mut login_trace).await;
             Some((jid, status))
         };
-        let at_once = (provider.calls_max / 2).clamp(1, CONCURRENT_RECHECKS_MAX);
-        let mut answers = stream::iter(accounts).map(ask).buffer_unordered(at_once);
+        let concurrency = (provider.calls_max / 2).clamp(1, CONCURRENT_RECHECKS_MAX);
+        let mut responses = stream::iter(accounts).map(query_status).buffer_unordered(concurrency);
         let mut disabled = Vec::new();
         let mut has_enabled = false;
         let mut failures = 0;
         let mut result = Ok(());
         while failures < RECHECK_FAILURES_MAX
-            && let Some(answer) = answers.next().await
+            && let Some(response) = responses.next().await
         {
-            let Some((jid, status)) = answer else { continue };
+            let Some((jid, status)) = response else { continue };
             failures = if status.is_ok() { 0 } else { failures + 1 };
             match status {
                 Ok(ProviderUserStatus::Enabled(person)) => {
@@ -148,7 +148,7 @@ impl ProviderRegistry {
                 Err(why) => result = Err(why.0),
             }
         }
-        drop(answers);
+        drop(responses);
         if !has_enabled && disabled.len() >= ALL_DISABLED_MIN {
             return Err(format!(
                 "the service knows none of {} people, so it may have lost its data",
@@ -164,16 +164,16 @@ impl ProviderRegistry {
 
 impl Job for RecheckJob {
     async fn run_round(&mut self) -> ControlResult<Duration> {
-        self.due = Instant::now() + self.gate.recheck_interval;
-        let Self { context, owner, gate, due } = &*self;
+        self.due = Instant::now() + self.limited.recheck_interval;
+        let Self { context, owner, limited, due } = &*self;
         let providers = &context.providers;
-        let result = match &gate.provider {
+        let result = match &limited.provider {
             LoginProvider::Ldap(ldap) => super::ldap::sync_domains(context, owner, ldap).await,
             LoginProvider::Jwt(jwt) => {
                 providers.end_expired_sessions(jwt, providers.loaded_accounts(owner).await).await
             }
             LoginProvider::Http(_) => {
-                providers.recheck_accounts(gate, providers.loaded_accounts(owner).await).await
+                providers.recheck_accounts(limited, providers.loaded_accounts(owner).await).await
             }
         };
         providers.record_outcome(if result.is_ok() {

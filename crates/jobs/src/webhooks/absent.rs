@@ -22,18 +22,18 @@ pub(super) async fn remove_disabled_accounts(
     let hosts = runtime_handle.hosts();
     let accounts = named.into_iter().filter_map(|jid| BareJid::parse(jid).ok());
     let accounts: Vec<BareJid> = accounts.filter(|jid| hosts.get(jid.domain()).is_some()).collect();
-    let mut stopped = BTreeSet::new();
+    let mut disabled = BTreeSet::new();
     for batch in accounts.chunks(READ_BATCH_SIZE) {
         let results = join_all(batch.iter().map(|jid| runtime_handle.permits(jid))).await;
         for (jid, permits) in batch.iter().zip(results) {
             if permits?.status.check_active().is_err() {
-                stopped.insert(jid.as_str());
+                disabled.insert(jid.as_str());
             }
         }
     }
     events.retain_mut(|event| {
         let Some(absent) = event.data.get_mut("absent").and_then(Value::as_array_mut) else { return true };
-        absent.retain(|jid| jid.as_str().is_none_or(|jid| !stopped.contains(jid)));
+        absent.retain(|jid| jid.as_str().is_none_or(|jid| !disabled.contains(jid)));
         !absent.is_empty()
     });
     Some(())

@@ -129,19 +129,19 @@ impl WebhookEndpoint {
             signed(&self.uri, &self.keys, &request_id(events), body.into()).map_err(WebhookError::new)?;
         let time_max = Duration::from_secs(self.config.answer_seconds_max);
         let end = Instant::now() + time_max;
-        let answer = timeout_at(end, self.client.send(request)).await;
-        let mut answer =
-            answer.unwrap_or(Err(HttpCallError::TimedOut(time_max))).map_err(WebhookError::new)?;
+        let response = timeout_at(end, self.client.send(request)).await;
+        let mut response =
+            response.unwrap_or(Err(HttpCallError::TimedOut(time_max))).map_err(WebhookError::new)?;
         // The status decides. The body is read only so that the connection can be used again.
-        let _ = timeout_at(end, answer.body_mut().read_all(RESPONSE_BYTES_MAX)).await;
-        let status = answer.status();
+        let _ = timeout_at(end, response.body_mut().read_all(RESPONSE_BYTES_MAX)).await;
+        let status = response.status();
         if status.is_success() {
             return Ok(status);
         }
         let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
         Err(WebhookError {
             reason: format!("the answer has the status {}{hint}", status.as_u16()),
-            retry_after: stentor_outbound::retry_after(&answer, SystemTime::now())
+            retry_after: stentor_outbound::retry_after(&response, SystemTime::now())
                 .map(|delay| delay.min(RETRY_AFTER_MAX)),
         })
     }
@@ -166,7 +166,7 @@ mod tests {
 
     /// The expected value comes from the Python library `standardwebhooks`.
     #[test]
-    fn signature_is_that_of_standard_webhooks() {
+    fn signature_matches_standard_webhooks() {
         let keys = [Zeroizing::new(vec![1; 24]), Zeroizing::new(vec![2; 64])];
         assert_eq!(
             signatures(&keys, "msg_1", 1_700_000_000, "{\"é\":1}".as_bytes()),

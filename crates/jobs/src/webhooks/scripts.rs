@@ -148,7 +148,7 @@ impl WebhookDispatcher {
             };
             let name = match &action {
                 ScriptAction::Send { .. } => "send".to_owned(),
-                ScriptAction::HookCall { operation, .. } => operation.chars().take(64).collect(),
+                ScriptAction::Call { operation, .. } => operation.chars().take(64).collect(),
             };
             let host = event.domain.clone().unwrap_or_default();
             let id = event.id.clone();
@@ -157,9 +157,9 @@ impl WebhookDispatcher {
             else {
                 continue;
             };
-            let may_pass =
+            let is_transient =
                 matches!(error.kind, Fault | TimedOut | TooManyRequests | Unavailable) && !error.is_permanent;
-            if may_pass && attempts < ACTION_ATTEMPTS_MAX {
+            if is_transient && attempts < ACTION_ATTEMPTS_MAX {
                 return Err(format!("{name}: {error}"));
             }
             fail(&owner, &format!("{name}: {error}"));

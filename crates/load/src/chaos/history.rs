@@ -144,13 +144,13 @@ impl TrafficTopology {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum MessageDestination {
     Chat(RecipientAddress),
-    ChaosRoom(usize),
+    Room(usize),
     /// A private message to this device as an occupant of the room.
     Occupant {
         room: usize,
         device: usize,
     },
-    ChaosNode(usize),
+    Node(usize),
 }
 
 /// A chat message, a message in a room, or a publication, with its delivery history.
@@ -229,9 +229,9 @@ pub(crate) struct OccupantListSnapshot {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ArchiveOwner {
-    ChaosAccount(usize),
-    ChaosRoom(usize),
-    ChaosNode(usize),
+    Account(usize),
+    Room(usize),
+    Node(usize),
 }
 
 /// A client reads this many of a node's items, the newest ones. A node keeps more.

@@ -321,7 +321,7 @@ impl ChaosArgs {
         };
         let other =
             if kinds.contains(&traffic::TrafficKind::Federation) { own.other_domain.as_ref() } else { None };
-        let bot = if kinds.contains(&traffic::TrafficKind::Component) {
+        let component_args = if kinds.contains(&traffic::TrafficKind::Component) {
             own.component.as_ref().zip(own.component_secret.as_ref())
         } else {
             None
@@ -330,7 +330,7 @@ impl ChaosArgs {
             cluster: server(domain, own.rooms_domain.clone(), &own.connect, &own.web)?,
             pubsub_domain: own.pubsub_domain.clone().unwrap_or_else(|| format!("pubsub.{domain}")),
             other: other.map(|domain| server(domain, None, &own.other_connect, &[])).transpose()?,
-            component: bot.map(component).transpose()?,
+            component: component_args.map(component).transpose()?,
             trusted: own.ca.as_deref().map(certificates).transpose()?,
             is_direct_tls: own.direct_tls,
             user: own.user.to_lowercase(),

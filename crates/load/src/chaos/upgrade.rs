@@ -55,12 +55,12 @@ impl UpgradeStep {
 
 /// The steps of a run. Drains and kills alternate, so each program takes over from each in both ways.
 fn steps(seed: u64, members: usize) -> Vec<UpgradeStep> {
-    let mut split_mix = SplitMix64::new(seed, RANDOM_PART);
+    let mut rng = SplitMix64::new(seed, RANDOM_PART);
     let mut order: Vec<usize> = (1..=members).collect();
     let mut stops = [StopMethod::Drain, StopMethod::Kill].into_iter().cycle();
     let mut steps = Vec::new();
     for step in [UpgradeStep::Upgrade, UpgradeStep::Downgrade, UpgradeStep::Upgrade] {
-        split_mix.shuffle(&mut order);
+        rng.shuffle(&mut order);
         steps.extend(order.iter().zip(&mut stops).map(|(member, stop)| step(*member, stop)));
     }
     if members > 1
@@ -68,10 +68,7 @@ fn steps(seed: u64, members: usize) -> Vec<UpgradeStep> {
     {
         steps.insert(1, UpgradeStep::EarlyFinish(first));
     }
-    steps.extend([
-        UpgradeStep::Finish(1 + split_mix.below(members)),
-        UpgradeStep::Kill(1 + split_mix.below(members)),
-    ]);
+    steps.extend([UpgradeStep::Finish(1 + rng.below(members)), UpgradeStep::Kill(1 + rng.below(members))]);
     steps
 }
 
@@ -87,7 +84,7 @@ impl RollingUpgrade {
         let clock = traffic.clock;
         let steps = steps(self.seed, testbed.members().len());
         let share = (end - start) / steps.len() as Millis;
-        let mut is_rising = true;
+        let mut raises_format_level = true;
         for (number, step) in (0..).zip(steps) {
             clock.wait_until((start + number * share).max(clock.now() + STEP_DELAY)).await;
             let name = step.name();
@@ -99,12 +96,14 @@ impl RollingUpgrade {
                 from,
                 until: None,
             });
-            self.run_step(step, testbed, &mut is_rising).await.map_err(|error| format!("{name}: {error}"))?;
+            self.run_step(step, testbed, &mut raises_format_level)
+                .await
+                .map_err(|error| format!("{name}: {error}"))?;
             if let Some(fault_record) = traffic.history.borrow_mut().faults.get_mut(at) {
                 fault_record.until = Some(clock.now());
             }
         }
-        if !is_rising {
+        if !raises_format_level {
             testbed.add_remark(
                 "both programs have the same format level, so nothing had to be refused".to_owned(),
             );
@@ -117,7 +116,7 @@ impl RollingUpgrade {
         &self,
         step: UpgradeStep,
         testbed: &ChaosTestbed,
-        is_rising: &mut bool,
+        raises_format_level: &mut bool,
     ) -> Result<(), String> {
         match step {
             UpgradeStep::Upgrade(member, stop) => replace(testbed.member(member)?, stop, &self.new).await,
@@ -128,23 +127,23 @@ impl RollingUpgrade {
             }
             UpgradeStep::EarlyFinish(member) => {
                 let member = testbed.member(member)?;
-                let _turn = member.fault_lock().await;
+                let _lock = member.fault_lock().await;
                 if is_finished(member).await? {
                     return Ok(());
                 }
                 check_rejected(member.run_command(&FINISH).await, "cannot read format level")
             }
             UpgradeStep::Finish(number) => {
-                let mut turns = Vec::new();
+                let mut locks = Vec::new();
                 for member in testbed.members().iter().chain([&testbed.spare]) {
-                    turns.push(member.fault_lock().await);
+                    locks.push(member.fault_lock().await);
                 }
-                *is_rising = !is_finished(testbed.member(number)?).await?;
+                *raises_format_level = !is_finished(testbed.member(number)?).await?;
                 testbed.member(number)?.run_command(&FINISH).await?;
                 for member in testbed.members() {
                     check_finished(member).await?;
                 }
-                if *is_rising { self.check_old_refuses(&testbed.spare).await } else { Ok(()) }
+                if *raises_format_level { self.check_old_refuses(&testbed.spare).await } else { Ok(()) }
             }
         }
     }
@@ -161,7 +160,7 @@ impl RollingUpgrade {
 }
 
 async fn replace(member: &TestbedServer, stop: StopMethod, program: &Path) -> Result<(), String> {
-    let _turn = member.fault_lock().await;
+    let _lock = member.fault_lock().await;
     member.stop(stop).await;
     member.use_program(program);
     member.start()?;
@@ -197,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_member_goes_forth_back_and_forth() {
+    fn each_member_is_upgraded_downgraded_and_upgraded_again() {
         for (seed, members) in (0..20).zip((1..=4).cycle()) {
             let steps = steps(seed, members);
             for number in 1..=members {

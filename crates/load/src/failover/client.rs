@@ -110,8 +110,8 @@ impl FailoverClient<'_> {
 
     /// When the client must wake up if it reads nothing. A message that is overdue waits for an acknowledgement.
     fn next_wakeup(&self, now: Instant) -> Instant {
-        let look = now + POLL_INTERVAL.max(SHARED_POLL_INTERVAL * self.params.clients);
-        if self.next_due > now { look.min(self.next_due) } else { look }
+        let next_poll = now + POLL_INTERVAL.max(SHARED_POLL_INTERVAL * self.params.clients);
+        if self.next_due > now { next_poll.min(self.next_due) } else { next_poll }
     }
 
     /// Measures the time between a request for an acknowledgement and the response on the same connection.
@@ -242,16 +242,16 @@ impl FailoverClient<'_> {
         let mut server = target.home_server(self.account);
         loop {
             server = (server + 1) % target.servers.len();
-            let coming = target.reconnect(server, self.account, RESOURCE, &mut suspended);
+            let attempt = target.reconnect(server, self.account, RESOURCE, &mut suspended);
             let limit = self.tracker.policy.attempt_timeout;
-            let result = match tokio::time::timeout(limit, coming).await {
+            let result = match tokio::time::timeout(limit, attempt).await {
                 Ok(result) => result,
                 Err(_) => Err(ClientError::Timeout(limit.as_secs())),
             };
             match result {
-                Ok((link, how)) => {
+                Ok((link, outcome)) => {
                     self.link = link;
-                    self.on_reconnected(lost, how, stays_away);
+                    self.on_reconnected(lost, outcome, stays_away);
                     return Ok(());
                 }
                 Err(error) if began.elapsed() > self.tracker.policy.give_up_timeout => {
@@ -266,11 +266,11 @@ impl FailoverClient<'_> {
 
     /// Continues on the new connection. If the stream was not resumed, the client sends its presence and the
     /// unacknowledged messages again.
-    fn on_reconnected(&mut self, lost: Instant, how: ResumeOutcome, stayed_away: bool) {
+    fn on_reconnected(&mut self, lost: Instant, outcome: ResumeOutcome, stayed_away: bool) {
         RunStats::add(&self.run.stats.reconnects, 1);
-        self.tracker.record_reconnect(&self.link.jid, lost, &how, stayed_away);
+        self.tracker.record_reconnect(&self.link.jid, lost, &outcome, stayed_away);
         self.disconnected_at = (!stayed_away).then_some(lost);
-        let ResumeOutcome::Rejected { unsent, .. } = how else { return };
+        let ResumeOutcome::Rejected { unsent, .. } = outcome else { return };
         self.is_new_stream = true;
         send_presence(&mut self.link);
         for stanza in unsent {

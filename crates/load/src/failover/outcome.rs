@@ -251,21 +251,21 @@ mod tests {
         assert!(!tracker.record_loss("b@x/load", 11, &ClientError::Closed, now));
         tracker.record_reconnect("b@x/load", now, &ResumeOutcome::Resumed, false);
         tracker.record_settled(now);
-        let tell = |from: &str, to: &str, is_available| {
+        let receive_presence = |from: &str, to: &str, is_available| {
             let kind = if is_available { "" } else { " type='unavailable'" };
             tracker
                 .record_presence(&format!("{to}@x/load"), &format!("<presence from='{from}@x/load'{kind}/>"));
         };
-        tell("a", "b", false);
+        receive_presence("a", "b", false);
         let names = ["a", "b", "c", "d"];
         for (from, to) in names.into_iter().flat_map(|from| names.map(|to| (from, to))) {
-            tell(from, to, true);
+            receive_presence(from, to, true);
         }
         for (from, to) in [("a", "b"), ("a", "c"), ("a", "c"), ("b", "c"), ("c", "d")] {
             assert!(!tracker.are_contacts_notified("a@x/load"));
-            tell(from, to, false);
+            receive_presence(from, to, false);
         }
-        tell("b", "c", true);
+        receive_presence("b", "c", true);
         let away = NotificationCounts { clients: 1, expected: 3, once: 1, never: 1, repeatedly: 1 };
         let examples =
             vec!["2 x a@x to c@x".to_owned(), "1 x b@x to c@x".to_owned(), "1 x c@x to d@x".to_owned()];
@@ -274,7 +274,7 @@ mod tests {
             UnavailablePresenceStats { away, of_resumed: 1, of_others: 1, last: 1, examples, ..none };
         let report = FailoverReport::new(&tracker);
         assert_eq!(report.unavailable, expected);
-        tell("a", "d", false);
+        receive_presence("a", "d", false);
         assert!(tracker.are_contacts_notified("a@x/load"));
         assert_eq!((report.affected, report.connections_lost, report.resumed), (2, 2, 1));
         assert!(report.first_success_milliseconds.is_some() && report.is_clean());

@@ -173,12 +173,18 @@ impl FailoverTracker {
     }
 
     /// Records that a client has a stream again.
-    pub(super) fn record_reconnect(&self, jid: &str, lost: Instant, how: &ResumeOutcome, stayed_away: bool) {
+    pub(super) fn record_reconnect(
+        &self,
+        jid: &str,
+        lost: Instant,
+        outcome: &ResumeOutcome,
+        stayed_away: bool,
+    ) {
         let mut state = self.state();
         if !stayed_away {
             state.reconnect_times.saturating_record(microseconds(lost.elapsed()));
         }
-        let word = match how {
+        let word = match outcome {
             ResumeOutcome::Resumed => {
                 state.resumed += 1;
                 "resumed"

@@ -33,35 +33,11 @@ pub(super) struct SeedMessage {
 #[serde(rename_all = "snake_case")]
 enum SeedBackupLine<'a> {
     StentorExport(u32),
-    Secret {
-        owner: &'a str,
-        base64: &'a str,
-    },
-    Record {
-        kind: char,
-        owner: &'a str,
-        collection: &'a str,
-        key: &'a str,
-        version: u64,
-        value: &'a str,
-    },
-    #[serde(rename = "entry")]
-    SeedMessage {
-        kind: char,
-        owner: &'a str,
-        id: u64,
-        contact: &'a str,
-        value: &'a str,
-    },
-    Tail {
-        kind: char,
-        owner: &'a str,
-        id: u64,
-    },
-    End {
-        rows: u64,
-        sha256: &'a str,
-    },
+    Secret { owner: &'a str, base64: &'a str },
+    Record { kind: char, owner: &'a str, collection: &'a str, key: &'a str, version: u64, value: &'a str },
+    Entry { kind: char, owner: &'a str, id: u64, contact: &'a str, value: &'a str },
+    Tail { kind: char, owner: &'a str, id: u64 },
+    End { rows: u64, sha256: &'a str },
 }
 
 /// A backup that is being written.
@@ -110,13 +86,7 @@ impl<W: Write> SeedBackupWriter<W> {
             );
             let id = at << COUNTER_BITS;
             last = Some(id);
-            self.write_row(&SeedBackupLine::SeedMessage {
-                kind,
-                owner,
-                id,
-                contact: &contact,
-                value: &value,
-            })?;
+            self.write_row(&SeedBackupLine::Entry { kind, owner, id, contact: &contact, value: &value })?;
         }
         let Some(id) = last else { return Ok(()) };
         self.write_record(of, "log", "open", &format!(r#"{{"v":1,"runs":[[{},{}]]}}"#, id + 1, i64::MAX))?;

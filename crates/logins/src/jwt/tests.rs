@@ -54,7 +54,7 @@ async fn check(jwt: &JwtProvider, token: &str, expected: &str) {
     let found = match jwt.verify(login, &mut LoginTrace::default()).await {
         Ok(person) => format!("yes: {}.", person.user),
         Err(ProviderLoginError::Denied(why)) => format!("no: {why}"),
-        Err(ProviderLoginError::ProviderUnavailableError(why)) => format!("down: {why}"),
+        Err(ProviderLoginError::Unavailable(why)) => format!("down: {why}"),
     };
     assert!(found.starts_with(expected), "{token}: {found}, expected {expected}");
 }
@@ -141,7 +141,7 @@ async fn public_key_is_never_a_secret() {
 }
 
 #[tokio::test]
-async fn published_keys_rotate_and_outlast_an_outage() {
+async fn published_keys_rotate_and_survive_an_outage() {
     let random = SystemRandom::new();
     let curve = &ECDSA_P256_SHA256_FIXED_SIGNING;
     let old = EcdsaKeyPair::from_pkcs8(

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_server_is_probed_ever_more_rarely() {
+    fn failed_server_is_probed_with_backoff() {
         let start = Instant::now();
         let mut breaker = CircuitBreaker::default();
         let mut probes = Vec::new();

@@ -28,7 +28,7 @@ pub(super) const NO_ATTRIBUTES: &[&str] = &["1.1"];
 pub(super) enum LdapCallError {
     /// The connection could not be made, or has ended.
     #[error("{0}")]
-    LdapConnection(String),
+    Connection(String),
     /// The server would fail every request in this way.
     #[error("{0}")]
     Server(String),
@@ -41,10 +41,8 @@ impl From<io::Error> for LdapCallError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::InvalidData => Self::Server(error.to_string()),
-            ErrorKind::UnexpectedEof => {
-                Self::LdapConnection("the server has closed the connection".to_owned())
-            }
-            _ => Self::LdapConnection(error.to_string()),
+            ErrorKind::UnexpectedEof => Self::Connection("the server has closed the connection".to_owned()),
+            _ => Self::Connection(error.to_string()),
         }
     }
 }

@@ -99,7 +99,7 @@ impl LdapProvider {
         match self.check_user(user, domain, None, login_trace).await {
             Ok(person) => Ok(ProviderUserStatus::Enabled(person)),
             Err(ProviderLoginError::Denied(why)) => Ok(ProviderUserStatus::Disabled(why)),
-            Err(ProviderLoginError::ProviderUnavailableError(why)) => Err(why),
+            Err(ProviderLoginError::Unavailable(why)) => Err(why),
         }
     }
 

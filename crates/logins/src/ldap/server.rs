@@ -67,7 +67,7 @@ impl LdapServer {
         login_trace.record(format_args!("took an open connection to {}", self.url));
         // It may be bound as the last person. This also shows whether the server has closed it.
         match self.bind_search_account(&mut connection, login_trace).await {
-            Err(LdapCallError::LdapConnection(_)) => self.connect(login_trace).await,
+            Err(LdapCallError::Connection(_)) => self.connect(login_trace).await,
             bound => bound.map(|()| connection),
         }
     }
@@ -114,7 +114,7 @@ impl LdapServer {
 
     /// Reports the result of a request to the breaker. An error that concerns only this request does not open it.
     pub(super) fn record<T>(&self, result: &Result<T, LdapCallError>) {
-        if let Err(LdapCallError::LdapConnection(reason) | LdapCallError::Server(reason)) = result {
+        if let Err(LdapCallError::Connection(reason) | LdapCallError::Server(reason)) = result {
             self.idle.lock().clear();
             if self.breaker.lock().record_failure(Instant::now(), reason.clone()) {
                 tracing::warn!(server = %self.url, reason, "an LDAP server has failed");

@@ -105,7 +105,7 @@ async fn listing_without_a_proper_end_is_an_error() {
 }
 
 #[tokio::test]
-async fn only_the_directory_makes_a_password_wrong() {
+async fn directory_failure_is_not_a_wrong_password() {
     let search = || found(&[user_entry("a")]);
     for (responses, secret, expected) in [
         (vec![bound(0), search(), bound(0)], "p", "yes"),
@@ -129,7 +129,7 @@ async fn only_the_directory_makes_a_password_wrong() {
         let word = match &verdict {
             Ok(_) => "yes",
             Err(ProviderLoginError::Denied(_)) => "no",
-            Err(ProviderLoginError::ProviderUnavailableError(_)) => "later",
+            Err(ProviderLoginError::Unavailable(_)) => "later",
         };
         assert_eq!(word, expected, "{verdict:?}");
     }
@@ -137,7 +137,7 @@ async fn only_the_directory_makes_a_password_wrong() {
 
 /// S188
 #[tokio::test]
-async fn deep_answer_is_an_outage() {
+async fn deeply_nested_response_is_an_outage() {
     let deep = (0..15_000).fold(Vec::new(), |inner, _| tag(0x30, &inner));
     let login = LoginCredentials { user: Some("a"), domain: "a.example", secret: "p" };
     for (starttls, expected) in [(StartTlsPolicy::Never, "levels deep"), (StartTlsPolicy::Always, "bytes")] {
@@ -148,7 +148,7 @@ async fn deep_answer_is_an_outage() {
                 .unwrap();
         let found = ldap.verify(login, &mut LoginTrace::default()).await;
         assert!(
-            matches!(&found, Err(ProviderLoginError::ProviderUnavailableError(why)) if why.0.contains(expected)),
+            matches!(&found, Err(ProviderLoginError::Unavailable(why)) if why.0.contains(expected)),
             "{found:?}"
         );
     }

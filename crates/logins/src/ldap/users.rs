@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_without_an_id_is_unclear() {
+    fn entry_without_an_id_is_ambiguous() {
         let schema = LdapSchema::from_preset(LdapPreset::GroupOfNames);
         let entry = LdapEntry::with_values("cn=a", &[]);
         assert!(matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Ambiguous(_)));
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn both_directories_name_the_change_of_a_password() {
+    fn password_change_time_is_read_from_both_directories() {
         for (attribute, time) in [("pwdChangedTime", "20261227101500Z"), ("pwdLastSet", "134432757000000000")]
         {
             let entry = LdapEntry::with_values("cn=a", &[("entryUUID", b"1"), (attribute, time.as_bytes())]);

@@ -114,7 +114,7 @@ impl PreAuthGuard {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{addresses, enter};
+    use super::super::tests::{addresses, admit};
     use super::*;
 
     #[test]
@@ -124,24 +124,24 @@ mod tests {
         let account = |name: &str| BareJid::parse(&format!("{name}@example.org")).unwrap();
         let juliet = account("juliet");
         let now_allowed = LoginDecision::AllowedAfter(Duration::ZERO);
-        let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
+        let (_, home) = admit(&addresses, "192.0.2.1").unwrap();
         home.record_success(&juliet, now);
-        let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
+        let (_, home) = admit(&addresses, "192.0.2.1").unwrap();
         // One attacker: after some failures, this account is blocked for this address. Nothing else is.
-        let (_, stranger) = enter(&addresses, "198.51.100.1").unwrap();
+        let (_, attacker) = admit(&addresses, "198.51.100.1").unwrap();
         for _ in 0..PAIR_FAILURES_MAX {
-            assert_eq!(stranger.check_attempt(&juliet, now), now_allowed);
-            stranger.record_failure(Some(&juliet), now);
+            assert_eq!(attacker.check_attempt(&juliet, now), now_allowed);
+            attacker.record_failure(Some(&juliet), now);
         }
-        assert_eq!(stranger.check_attempt(&juliet, now), LoginDecision::Blocked);
-        assert_eq!(stranger.check_attempt(&account("romeo"), now), now_allowed);
+        assert_eq!(attacker.check_attempt(&juliet, now), LoginDecision::Blocked);
+        assert_eq!(attacker.check_attempt(&account("romeo"), now), now_allowed);
         assert_eq!(home.check_attempt(&juliet, now), now_allowed);
         // Many attackers: an unknown address is delayed, a known one is not.
         for n in 0..ACCOUNT_FAILURES_MAX {
-            let (_, stranger) = enter(&addresses, &format!("203.0.113.{n}")).unwrap();
-            stranger.record_failure(Some(&juliet), now);
+            let (_, attacker) = admit(&addresses, &format!("203.0.113.{n}")).unwrap();
+            attacker.record_failure(Some(&juliet), now);
         }
-        let (_, new) = enter(&addresses, "192.0.2.99").unwrap();
+        let (_, new) = admit(&addresses, "192.0.2.99").unwrap();
         assert_eq!(new.check_attempt(&juliet, now), LoginDecision::AllowedAfter(ACCOUNT_DELAY));
         assert_eq!(home.check_attempt(&juliet, now), now_allowed);
         // One address that tries many accounts.
@@ -150,7 +150,7 @@ mod tests {
         }
         assert_eq!(new.check_attempt(&account("romeo"), now), LoginDecision::Blocked);
         assert_eq!(new.check_attempt(&account("romeo"), now + FAILURES_WINDOW), now_allowed);
-        assert_eq!(stranger.check_attempt(&juliet, now + FAILURES_WINDOW), now_allowed);
+        assert_eq!(attacker.check_attempt(&juliet, now + FAILURES_WINDOW), now_allowed);
     }
 
     #[test]
@@ -159,9 +159,9 @@ mod tests {
         let now = Instant::now();
         let account = |name: &str| BareJid::parse(&format!("{name}@example.org")).unwrap();
         let now_allowed = LoginDecision::AllowedAfter(Duration::ZERO);
-        let (_, colleague) = enter(&addresses, "192.0.2.1").unwrap();
+        let (_, colleague) = admit(&addresses, "192.0.2.1").unwrap();
         colleague.record_success(&account("colleague"), now);
-        let (_, office) = enter(&addresses, "192.0.2.1").unwrap();
+        let (_, office) = admit(&addresses, "192.0.2.1").unwrap();
         for _ in 0..100 {
             office.record_failure(Some(&account("old")), now);
         }

@@ -294,7 +294,7 @@ mod tests {
         }))
     }
 
-    pub(super) fn enter(
+    pub(super) fn admit(
         limiter: &Arc<AddressLimiter>,
         address: &str,
     ) -> Option<(ConnectionGuard, PreAuthGuard)> {
@@ -304,17 +304,17 @@ mod tests {
     #[test]
     fn connections_of_an_address_are_limited() {
         let addresses = addresses(2, 100);
-        let held = ["2001:db8::1", "2001:db8::2"].map(|text| enter(&addresses, text).unwrap());
-        assert!(enter(&addresses, "2001:db8::3").is_none());
-        assert!(enter(&addresses, "2001:db8:0:1::3").is_some());
-        assert!(enter(&addresses, "192.0.2.1").is_some());
+        let held = ["2001:db8::1", "2001:db8::2"].map(|text| admit(&addresses, text).unwrap());
+        assert!(admit(&addresses, "2001:db8::3").is_none());
+        assert!(admit(&addresses, "2001:db8:0:1::3").is_some());
+        assert!(admit(&addresses, "192.0.2.1").is_some());
         drop(held);
-        assert!(enter(&addresses, "2001:db8::3").is_some());
+        assert!(admit(&addresses, "2001:db8::3").is_some());
         assert_eq!((addresses.streams(), addresses.counts().unauthenticated.len()), (0, 0));
     }
 
     #[test]
-    fn clients_that_give_up_waiting_bar_no_address() {
+    fn clients_that_give_up_waiting_do_not_block_the_address() {
         let limits =
             AddressLimits { unauthenticated_max: 1, fruitless_per_minute_max: 3, ..AddressLimits::default() };
         let juliet = BareJid::parse("juliet@example.org").unwrap();
@@ -340,7 +340,7 @@ mod tests {
         let connect = || addresses.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
         let crowd: Vec<_> = std::iter::from_fn(connect).collect();
         assert_eq!(crowd.len(), 1 + 5);
-        assert!(enter(&addresses, "192.0.2.2").is_some());
+        assert!(admit(&addresses, "192.0.2.2").is_some());
     }
 
     #[test]
@@ -349,15 +349,15 @@ mod tests {
         let limiter = Arc::new(AddressLimiter::new(limits));
         let juliet = BareJid::parse("juliet@example.org").unwrap();
         for _ in 0..20 {
-            let (_, unauthenticated) = enter(&limiter, "192.0.2.1").unwrap();
+            let (_, unauthenticated) = admit(&limiter, "192.0.2.1").unwrap();
             unauthenticated.record_success(&juliet, Instant::now());
         }
-        let held = enter(&limiter, "192.0.2.1").unwrap();
+        let held = admit(&limiter, "192.0.2.1").unwrap();
         for _ in 0..3 {
-            assert!(enter(&limiter, "192.0.2.1").is_some());
+            assert!(admit(&limiter, "192.0.2.1").is_some());
         }
-        assert!(enter(&limiter, "192.0.2.1").is_none());
-        assert!(enter(&limiter, "192.0.2.2").is_some());
+        assert!(admit(&limiter, "192.0.2.1").is_none());
+        assert!(admit(&limiter, "192.0.2.2").is_some());
         let later = Instant::now() + UNAUTHENTICATED_CLOSES_WINDOW;
         assert!(limiter.admit("192.0.2.1".parse().unwrap(), later).is_some());
         drop(held);
@@ -366,11 +366,11 @@ mod tests {
     #[test]
     fn total_number_of_streams_is_limited() {
         let addresses = addresses(10, 2);
-        let (one, unauthenticated) = enter(&addresses, "192.0.2.1").unwrap();
+        let (one, unauthenticated) = admit(&addresses, "192.0.2.1").unwrap();
         drop(unauthenticated); // It has authenticated, and is still a stream.
-        let _two = enter(&addresses, "192.0.2.2").unwrap();
-        assert!(enter(&addresses, "192.0.2.3").is_none());
+        let _two = admit(&addresses, "192.0.2.2").unwrap();
+        assert!(admit(&addresses, "192.0.2.3").is_none());
         drop(one);
-        assert!(enter(&addresses, "192.0.2.3").is_some());
+        assert!(admit(&addresses, "192.0.2.3").is_some());
     }
 }

@@ -46,13 +46,13 @@ impl PreAuthGuard {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{addresses, enter};
+    use super::super::tests::{addresses, admit};
     use super::*;
 
     #[test]
     fn registrations_of_an_address_are_limited() {
         let addresses = addresses(10, 10);
-        let (_, guard) = enter(&addresses, "192.0.2.1").unwrap();
+        let (_, guard) = admit(&addresses, "192.0.2.1").unwrap();
         let now = Instant::now();
         assert_eq!([0; 4].map(|_| guard.try_register(now)), [true, true, true, false]);
         let later = now + REGISTRATIONS_WINDOW;

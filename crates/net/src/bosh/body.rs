@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn stanza_without_namespace_is_a_clients() {
+    fn stanza_without_namespace_gets_client_namespace() {
         let expected = "<message xmlns='jabber:client'><body>a</body><x xmlns='urn:x'/></message>";
         for namespace in ["", " xmlns=''", " xmlns='jabber:client'"] {
             let stanza = format!("<message{namespace}><body>a</body><x xmlns='urn:x'/></message>");
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn restart_without_domain_keeps_the_first() {
+    fn restart_without_domain_uses_domain_of_first_request() {
         let first = read("", "rid='1' to='example.org' xml:lang='en'", "").expect("a request");
         let restart = read("", "rid='2' xml:lang='de'", "").expect("a request");
         assert!(restart.open_element(&first).ends_with(" to='example.org' xml:lang='de'/>"));

@@ -81,7 +81,7 @@ impl BoshManager {
 
     /// Relays a request to the member where its session began.
     async fn relay(&self, sid: &str, text: &[u8]) -> String {
-        let runtime = &self.services.administration;
+        let runtime = &self.services.runtime;
         let member = sid.split_once('.').and_then(|(member, _)| u64::from_str_radix(member, 16).ok());
         let member = member.map(MemberId).filter(|member| *member != runtime.member());
         let response = match member {
@@ -118,7 +118,7 @@ impl BoshManager {
     ) -> Result<mpsc::Sender<PendingBoshRequest>, BoshCondition> {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|_| BoshCondition::InternalServerError)?;
-        let member = self.services.administration.member().0;
+        let member = self.services.runtime.member().0;
         let sid = format!("{member:x}.{}", URL_SAFE_NO_PAD.encode(random));
         let guards =
             self.services.addresses.admit(address, Instant::now()).ok_or(BoshCondition::PolicyViolation)?;

@@ -22,7 +22,7 @@ pub(super) async fn run(
     let (mut from_session, mut to_session) = tokio::io::split(pipe);
     let mut read = Vec::new();
     let mut buffer = vec![0; READ_BYTES];
-    let mut said = Vec::new();
+    let mut pending_input = Vec::new();
     let mut first = None;
     while !window.is_over(start.elapsed()) {
         let deadline = (start + window.deadline()).into();
@@ -31,28 +31,28 @@ pub(super) async fn run(
         let has_room = window.waiting() < OUTPUT_HIGH_WATER_BYTES && !window.has_ended();
         // If too much of the client's data waits for the session, further requests wait too. The exception is a full
         // output buffer: only a new request can empty it, and then the session reads again.
-        let accepts_requests = said.len() < OUTPUT_HIGH_WATER_BYTES || !has_room;
+        let accepts_requests = pending_input.len() < OUTPUT_HIGH_WATER_BYTES || !has_room;
         tokio::select! {
             request = requests.recv(), if accepts_requests => {
                 let Some((body, response)) = request else { return };
                 let actions = window.on_request(body, response, start.elapsed());
                 send_responses(actions.responses);
                 for body in actions.bodies {
-                    write_to_session(&body, first.as_ref(), &mut said);
+                    write_to_session(&body, first.as_ref(), &mut pending_input);
                     first.get_or_insert(BoshBody { payloads: Vec::new(), ..body });
                 }
             }
-            bytes = to_session.write(&said), if !said.is_empty() => match bytes {
+            bytes = to_session.write(&pending_input), if !pending_input.is_empty() => match bytes {
                 Ok(bytes) if bytes > 0 => {
-                    said.drain(..bytes);
+                    pending_input.drain(..bytes);
                 }
                 // The session is over. Its earlier output can still be read, up to the end.
-                _ => said.clear(),
+                _ => pending_input.clear(),
             },
             bytes = from_session.read(&mut buffer), if has_room => match bytes {
                 Ok(bytes) if bytes > 0 => {
                     read.extend_from_slice(buffer.get(..bytes).unwrap_or_default());
-                    read_from_session(&mut read, &mut window, &mut said);
+                    read_from_session(&mut read, &mut window, &mut pending_input);
                 }
                 _ => window.end(Some(BoshCondition::RemoteStreamError)),
             },

@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_answer_is_sent_again() {
+    fn lost_response_is_retransmitted() {
         let mut window = window();
         send_request(&mut window, 11, 1);
         window.push_element("<a/>");
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn last_words_wait_for_a_request() {
+    fn final_payloads_wait_for_a_request() {
         let mut window = window();
         window.push_element("<stream:error/>");
         window.end(Some(BoshCondition::RemoteStreamError));
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn pause_answers_all_open_requests() {
+    fn pause_responds_to_all_open_requests() {
         let mut window = window();
         assert!(send_request(&mut window, 11, 1).is_empty());
         let actions =

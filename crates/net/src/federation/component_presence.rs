@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn contacts_who_left_are_forgotten() {
+    fn unavailable_presence_removes_tracked_pair() {
         let mut tracker = ComponentPresenceTracker::default();
         let mut record = |kind: &str, from: &str| {
             let text = format!("<presence{kind} from='{from}' to='juliet@example'/>");

@@ -31,14 +31,14 @@ pub struct ComponentAcceptor {
     /// For the certificates, on ports with TLS.
     pub services: Arc<SessionServices>,
     /// Routes the stanzas of components.
-    pub administration: RuntimeHandle,
+    pub runtime: RuntimeHandle,
 }
 
 impl ComponentAcceptor {
     /// Accepts components until the future is dropped.
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let components = Arc::clone(self);
-        let security = listener.security();
+        let security = listener.tls_mode();
         let serve = move |socket: TcpStream, address, guards, load| {
             let components = Arc::clone(&components);
             tokio::task::spawn_local(async move {
@@ -100,11 +100,11 @@ impl ComponentAcceptor {
             let link = ComponentConnection {
                 unbound: bindings.len(),
                 bindings,
-                administration: &self.administration,
+                runtime: &self.runtime,
                 stream,
                 output,
                 early: Vec::new(),
-                inbound: InboundStanzas::new(&self.administration),
+                inbound: InboundStanzas::new(&self.runtime),
                 presence: ComponentPresenceTracker::default(),
             };
             link.run(&mut peer_socket, input, messages).await;
@@ -145,7 +145,7 @@ struct ComponentConnection<'a> {
     bindings: Vec<DomainBinding>,
     /// The number of domains whose entity has not confirmed the connection yet.
     unbound: usize,
-    administration: &'a RuntimeHandle,
+    runtime: &'a RuntimeHandle,
     stream: ComponentStream,
     output: Vec<u8>,
     /// Stanzas for the component before all its domains are bound. The handshake response must be sent first (3).
@@ -198,7 +198,7 @@ impl ComponentConnection<'_> {
         let _ = peer_socket.write(&mut self.output).await;
         self.inbound.drain().await;
         if let Some(first) = self.bindings.into_iter().next() {
-            tokio::task::spawn_local(self.presence.on_disconnect(self.administration.clone(), first.key));
+            tokio::task::spawn_local(self.presence.on_disconnect(self.runtime.clone(), first.key));
         }
     }
 
@@ -259,7 +259,7 @@ impl ComponentConnection<'_> {
     }
 
     fn on_stanza(&mut self, stanza: Stanza) {
-        if !self.administration.has_route(&stanza) {
+        if !self.runtime.has_route(&stanza) {
             if let Some(response) = stanza.error_reply(StanzaCondition::RemoteServerNotFound.into()) {
                 response.write_to(&mut self.output);
             }

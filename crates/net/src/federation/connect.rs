@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 /// An open stream.
 pub(super) struct EstablishedStream {
-    pub(super) wire: PeerSocket,
+    pub(super) socket: PeerSocket,
     pub(super) stream: InitiatingStream,
     /// Bytes that were read, but not handled.
     pub(super) input: Vec<u8>,
@@ -145,7 +145,7 @@ impl FederationManager {
                     PeerStreamProgress::Action(outcome) => {
                         let input = input.to_vec();
                         return Ok(EstablishedStream {
-                            wire: peer_socket,
+                            socket: peer_socket,
                             stream,
                             input,
                             output,
@@ -200,10 +200,10 @@ impl FederationManager {
         use stentor_xmpp::{StanzaCondition, StanzaError};
         let purpose = StreamPurpose::Verify { id, key };
         match self.connect(to, from, &purpose).await {
-            Ok(EstablishedStream { mut wire, mut stream, mut output, outcome, .. }) => {
+            Ok(EstablishedStream { mut socket, mut stream, mut output, outcome, .. }) => {
                 stream.close(&mut output);
-                let _ = wire.write(&mut output).await;
-                wire.shut_down().await;
+                let _ = socket.write(&mut output).await;
+                socket.shut_down().await;
                 match outcome {
                     InitiatingAction::Verified(verdict) => verdict,
                     _ => DialbackVerdict::Invalid,

@@ -40,11 +40,11 @@ impl S2sError {
     }
 
     fn is_permanent(&self) -> bool {
-        matches!(self.lost(false), PeerDisconnect::PermanentFailure(_))
+        matches!(self.to_disconnect(false), PeerDisconnect::PermanentFailure(_))
     }
 
     /// The report for the remote domain's entity: whether its messages stay queued, or the error for their senders.
-    pub(super) fn lost(&self, was_ready: bool) -> PeerDisconnect {
+    pub(super) fn to_disconnect(&self, was_ready: bool) -> PeerDisconnect {
         let error = |condition| StanzaError::from(condition).with_text(format!("{self}."));
         match self {
             Self::Blocked => PeerDisconnect::PermanentFailure(error(StanzaCondition::PolicyViolation)),
@@ -92,7 +92,7 @@ mod tests {
     use super::S2sError::{self, Certificate, Connection, Dns, NoDomain, NoService};
 
     #[test]
-    fn domain_is_hopeless_only_if_all_servers_are() {
+    fn domain_fails_permanently_only_if_all_servers_do() {
         let down = || Connection("refused".into());
         let expired = || Certificate("expired".into());
         let cases = [

@@ -45,7 +45,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn value_follows_its_file() {
+    fn value_is_reloaded_when_its_file_changes() {
         let file = std::env::temp_dir().join(format!("stentor-watched-{}", std::process::id()));
         let path = file.clone();
         let cache =

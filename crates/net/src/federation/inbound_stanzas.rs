@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 const LOG_TARGET: &str = "stentor_net::federation::arriving";
 
 pub(super) struct InboundStanzas {
-    administration: RuntimeHandle,
+    runtime: RuntimeHandle,
     incoming: InboundQueue,
     /// The start of the clock of `incoming`.
     started_at: Instant,
@@ -35,7 +35,7 @@ impl InboundStanzas {
         let mut name = [0; 8];
         entropy()(&mut name);
         Self {
-            administration: runtime_handle.clone(),
+            runtime: runtime_handle.clone(),
             incoming: InboundQueue::new(u64::from_le_bytes(name)),
             started_at: Instant::now(),
             replies: FuturesUnordered::new(),
@@ -47,7 +47,7 @@ impl InboundStanzas {
     }
 
     pub(super) fn push(&mut self, stanza: Stanza) {
-        self.administration.receive_remote_stanza(&mut self.incoming, stanza);
+        self.runtime.receive_remote_stanza(&mut self.incoming, stanza);
         self.dispatch();
     }
 
@@ -61,14 +61,14 @@ impl InboundStanzas {
             self.replies.clear();
         }
         for dispatch in self.incoming.dispatch(self.now()) {
-            self.replies.extend(self.administration.dispatch(dispatch).map(FutureExt::boxed));
+            self.replies.extend(self.runtime.dispatch(dispatch).map(FutureExt::boxed));
         }
     }
 
     /// Counts a malformed stanza. The error for it goes to the peer on a stream that we opened.
     pub(super) fn on_malformed(&mut self, response: Option<Box<Stanza>>) {
         if let Some(response) = response {
-            self.administration.send_remote(*response);
+            self.runtime.send_remote(*response);
         } else if let Some(more) = self.dropped_log.check(std::time::Instant::now()) {
             tracing::warn!(
                 target: LOG_TARGET, more,

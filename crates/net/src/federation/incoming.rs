@@ -53,7 +53,7 @@ pub(super) async fn run(
     let stream = ReceivingStream::new(federation.settings.load().streams.clone(), tls, entropy());
     let now = Instant::now();
     let mut connection = IncomingS2sConnection {
-        inbound: InboundStanzas::new(&federation.administration),
+        inbound: InboundStanzas::new(&federation.runtime),
         federation,
         stream,
         registration,
@@ -346,7 +346,7 @@ impl IncomingS2sConnection {
             self.rate = self.federation.rates.for_domain(domain.as_str(), (bytes, burst));
             unauthenticated.record_success(&domain, std::time::Instant::now());
         }
-        self.federation.administration.on_peer_connected(domain);
+        self.federation.runtime.on_peer_connected(domain);
     }
 
     fn send_ack(&mut self, count: Option<u32>) {

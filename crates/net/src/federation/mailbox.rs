@@ -23,10 +23,10 @@ impl DomainBinding {
     pub(super) fn new(
         key: EntityKey,
         (resource, peer): (Box<str>, IpAddr),
-        name: usize,
+        index: usize,
         messages: Sender<(usize, SessionMessage)>,
     ) -> Option<Self> {
-        let mailbox = ConnectionMailbox { name, messages: Some(messages) }.start().recipient();
+        let mailbox = ConnectionMailbox { index, messages: Some(messages) }.start().recipient();
         let session = stentor_runtime::new_session(mailbox, Some(&key))?;
         Some(Self { key, session, resource, peer })
     }
@@ -57,7 +57,7 @@ impl DomainBinding {
 
 /// Receives messages of the entity. If the task is too slow, the connection ends.
 struct ConnectionMailbox {
-    name: usize,
+    index: usize,
     messages: Option<Sender<(usize, SessionMessage)>>,
 }
 
@@ -70,7 +70,7 @@ impl Handler<SessionMessage> for ConnectionMailbox {
 
     fn handle(&mut self, message: SessionMessage, _: &mut Self::Context) {
         if let Some(sender) = &self.messages
-            && sender.try_send((self.name, message)).is_err()
+            && sender.try_send((self.index, message)).is_err()
         {
             self.messages = None;
         }

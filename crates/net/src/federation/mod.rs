@@ -71,7 +71,7 @@ pub struct FederationManager {
     pub tls: ArcSwap<S2sTlsConfig>,
     /// The counts of incoming connections by address.
     pub addresses: Arc<AddressLimiter>,
-    administration: RuntimeHandle,
+    runtime: RuntimeHandle,
     resolver: S2sResolver,
     /// The outgoing connections, by domain and number.
     links: Mutex<HashMap<(BareJid, PeerConnectionId), Sender<OutgoingS2sCommand>>>,
@@ -92,7 +92,7 @@ impl FederationManager {
             settings: ArcSwap::from_pointee(settings),
             tls: ArcSwap::from_pointee(tls),
             addresses: Arc::new(limiter),
-            administration: runtime_handle,
+            runtime: runtime_handle,
             resolver: S2sResolver::new(),
             links: Mutex::new(HashMap::new()),
             connections: S2sRegistry::default(),
@@ -108,7 +108,7 @@ impl FederationManager {
     /// Accepts other servers until the future is dropped.
     pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let federation = Arc::clone(self);
-        let security = listener.security();
+        let security = listener.tls_mode();
         let serve = move |socket: TcpStream, address, guards, load| {
             // Another server may be silent for hours. This finds servers that disappeared without closing the
             // connection.

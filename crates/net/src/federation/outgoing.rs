@@ -51,15 +51,15 @@ pub(super) async fn run(
                 connection.by_certificate = Some(reached.by_certificate);
             });
             let ended =
-                OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation.administration)
+                OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation.runtime)
                     .run(&mut commands)
                     .await;
             tracing::info!(domain = to, from, reason = %ended, "a connection to another server ended");
-            ended.lost(true)
+            ended.to_disconnect(true)
         }
         Err(error) => {
             tracing::info!(domain = to, from, reason = %error, "could not reach another server");
-            error.lost(false)
+            error.to_disconnect(false)
         }
     };
     federation.remove_link(handle.domain(), link);
@@ -68,7 +68,7 @@ pub(super) async fn run(
 
 struct OutgoingS2sConnection<'a> {
     established: EstablishedStream,
-    home: &'a RemoteDomainHandle,
+    entity: &'a RemoteDomainHandle,
     link: PeerConnectionId,
     registration: &'a S2sRegistration,
     is_sm_enabled: bool,
@@ -101,7 +101,7 @@ impl<'a> OutgoingS2sConnection<'a> {
         let inbound = InboundStanzas::new(runtime_handle);
         Self {
             established,
-            home: handle,
+            entity: handle,
             link,
             registration,
             is_sm_enabled,
@@ -155,8 +155,8 @@ impl<'a> OutgoingS2sConnection<'a> {
                         None => self.registration.update(|connection| connection.stanzas = self.sent),
                         Some(S2sError::Blocked) => {
                             self.established.stream.finish(&mut self.established.output);
-                            let _ = self.established.wire.write(&mut self.established.output).await;
-                            self.established.wire.shut_down().await;
+                            let _ = self.established.socket.write(&mut self.established.output).await;
+                            self.established.socket.shut_down().await;
                             return S2sError::Blocked;
                         }
                         Some(_) => return self.close(&mut buffer).await,
@@ -164,7 +164,7 @@ impl<'a> OutgoingS2sConnection<'a> {
                 }
                 () = sleep_until(self.next_ack_request_at), if needs_ack_request => {}
                 count = self.inbound.next_ack() => self.send_ack(count),
-                transferred = self.established.wire.read_or_write(&mut self.established.output, buffer_if_read) => {
+                transferred = self.established.socket.read_or_write(&mut self.established.output, buffer_if_read) => {
                     let ended = match transferred {
                         Ok(None) => {
                             write_blocked_since = None;
@@ -181,8 +181,8 @@ impl<'a> OutgoingS2sConnection<'a> {
                         return self.close(&mut buffer).await;
                     }
                     if let Some(ended) = ended {
-                        let _ = self.established.wire.write(&mut self.established.output).await;
-                        self.established.wire.shut_down().await;
+                        let _ = self.established.socket.write(&mut self.established.output).await;
+                        self.established.socket.shut_down().await;
                         return ended;
                     }
                 }
@@ -246,7 +246,7 @@ impl<'a> OutgoingS2sConnection<'a> {
                         return Some(S2sError::Refused(PeerRejection::Unreadable(StreamError::from(error))));
                     }
                     self.handled += u64::from(more);
-                    self.home.notify(PeerEvent::Handled(self.link, self.handled));
+                    self.entity.notify(PeerEvent::Handled(self.link, self.handled));
                 }
                 PeerStreamProgress::Action(InitiatingAction::Stanza(stanza)) => self.inbound.push(stanza),
                 PeerStreamProgress::Action(InitiatingAction::Answered(response)) => {
@@ -264,7 +264,7 @@ impl<'a> OutgoingS2sConnection<'a> {
     /// Reads the close reason that the peer may have sent before it closed the connection. Called after an I/O error.
     async fn read_close_reason(&mut self, buffer: &mut [u8]) -> Option<S2sError> {
         let until = Instant::now() + CLOSE_TIMEOUT;
-        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.established.wire.read(buffer)).await {
+        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.established.socket.read(buffer)).await {
             if let Some(ended) = self.read(buffer.get(..read).unwrap_or_default()) {
                 return Some(ended);
             }
@@ -281,13 +281,13 @@ impl<'a> OutgoingS2sConnection<'a> {
             self.send_ack(count);
         }
         self.established.stream.finish(&mut self.established.output);
-        let _ = self.established.wire.write(&mut self.established.output).await;
-        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.established.wire.read(buffer)).await {
+        let _ = self.established.socket.write(&mut self.established.output).await;
+        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.established.socket.read(buffer)).await {
             if self.read(buffer.get(..read).unwrap_or_default()).is_some() {
                 break;
             }
         }
-        self.established.wire.shut_down().await;
+        self.established.socket.shut_down().await;
         S2sError::Closed
     }
 }

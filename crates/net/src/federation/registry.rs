@@ -68,8 +68,6 @@ pub(super) struct S2sRegistry {
     entries: Mutex<BTreeMap<u64, (S2sConnectionInfo, Sender<IncomingS2sCommand>)>>,
 }
 
-impl S2sRegistry {}
-
 /// Keeps a connection in the list until this is dropped.
 pub(super) struct S2sRegistration {
     federation: Arc<FederationManager>,
@@ -181,7 +179,7 @@ impl FederationManager {
         }
         let changed = changed.iter().filter_map(|domain| BareJid::new(None, domain).ok());
         for domain in changed {
-            self.administration.on_peer_connected(domain);
+            self.runtime.on_peer_connected(domain);
         }
     }
 
@@ -207,10 +205,10 @@ impl FederationManager {
         let mut tried = Vec::new();
         let reached = self.connect_recording(from, domain, &StreamPurpose::Stanzas, &mut tried).await;
         let outcome = match reached {
-            Ok(EstablishedStream { mut wire, mut stream, mut output, by_certificate, .. }) => {
+            Ok(EstablishedStream { mut socket, mut stream, mut output, by_certificate, .. }) => {
                 stream.close(&mut output);
-                let _ = wire.write(&mut output).await;
-                wire.shut_down().await;
+                let _ = socket.write(&mut output).await;
+                socket.shut_down().await;
                 Ok(by_certificate)
             }
             Err(failure) => Err(failure.to_string()),

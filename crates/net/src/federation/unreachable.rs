@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn domain_is_listed_until_reached_or_forgotten() {
+    fn domain_is_listed_until_reached_or_expired() {
         let unreachable = UnreachableDomains::default();
         let now = Instant::now();
         for (domain, error) in [("a", S2sError::Dns), ("b", S2sError::Silent), ("typo", S2sError::NoDomain)] {

@@ -48,7 +48,7 @@ impl Session {
                     && stream.deadline() == StreamDeadline::Negotiation;
             }
             match progress {
-                ClientStreamProgress::ClientStreamAction(action) => self.handle_action(action, rest, actor),
+                ClientStreamProgress::Action(action) => self.handle_action(action, rest, actor),
                 ClientStreamProgress::More | ClientStreamProgress::Wait => break,
                 ClientStreamProgress::Ended => {
                     self.end();

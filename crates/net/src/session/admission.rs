@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn time_of_the_server_does_not_count() {
+    fn waiting_for_the_server_does_not_count() {
         let mut clock = LoginClock::new(at(100));
         clock.set_waiting(true, at(102));
         clock.set_waiting(true, at(110));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn no_login_waits_for_ever() {
+    fn waiting_beyond_the_maximum_counts() {
         let mut clock = LoginClock::new(at(0));
         clock.set_waiting(true, at(0));
         assert_eq!(clock.used(SERVER_WAIT_MAX + at(30)), at(30));

@@ -90,8 +90,7 @@ impl Session {
                 (None, _) => None,
             };
             let request = login_request(login, credential.map(|credential| credential.digest())).to_iq();
-            let reply =
-                services.administration.request(EntityKey::User(account), EntityCommand::Request(request));
+            let reply = services.runtime.request(EntityKey::User(account), EntityCommand::Request(request));
             let Ok(Some(CommandReply::Response(response))) =
                 tokio::time::timeout(RECORD_LOGIN_TIMEOUT, reply).await
             else {
@@ -123,7 +122,7 @@ impl Session {
         let services = Arc::clone(&self.services);
         let user = EntityKey::User(jid.to_bare());
         actor.spawn(wrap_future(async move {
-            if services.administration.request(user, EntityCommand::Request(request)).await.is_none() {
+            if services.runtime.request(user, EntityCommand::Request(request)).await.is_none() {
                 tracing::warn!(
                     "could not store the resource of a device; removing the device will not end this session"
                 );
@@ -137,9 +136,8 @@ impl Session {
         let request = BeginSession { resource: jid.resource().into(), wants_carbons: carbons }.to_iq();
         let services = Arc::clone(&self.services);
         let response = async move {
-            let reply = services
-                .administration
-                .request(EntityKey::User(jid.to_bare()), EntityCommand::Request(request));
+            let reply =
+                services.runtime.request(EntityKey::User(jid.to_bare()), EntityCommand::Request(request));
             match reply.await {
                 Some(CommandReply::Response(response)) => BeginSessionResponse::from_stanza(&response),
                 _ => None,

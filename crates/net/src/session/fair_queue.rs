@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn short_input_comes_before_a_flood() {
+    fn short_input_is_served_before_a_flood() {
         actix_rt::System::new().block_on(async {
             // While any session waits, all sessions need a permit.
             STANZAS.with_borrow_mut(|queue| queue.add(u64::MAX, 0, Waker::noop()));

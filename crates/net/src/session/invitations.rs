@@ -62,7 +62,7 @@ impl SessionServices {
     /// `item-not-found` if it is unknown, was used, or has expired.
     pub async fn invitation(&self, host: &str, token: &str) -> Result<InvitationDetails, StanzaCondition> {
         let host = BareJid::parse(host).map_err(|_| StanzaCondition::ItemNotFound)?;
-        send_request(&self.administration, &host, GetInvitation { token: token.into() }).await
+        send_request(&self.runtime, &host, GetInvitation { token: token.into() }).await
     }
 
     /// Creates the account of an invited guest who has no stream. The rules are those for a client, and the attempt

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_client_is_asked_for_an_answer() {
+    fn silent_client_is_probed() {
         let mut tracker = LivenessTracker::new(at(0));
         tracker.input_received(at(5));
         // The timer was set at the beginning.
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn late_timer_does_not_ignore_an_answer() {
+    fn late_timer_does_not_ignore_a_response() {
         let mut tracker = LivenessTracker::new(at(0));
         assert_eq!(tracker.check(at(7), IDLE, false), LivenessVerdict::Probe);
         tracker.input_received(at(7) + Duration::from_nanos(1));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_without_a_pause_are_life() {
+    fn back_to_back_elements_count_as_activity() {
         let mut tracker = LivenessTracker::new(at(0));
         for seconds in [7, 9, 11] {
             tracker.input_received(at(seconds));

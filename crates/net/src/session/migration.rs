@@ -29,7 +29,7 @@ impl Session {
         let rate = self.rate.take();
         let websocket = self.websocket.take();
         let address = self.address;
-        let entered = self.entered.take();
+        let connection_guard = self.connection_guard.take();
         let key = user.clone();
         let login = self.login.take();
         stentor_runtime::spawn_at(&key, move |load| {
@@ -54,7 +54,7 @@ impl Session {
                 login,
                 unauthenticated: None,
                 address,
-                entered,
+                connection_guard,
                 load,
             });
             // With its authentication, the client may have requested more features (XEP-0388).

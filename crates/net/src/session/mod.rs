@@ -103,7 +103,7 @@ pub(crate) struct Session {
     phase: ConnectionPhase,
     unauthenticated: Option<PreAuthGuard>,
     address: IpAddr,
-    entered: Option<ConnectionGuard>,
+    connection_guard: Option<ConnectionGuard>,
     _load: Arc<AtomicUsize>,
 }
 
@@ -135,7 +135,7 @@ struct SessionParts {
     login: Option<Box<admission::LoginProgress>>,
     unauthenticated: Option<PreAuthGuard>,
     address: IpAddr,
-    entered: Option<ConnectionGuard>,
+    connection_guard: Option<ConnectionGuard>,
     load: Arc<AtomicUsize>,
 }
 
@@ -180,7 +180,7 @@ impl From<SessionParts> for Session {
             phase: ConnectionPhase::Open,
             unauthenticated: parts.unauthenticated,
             address: parts.address,
-            entered: parts.entered,
+            connection_guard: parts.connection_guard,
             _load: parts.load,
         }
     }
@@ -212,7 +212,7 @@ impl SessionParts {
             login: Some(admission::LoginProgress::new()),
             unauthenticated: Some(auth_guard),
             address,
-            entered: Some(guard),
+            connection_guard: Some(guard),
             load,
         }
     }

@@ -16,11 +16,11 @@ impl SessionServices {
     /// `item-not-found` if the link is unknown, was used, or has expired. The error does not reveal whether the account
     /// exists.
     pub async fn check_reset(&self, account: &BareJid, token: &str) -> Result<(), StanzaCondition> {
-        let is_served = self.administration.hosts().get(account.domain()).is_some();
+        let is_served = self.runtime.hosts().get(account.domain()).is_some();
         if !is_served || account.local().is_none() || !token.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(StanzaCondition::ItemNotFound);
         }
-        send_request(&self.administration, account, CheckReset { token: token.into() }).await
+        send_request(&self.runtime, account, CheckReset { token: token.into() }).await
     }
 
     /// Sets a password, and uses the link up. The account's sessions end.
@@ -39,10 +39,9 @@ impl SessionServices {
         // Checked before the password is hashed, which is the most expensive step.
         self.check_reset(account, token).await?;
         self.check_password_length(&password, PasswordOrigin::Page)?;
-        let keys = self.administration.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
+        let keys = self.runtime.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
         let keys = str::from_utf8(&keys).map_err(|_| StanzaCondition::InternalServerError)?;
-        send_request(&self.administration, account, UseReset { token: token.into(), keys: keys.into() })
-            .await?;
+        send_request(&self.runtime, account, UseReset { token: token.into(), keys: keys.into() }).await?;
         tracing::info!(%account, %address, "changed a password by its link");
         Ok(())
     }

@@ -100,7 +100,7 @@ impl SessionServices {
     ) -> Result<(), StanzaError> {
         let refused =
             |why| StanzaError::from(StanzaCondition::NotAcceptable).with_text(format!("Too short: {why}."));
-        self.administration.check_password_length(password, origin).map_err(refused)
+        self.runtime.check_password_length(password, origin).map_err(refused)
     }
 }
 
@@ -171,7 +171,7 @@ pub(super) async fn create_account(
     if found.is_ok_and(|found| found.into_account().is_some()) {
         return Err(StanzaCondition::Conflict.into());
     }
-    let runtime = &services.administration;
+    let runtime = &services.runtime;
     if runtime.hosts().has_hook(ScriptHook::Register, account.domain()) {
         let request = RegistrationCheck {
             account: account.to_string(),

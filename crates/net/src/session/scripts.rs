@@ -16,11 +16,7 @@ impl SessionServices {
         owner: BareJid,
         request: impl InternalElement,
     ) -> Result<(), StanzaError> {
-        match self
-            .administration
-            .request(EntityKey::User(owner), EntityCommand::Request(request.to_iq()))
-            .await
-        {
+        match self.runtime.request(EntityKey::User(owner), EntityCommand::Request(request.to_iq())).await {
             Some(CommandReply::Response(response)) => response.error().map_or(Ok(()), Err),
             Some(CommandReply::NotFound) => Err(StanzaCondition::NotAllowed.into()),
             _ => Err(StanzaError::new(StanzaCondition::InternalServerError).with_type(StanzaErrorType::Wait)),
@@ -31,9 +27,8 @@ impl SessionServices {
 impl Session {
     /// Requests a resource or an earlier stream from the user entity, unless a script refuses the login.
     pub(super) fn request_session(&mut self, session_request: AttachRequest, actor: &mut Context<Self>) {
-        let has_hook = |account: &BareJid| {
-            self.services.administration.hosts().has_hook(ScriptHook::Login, account.domain())
-        };
+        let has_hook =
+            |account: &BareJid| self.services.runtime.hosts().has_hook(ScriptHook::Login, account.domain());
         let Some(account) = self.user.as_ref().map(|user| user.jid().clone()).filter(has_hook) else {
             self.send_session_request(session_request);
             return;

@@ -27,7 +27,7 @@ pub struct SessionServices {
     /// began.
     pub limits: ArcSwap<SessionLimits>,
     /// Creates accounts, and sends commands to entities.
-    pub administration: RuntimeHandle,
+    pub runtime: RuntimeHandle,
     pub(super) password_check_permits: Semaphore,
     pub(super) lookalike_check_permits: Semaphore,
 }
@@ -97,7 +97,7 @@ impl SessionServices {
             providers,
             addresses: Arc::new(limiter),
             limits: ArcSwap::from_pointee(limits),
-            administration: runtime_handle,
+            runtime: runtime_handle,
             password_check_permits: Semaphore::new(stentor_runtime::limits::hashing_max()),
             lookalike_check_permits: Semaphore::new(1),
         }

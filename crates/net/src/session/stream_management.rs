@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_after_a_request_counts_as_unanswered() {
+    fn silence_after_a_request_times_out() {
         let mut ack_state = AckState::default();
         assert!(!ack_state.is_timed_out(at(60), at(30)), "nobody asked");
         ack_state.record_request(at(60));

@@ -50,7 +50,7 @@ impl ClusterCore {
 
     /// Records that an arbiter has handed over everything for this version. Once all have, the coordinator is notified.
     pub(super) fn on_handed_over(&mut self, now: u64, arbiter: u16, version: u64) {
-        self.handovers.record(arbiter, version, version);
+        self.handovers.log(arbiter, version, version);
         if let Some(version) = self.handovers.take_completed(self.table.version()) {
             self.coordinator.on_handed_over(now, version);
         }

@@ -62,7 +62,7 @@ pub enum ClusterJoinError {
     Tls(#[from] ClusterTlsError),
     /// The system could not start a thread.
     #[error("the cluster's threads do not start: {0}")]
-    ClusterThread(io::Error),
+    Thread(io::Error),
     /// The cluster refused this process, or the process left before it had joined.
     #[error(transparent)]
     Ended(#[from] MembershipEndedError),
@@ -95,7 +95,7 @@ impl ClusterJoiner {
         let links_state = Arc::new(ClusterLinks::new(tls, inputs.clone()));
         let watches = Arc::new(ClusterWatches::new());
         let (register_client, register_threads) =
-            register::start(register, inputs.clone()).map_err(ClusterJoinError::ClusterThread)?;
+            register::start(register, inputs.clone()).map_err(ClusterJoinError::Thread)?;
         let (joining, joined) = oneshot::channel();
         let info = MemberInfo {
             name: config.name.clone(),
@@ -120,7 +120,7 @@ impl ClusterJoiner {
             joining,
         };
         let builder = Builder::new().name("stentor-cluster".to_owned());
-        builder.spawn(move || thread.run()).map_err(ClusterJoinError::ClusterThread)?;
+        builder.spawn(move || thread.run()).map_err(ClusterJoinError::Thread)?;
         let handle = ClusterHandle { name: config.name, inputs, published: watches };
         tokio::select! {
             biased;

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_is_renewed_while_another_question_waits() {
+    fn lease_is_renewed_while_another_request_is_blocked() {
         let (unlock, unlocked) = mpsc::channel();
         let (inputs, mut input) = tokio::sync::mpsc::unbounded_channel();
         let (client, threads) = start(Box::new(LockedRegister(Some(unlocked))), inputs).expect("threads");

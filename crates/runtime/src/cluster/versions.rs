@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn earlier_question_answers_no_caller() {
+    fn earlier_request_serves_no_caller() {
         let leases = |version| RegistryResponse::Leases { version, counters: Vec::new() };
         let mut waiters = VersionWaiters::default();
         let (caller, mut receiver) = oneshot::channel();

@@ -106,7 +106,7 @@ const IN_FLIGHT: &str = "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:
     <message from='alice@a.example/x' to='bob@a.example' type='chat'><body>hi</body></message></log:entry>";
 
 #[actix_rt::test]
-async fn unsent_message_leaves_after_a_restart() {
+async fn unsent_message_is_delivered_after_a_restart() {
     let row = |name: &str, row: StoredRow| OwnedRow { owner: RowOwner::from(&user(name)), row };
     let account = |name: &str| {
         let collection = "account".into();

@@ -19,8 +19,8 @@ use super::store::{StoreAccess, store_access, with_store};
 /// Writes a backup to `path`, which must not exist. `-` is the standard output.
 pub(super) fn run(source: &ConfigSource, path: &Path, output: &CliOutput) -> Result<(), CliError> {
     let mut origin = store_access(source, output)?;
-    if let StoreAccess::Server(terminal) = &mut origin {
-        warn_of_damage(output, |check| terminal.call(check));
+    if let StoreAccess::Server(cli_session) = &mut origin {
+        warn_of_damage(output, |check| cli_session.call(check));
     }
     if path == Path::new("-") {
         let count = AtomicU64::new(0);
@@ -30,7 +30,7 @@ pub(super) fn run(source: &ConfigSource, path: &Path, output: &CliOutput) -> Res
     let backup = Backup { path: std::path::absolute(path)? };
     let size = || backup.path.metadata().map_or(0, |file| file.len());
     let report = with_progress(output, &size, || match origin {
-        StoreAccess::Server(mut terminal) => terminal.call(&backup),
+        StoreAccess::Server(mut cli_session) => cli_session.call(&backup),
         StoreAccess::Store(config) => {
             with_checked_store(&config, output, |store| Ok(write_backup(store, backup.path.clone())?))
         }
@@ -79,8 +79,8 @@ fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Re
         StoreAccess::Store(config) => with_checked_store(&config, output, |store| {
             store.export(&mut out).map(drop).map_err(|error| incomplete(&error))
         }),
-        StoreAccess::Server(terminal) => {
-            let mut client = terminal.connect()?;
+        StoreAccess::Server(cli_session) => {
+            let mut client = cli_session.connect()?;
             client.call(&Stream::METADATA, serde_json::json!({}), &|_| {})?;
             copy(client.into_reader()?, out).map_err(|error| incomplete(&error))
         }
@@ -90,15 +90,15 @@ fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Re
 /// Copies a backup, and checks that it has its last line.
 fn copy(from: impl BufRead, to: impl Write) -> io::Result<()> {
     let mut to = BufWriter::new(to);
-    let mut is_whole = false;
+    let mut is_complete = false;
     for line in from.split(b'\n') {
         let line = line?;
-        is_whole = line.starts_with(br#"{"end":"#) && line.ends_with(b"}}");
+        is_complete = line.starts_with(br#"{"end":"#) && line.ends_with(b"}}");
         to.write_all(&line)?;
         to.write_all(b"\n")?;
     }
     to.flush()?;
-    if is_whole { Ok(()) } else { Err(io::Error::other("the server ended it; its log says why")) }
+    if is_complete { Ok(()) } else { Err(io::Error::other("the server ended it; its log says why")) }
 }
 
 #[cfg(test)]

@@ -102,8 +102,8 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
 fn describe(listener: &ListenerInfo) -> String {
     let ListenerInfo { setting, peers, addresses } = listener;
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
-    let whom = if listener.is_public() { "open to other machines" } else { "only for this machine" };
-    format!("port for {peers}: {}, {whom} ({setting})", addresses.join(" and "))
+    let reachability = if listener.is_public() { "open to other machines" } else { "only for this machine" };
+    format!("port for {peers}: {}, {reachability} ({setting})", addresses.join(" and "))
 }
 
 /// Root can read files that the server's own user cannot. So root runs the command again as that user, who owns the data

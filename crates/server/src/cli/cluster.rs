@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_needs_its_authority() {
+    fn certificate_requires_matching_ca() {
         let folders = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
         let [one, other] = folders.each_ref().map(|folder| folder.path().join("cluster"));
         init(&one, &[], &QUIET).expect("made");
@@ -308,7 +308,7 @@ mod tests {
 
     /// Helm's CA has an Ed25519 key, and a subject of type PrintableString.
     #[test]
-    fn authority_of_another_program_can_sign() {
+    fn externally_created_ca_can_sign() {
         let folder = tempfile::tempdir().expect("a folder");
         let authority = folder.path().join("authority");
         let member = folder.path().join("member");
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn certificate_is_replaced_only_by_a_good_one() {
+    fn failed_replacement_keeps_old_certificate() {
         let folder = tempfile::tempdir().expect("a folder");
         let folder = folder.path();
         init(folder, &[], &QUIET).expect("made");

@@ -141,11 +141,11 @@ fn caddy(config: &Config, server: SocketAddr) -> String {
 }
 
 fn haproxy(config: &Config, server: SocketAddr) -> String {
-    let places = public_endpoints(config);
+    let endpoints = public_endpoints(config);
     let mut text = "# HAProxy wants each certificate and its key in one file. Run this now, and let certbot's --deploy-hook\n\
                     # run it after stentor-certificate, followed by `systemctl reload haproxy`:\n".to_owned();
     let pem = |host: &HostConfig| format!("{}.pem", path(&host.certificate));
-    for (_, _, host) in &places {
+    for (_, _, host) in &endpoints {
         let _ = writeln!(
             text,
             "#     (umask 077 && cat {} {} > {})",
@@ -158,9 +158,9 @@ fn haproxy(config: &Config, server: SocketAddr) -> String {
         "defaults\n    mode http\n    timeout connect 5s\n    timeout client 2m\n    timeout server 2m\n    timeout tunnel 1h\n\n\
          frontend stentor\n",
     );
-    let mut ports: Vec<u16> = places.iter().map(|(_, port, _)| *port).collect();
+    let mut ports: Vec<u16> = endpoints.iter().map(|(_, port, _)| *port).collect();
     ports.dedup();
-    let files: String = places.iter().map(|(_, _, host)| format!(" crt {}", pem(host))).collect();
+    let files: String = endpoints.iter().map(|(_, _, host)| format!(" crt {}", pem(host))).collect();
     for port in ports {
         let _ = writeln!(text, "    bind :{port} ssl{files} alpn http/1.1");
         let _ = writeln!(text, "    bind [::]:{port} v6only ssl{files} alpn http/1.1");

@@ -96,13 +96,13 @@ pub(super) fn run(
             return Err(usage(format!("{} needs {} stanza", hook.name(), if needs { "a" } else { "no" })));
         }
     };
-    let usual = json!({
+    let default_context = json!({
         "account": juliet, "name": "juliet", "age": 0, "groups": [], "is_contact": false, "address": "192.0.2.1",
         "mechanism": "SCRAM-SHA-256", "is_invited": false, "is_guest": false, "room": room, "person": juliet,
         "nickname": "Juliet", "affiliation": "none", "role": "participant", "occupants": 0,
     });
-    let about = Arc::new(fields(Some(&usual)).chain(fields(with.as_ref())).collect::<Value>());
-    let mut asked = Vec::new();
+    let about = Arc::new(fields(Some(&default_context)).chain(fields(with.as_ref())).collect::<Value>());
+    let mut requests = Vec::new();
     let mut responses = answer.iter();
     let mut given = Vec::new();
     let (call, hook_result) = loop {
@@ -112,13 +112,13 @@ pub(super) fn run(
         call.responses.clone_from(&given);
         let (mut call, hook_result) = call.run();
         let Some(query) = call.effects.request.take() else { break (call, Some(hook_result)) };
-        asked.push(query.clone());
+        requests.push(query.clone());
         let Some(answer) = responses.next() else {
             break (HookCall::new(&script, hook, 0, None, about), None);
         };
         given.push((query.service, Ok(answer.clone())));
     };
-    let (verdict, hook_result, cli_error) = match hook_result {
+    let (verdict, hook_result, hook_error) = match hook_result {
         None => ("wait", HookResult::default(), None),
         Some(Ok(hook_result)) => {
             (if hook_result.refuse.is_some() { "refuse" } else { "allow" }, hook_result, None)
@@ -128,23 +128,23 @@ pub(super) fn run(
         }
     };
     let HookCall { stanza, is_changed, effects: work, .. } = call;
-    let changed = if is_changed && cli_error.is_none() {
+    let changed = if is_changed && hook_error.is_none() {
         stanza.map(|stanza| String::from_utf8_lossy(&stanza.to_bytes()).into_owned())
     } else {
         None
     };
-    let work = if cli_error.is_some() { HookEffects::default() } else { work };
+    let work = if hook_error.is_some() { HookEffects::default() } else { work };
     let data = json!({
-        "verdict": verdict, "failure": cli_error, "returned": hook_result, "stanza": changed, "asked": asked,
+        "verdict": verdict, "failure": hook_error, "returned": hook_result, "stanza": changed, "asked": requests,
         "kept": Vec::from_iter(work.changes.values()), "actions": work.actions, "log": work.log_lines, "counters": work.counters,
     });
     output.print(&data, |_| {
         let mut lines: Vec<_> =
-            asked.iter().map(|request| format!("asks {}: {}", request.service, request.body)).collect();
+            requests.iter().map(|request| format!("asks {}: {}", request.service, request.body)).collect();
         lines.push(match (verdict, &hook_result.refuse) {
             ("wait", _) => "waits for the answer; give one with --answer".to_owned(),
             (_, Some(text)) => format!("refuses: {text}"),
-            _ if cli_error.is_some() => format!("fails, and the settings {verdict} then"),
+            _ if hook_error.is_some() => format!("fails, and the settings {verdict} then"),
             _ => "allows".to_owned(),
         });
         let terms =
@@ -154,7 +154,7 @@ pub(super) fn run(
         lines.extend(effects(&work, call.now));
         lines
     })?;
-    cli_error.map_or(Ok(()), |why| Err(CliError::new(ControlErrorKind::Refused, why)))
+    hook_error.map_or(Ok(()), |why| Err(CliError::new(ControlErrorKind::Refused, why)))
 }
 
 fn effects(hook_effects: &HookEffects, now: u64) -> Vec<String> {
@@ -173,11 +173,11 @@ fn effects(hook_effects: &HookEffects, now: u64) -> Vec<String> {
     });
     let actions = hook_effects.actions.iter().map(|action| match action {
         ScriptAction::Send { to, text } => format!("sends to {to}: {text}"),
-        ScriptAction::HookCall { operation, input } => format!("calls {operation}: {input}"),
+        ScriptAction::Call { operation, input } => format!("calls {operation}: {input}"),
     });
-    let said = hook_effects.log_lines.iter().map(|line| format!("logs: {line}"));
+    let logged = hook_effects.log_lines.iter().map(|line| format!("logs: {line}"));
     kept.chain(actions)
-        .chain(said)
+        .chain(logged)
         .chain(hook_effects.counters.iter().map(|name| format!("counts {name}")))
         .collect()
 }

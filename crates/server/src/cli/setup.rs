@@ -167,20 +167,20 @@ fn wait_for_certificate(
     directory: &str,
 ) -> Result<CertificateEntry, CliError> {
     let show = Show { domain: domain.to_owned() };
-    let begun = Instant::now();
-    let cli_error = |entry: CertificateEntry| {
+    let started = Instant::now();
+    let order_error = |entry: CertificateEntry| {
         let is_retry_later = entry.next_order > Some(AdminContext::timestamp(AdminContext::now() + 2_000));
         if is_retry_later { entry.error } else { None }
     };
-    if cli_error(cli_session.call(&show)?).is_some() {
+    if order_error(cli_session.call(&show)?).is_some() {
         cli_session.call(&Renew { domain: domain.to_owned() })?;
     }
-    while begun.elapsed() < SETUP_TIMEOUT {
+    while started.elapsed() < SETUP_TIMEOUT {
         let entry = cli_session.call(&show)?;
         if entry.source == "acme" {
             return Ok(entry);
         }
-        if let Some(why) = cli_error(entry) {
+        if let Some(why) = order_error(entry) {
             return Err(to_failure(format!(
                 "no certificate for {domain}: {why}. This machine must reach {directory}, and that authority must \
                  reach port 80 here by the domain's DNS records. Check both, and try again"
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn both_files_get_the_domain_and_the_authority_once() {
+    fn setup_adds_domain_and_ca_once_to_both_example_files() {
         for text in [PACKAGED, include_str!("../../../../config/stentor.toml")] {
             let done = set_up(text, "example.org").unwrap();
             let config = parse(&done).unwrap();

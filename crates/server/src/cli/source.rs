@@ -73,9 +73,9 @@ impl ConfigSource {
     pub fn path(&self) -> Result<PathBuf, CliError> {
         let found = || DEFAULT_PATHS.iter().map(PathBuf::from).find(|path| path.exists());
         self.explicit_path.clone().or_else(found).ok_or_else(|| {
-            let places = DEFAULT_PATHS.join(" and no ");
+            let paths = DEFAULT_PATHS.join(" and no ");
             let message =
-                format!("there is no {places}: write one with `stentor init`, or name one with --config");
+                format!("there is no {paths}: write one with `stentor init`, or name one with --config");
             CliError::with_kind(CliErrorKind::Configuration, message)
         })
     }

@@ -18,7 +18,7 @@ pub(super) enum StoreAccess {
 pub(super) fn check(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let check = Check { files_only: false };
     let report = match store_access(source, output)? {
-        StoreAccess::Server(mut terminal) => terminal.call(&check),
+        StoreAccess::Server(mut cli_session) => cli_session.call(&check),
         StoreAccess::Store(config) => with_store(&config, |store| Ok(check.run_on(store)?)),
     }?;
     output.print(&report, |report| check.format_output(report))?;

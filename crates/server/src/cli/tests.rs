@@ -11,7 +11,7 @@ use super::*;
 /// The complete help must equal the file beside this one. After a deliberate change, update that file with
 /// `STENTOR_BLESS=1 cargo test -p stentor-server help`.
 #[test]
-fn the_help_is_as_kept() {
+fn help_matches_snapshot() {
     let text = whole_help();
     if std::env::var_os("STENTOR_BLESS").is_some() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cli/help.txt");
@@ -73,7 +73,7 @@ fn help_has_one_vocabulary() {
 }
 
 #[test]
-fn the_command_line_is_sound() {
+fn command_line_is_parsed_and_validated() {
     program().debug_assert();
     let check = |line: &str, expected: Option<&str>| {
         let parsed =

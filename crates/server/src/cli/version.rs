@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn level_and_profile_say_how_optimised() {
+    fn optimisation_follows_from_level_and_profile() {
         for (profile, level, expected) in
             [("dist", "3", "yes"), ("release", "s", "yes"), ("quick", "0", "partly"), ("debug", "0", "no")]
         {

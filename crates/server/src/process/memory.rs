@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lowest_limit_counts() {
+    fn lowest_memory_limit_applies() {
         let check = |files: &[(&str, &str)], expected: u64| {
             let all = [files, &[("/proc/meminfo", "MemTotal:   8 kB\nMemFree: 1 kB\n")]].concat();
             let read = |path: &Path| {

@@ -83,14 +83,14 @@ async fn close_incoming_peers(federation: &FederationManager) {
 /// sessions has already been sent on them.
 async fn close_outgoing_peers(federation: Option<&FederationManager>) {
     let Some(federation) = federation else { return };
-    let begun = Instant::now();
+    let started = Instant::now();
     federation.close_outgoing();
     let all_gone = async {
         // Messages that are not acknowledged may already have caused newer connections.
         while federation
             .connections()
             .iter()
-            .any(|connection| connection.is_outgoing && connection.since < begun)
+            .any(|connection| connection.is_outgoing && connection.since < started)
         {
             tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
         }

@@ -91,8 +91,8 @@ mod tests {
         let address = SocketAddr::from_abstract_name(&name).expect("short enough");
         let manager = UnixDatagram::bind_addr(&address).expect("bound");
         send(OsStr::new(&format!("@{name}")), &SystemdState::Reloading.lines()).expect("sent");
-        let told = received(&manager);
-        let time = told.strip_prefix("RELOADING=1\nMONOTONIC_USEC=").expect("a reload with its time");
+        let notification = received(&manager);
+        let time = notification.strip_prefix("RELOADING=1\nMONOTONIC_USEC=").expect("a reload with its time");
         assert!(time.parse::<u64>().expect("a number") > 0);
     }
 }

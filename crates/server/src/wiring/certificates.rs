@@ -43,8 +43,7 @@ fn load(config: &Config, connections: &ConnectionServices) -> Result<bool, Serve
     if !is_renewed(config, &services.certificates)? {
         return Ok(false);
     }
-    let renewed =
-        load_certificates(config, &LiveDomainTable(services.administration.clone()), &jobs.keystore)?;
+    let renewed = load_certificates(config, &LiveDomainTable(services.runtime.clone()), &jobs.keystore)?;
     let peers = federation.as_ref().map(|_| federation::peer_tls(config, &renewed)).transpose()?;
     services.certificates.replace(renewed);
     if let Some((federation, tls)) = federation.as_ref().zip(peers) {
@@ -147,14 +146,16 @@ mod tests {
         };
         let used = load();
         assert!(!is_renewed(&config, &used).expect("readable"));
-        let is_over =
+        let is_expired =
             |used: &TlsCertificates| seconds_left(used, |_| false).is_some_and(|seconds| seconds < 0);
-        assert!(is_over(&used) && warnings(&config, &used, |_| false).concat().contains("a.crt expired on"));
+        assert!(
+            is_expired(&used) && warnings(&config, &used, |_| false).concat().contains("a.crt expired on")
+        );
         assert!(warnings(&config, &used, |_| true).is_empty() && seconds_left(&used, |_| true).is_none());
         write(4_000);
         assert!(is_renewed(&config, &used).expect("readable"));
         let next = load();
-        assert!(!is_over(&next) && warnings(&config, &next, |_| false).is_empty());
+        assert!(!is_expired(&next) && warnings(&config, &next, |_| false).is_empty());
         std::fs::remove_file(Path::new(&config.hosts.first().expect("one").key)).expect("removed");
         assert!(is_renewed(&config, &next).is_err());
     }

@@ -223,14 +223,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn taken_cluster_port_is_reported_with_advice() {
+    fn cluster_port_in_use_is_reported_with_advice() {
         let error =
             ClusterJoinError::Bind(([10, 0, 0, 1], 5280).into(), std::io::ErrorKind::AddrInUse.into());
-        let told = ServeError::from(error).to_string();
+        let message = ServeError::from(error).to_string();
         let expected = "cluster: the cluster's address 10.0.0.1:5280 cannot be bound: address in use. \
                         To find the process that uses the port, run `ss -tulnp 'sport = :5280'` as root. Stop that \
                         process, or name another port in cluster.link or cluster.gossip";
-        assert_eq!(told, expected);
+        assert_eq!(message, expected);
     }
 
     #[test]
@@ -243,12 +243,12 @@ mod tests {
         };
         let theirs = settings_digest(&config("true"));
         let membership_end = MembershipEnd::SettingsDiffer { name: "b".into(), other: "a".into(), theirs };
-        let told =
+        let message =
             join_error(ClusterJoinError::Ended(MembershipEndedError(membership_end)), &config("false"), 0)
                 .to_string();
         let expected = "cluster: the settings that all members must share differ between \"b\" and the member \"a\": \
                         `keep` of the host a.example is false on this member, and true on the others. All members \
                         need the same hosts and `keep`; to compare members, run `stentor check` on each";
-        assert_eq!(told, expected);
+        assert_eq!(message, expected);
     }
 }

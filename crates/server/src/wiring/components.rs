@@ -87,6 +87,6 @@ fn components(
         known: Arc::new(configured_components),
         addresses: Arc::new(AddressLimiter::new(AddressLimits::default())),
         services: Arc::clone(services),
-        administration: runtime.handle(),
+        runtime: runtime.handle(),
     }))
 }

@@ -75,11 +75,11 @@ impl ReadyState {
             let status = cluster.status().await.ok_or("this server is no member any more")?;
             check_serving(&status)?;
         }
-        let asked = tokio::time::timeout(
+        let query = tokio::time::timeout(
             READINESS_TIMEOUT,
             context.services.credentials.credential(&self.probe_account),
         );
-        match asked.await {
+        match query.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(why)) => Err(format!("the store cannot be read: {why}")),
             Err(_) => Err(format!("the store gave no answer in {} seconds", READINESS_TIMEOUT.as_secs())),

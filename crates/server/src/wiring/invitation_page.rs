@@ -36,7 +36,7 @@ impl InvitationBackend for InvitationPages {
                 uri: invitation_uri(host, token, name, inviter, true),
                 inviter: inviter.map(str::to_owned),
                 name: name.map(str::to_owned),
-                password_length_min: self.services.administration.password_length_min(PasswordOrigin::Page),
+                password_length_min: self.services.runtime.password_length_min(PasswordOrigin::Page),
                 qr_code: qr::svg(&format!("{}/invite/{host}/{token}", self.web.url(host))),
             })
         })

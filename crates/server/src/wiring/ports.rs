@@ -48,22 +48,22 @@ pub(crate) fn bind_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> 
 /// configured. Without them, users of this server can still chat with each other.
 pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
     let federation = &config.federation;
-    let usual = FederationConfig::default();
+    let default = FederationConfig::default();
     let ports = [
-        ("federation.listen", &federation.listen, &usual.listen, TlsMode::StartTls),
-        ("federation.listen_tls", &federation.listen_tls, &usual.listen_tls, TlsMode::Direct),
+        ("federation.listen", &federation.listen, &default.listen, TlsMode::StartTls),
+        ("federation.listen_tls", &federation.listen_tls, &default.listen_tls, TlsMode::Direct),
     ];
     if !federation.enabled {
         return Ok(Vec::new());
     }
     let mut bound = Vec::new();
-    for (setting, addresses, usual, tls_mode) in ports {
+    for (setting, addresses, default, tls_mode) in ports {
         for &address in addresses {
             match ReservedPort::bind(address, tls_mode, config.listen.load_balancers_for(PublicPort::Servers))
             {
                 Ok(port) => bound.push(BoundPort { setting, address, port }),
                 Err(error) if is_without_ipv6(address, addresses, &error) => {}
-                Err(error) if addresses == usual || config.listen.loopback_only.contains(&setting) => {
+                Err(error) if addresses == default || config.listen.loopback_only.contains(&setting) => {
                     let hint = listen_hint(address, &error, setting);
                     tracing::warn!(%address, setting, "other servers cannot connect here: {error}{hint}");
                 }

@@ -16,7 +16,7 @@ impl PasswordResetBackend for ResetPages {
                 .check_reset(&account(link)?, &link.token)
                 .await
                 .map_err(|error| to_guest_error(error.into()))?;
-            Ok(self.0.administration.password_length_min(PasswordOrigin::Page))
+            Ok(self.0.runtime.password_length_min(PasswordOrigin::Page))
         })
     }
 

@@ -41,7 +41,7 @@ impl LiveDomainTable {
 
 impl fmt::Debug for LiveDomainTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Table")
+        f.write_str("LiveDomainTable")
     }
 }
 
@@ -49,10 +49,11 @@ impl LocalDomains for LiveDomainTable {
     fn contains(&self, domain: &str) -> bool {
         // A closed domain still gets responses to what it sends, and refuses the rest with errors. During the last step
         // of a removal, it could not send these any more.
-        let is_away = |served: ServedDomain<'_>| {
+        let is_unavailable = |served: ServedDomain<'_>| {
             matches!(served.host.state, DomainState::Adding | DomainState::Removing(RemovalStep::Services))
         };
-        !self.hosts().domains.find(domain).is_some_and(is_away) && self.reachable_host(domain).is_some()
+        !self.hosts().domains.find(domain).is_some_and(is_unavailable)
+            && self.reachable_host(domain).is_some()
     }
 
     fn first(&self) -> Option<Box<str>> {
@@ -80,7 +81,7 @@ fn web_domain(hosts: &Hosts, served: ServedDomain<'_>) -> Option<SiteDomain> {
 
 impl UploadQuotaSource for LiveDomainTable {
     fn quota(&self, domain: &str) -> Option<UploadQuota> {
-        share(&self.hosts(), domain)
+        upload_quota(&self.hosts(), domain)
     }
 
     fn domains(&self) -> Vec<String> {
@@ -95,7 +96,7 @@ impl UploadQuotaSource for LiveDomainTable {
 
 /// The limits for the files of an account. A component also uploads files in its own name. It has the limits of an
 /// account of its host.
-fn share(hosts: &Hosts, domain: &str) -> Option<UploadQuota> {
+fn upload_quota(hosts: &Hosts, domain: &str) -> Option<UploadQuota> {
     let host = hosts.components.get(domain).map_or(domain, |component| &component.host);
     let limits = hosts.get(host)?.uploads;
     let retention = Duration::from_secs(limits.keep_days * 24 * 3_600);
@@ -151,13 +152,13 @@ mod tests {
 
     /// Without a quota, each upload of a bridge would remove its earlier files.
     #[test]
-    fn components_have_the_share_of_an_account() {
+    fn components_have_the_quota_of_an_account() {
         let text = "[components]\nsecrets = { 'irc.example.org' = 's' }\n\
                     names = { 'irc.example.org' = ['people.example.org'] }\n[[host]]\ndomain = 'example.org'\n";
         let config = Config::parse(Path::new("/s.toml"), text, &[]).expect("no mistakes").config;
         let hosts = crate::wiring::hosts(&config, &UploadSigningKey::derive(b"")).expect("usable");
         for domain in ["example.org", "irc.example.org", "people.example.org"] {
-            let bytes = share(&hosts, domain).map(|share| share.bytes_max);
+            let bytes = upload_quota(&hosts, domain).map(|share| share.bytes_max);
             assert_eq!(bytes, Some(UploadConfig::default().account_bytes_max), "{domain}");
         }
     }

@@ -166,17 +166,17 @@ fn utf_16(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn resaved_file_means_the_same() {
+fn file_encoding_does_not_change_the_settings() {
     let files = clean();
     let expected = load(&files).expect("no mistakes");
     assert_eq!(expected.1, [""; 0]);
-    let savings: [(&str, FileEncoding); 4] = [
+    let encodings: [(&str, FileEncoding); 4] = [
         ("a byte-order mark", |bytes| [b"\xef\xbb\xbf", bytes].concat()),
         ("UTF-16", utf_16),
         ("the line ends of Windows", |bytes| String::from_utf8_lossy(bytes).replace('\n', "\r\n").into()),
         ("no last line end", |bytes| bytes.trim_ascii_end().to_vec()),
     ];
-    for (how, save) in savings {
+    for (how, save) in encodings {
         for (number, (name, bytes)) in files.iter().enumerate() {
             let mut files = files.clone();
             files[number].1 = save(bytes);
@@ -186,7 +186,7 @@ fn resaved_file_means_the_same() {
 }
 
 #[test]
-fn decorated_secret_means_the_same() {
+fn whitespace_comments_and_quotes_around_secrets_are_ignored() {
     let files = clean();
     let expected = load(&files);
     let decorations: [(&str, FileEdit); 5] = [
@@ -211,13 +211,13 @@ fn decorated_secret_means_the_same() {
 #[test]
 fn order_of_certificates_does_not_matter() {
     let files = clean();
-    let mut turned = files.clone();
+    let mut reversed = files.clone();
     let text = String::from_utf8_lossy(&files[2].1).into_owned();
     let mut certificates: Vec<_> = text.split_inclusive("-----END CERTIFICATE-----\n").collect();
     assert_eq!(certificates.len(), 3);
     certificates.reverse();
-    turned[2].1 = certificates.concat().into();
-    assert!(load(&turned) == load(&files));
+    reversed[2].1 = certificates.concat().into();
+    assert!(load(&reversed) == load(&files));
 }
 
 fn latin_1(text: &str) -> Vec<u8> {
@@ -230,11 +230,11 @@ fn unreadable_file_is_reported_with_its_cause() {
         let mut files = clean();
         let file = files.iter_mut().find(|(other, _)| *other == name).expect("it is one of them");
         file.1 = file_edit(std::str::from_utf8(&file.1).expect("text"));
-        let told = match load(&files) {
+        let diagnostics = match load(&files) {
             Ok((_, warnings)) => warnings,
             Err(errors) => errors,
         };
-        assert!(told.len() == 1 && told[0].contains(expected), "{name}: {told:#?}");
+        assert!(diagnostics.len() == 1 && diagnostics[0].contains(expected), "{name}: {diagnostics:#?}");
     };
     let domain = "stentor.toml:7:10: host.0.domain: has a letter that is not UTF-8; allowed: text in UTF-8";
     check("stentor.toml", latin_1, domain);
@@ -274,14 +274,20 @@ fn secret_instead_of_a_path_is_not_quoted() {
             let text = CONFIG.replace(&format!("= '{name}'"), &format!("= \"{secret}\""));
             assert_ne!(text, CONFIG);
             files[0].1 = text.into();
-            let told = load(&files).expect_err("there is no such file");
-            assert!(told.len() == 1 && !told[0].contains("hunter2"), "{name}: {told:#?}");
+            let diagnostics = load(&files).expect_err("there is no such file");
+            assert!(
+                diagnostics.len() == 1 && !diagnostics[0].contains("hunter2"),
+                "{name}: {diagnostics:#?}"
+            );
         }
     }
     // Without quotes, it is not TOML.
     let text = CONFIG.replace("'password'", "hunter2 and more");
-    let told = Config::parse(Path::new("s"), &text, &[]).expect_err("it is not TOML").to_string();
-    assert!(told.contains("s:5:17: this is not TOML") && !told.contains("hunter2"), "{told}");
+    let diagnostics = Config::parse(Path::new("s"), &text, &[]).expect_err("it is not TOML").to_string();
+    assert!(
+        diagnostics.contains("s:5:17: this is not TOML") && !diagnostics.contains("hunter2"),
+        "{diagnostics}"
+    );
 }
 
 #[test]

@@ -32,7 +32,7 @@ const SETTING: &str = "web.listen";
 /// addresses were configured.
 pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
     let addresses = &config.web.listen;
-    let is_asked_for =
+    let is_configured =
         *addresses != WebConfig::default().listen && !config.listen.loopback_only.contains(&SETTING);
     let mut bound = Vec::new();
     for &address in addresses {
@@ -40,7 +40,7 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<BoundPort>, ServeErr
         {
             Ok(port) => bound.push(BoundPort { setting: SETTING, address, port }),
             Err(error) if is_without_ipv6(address, addresses, &error) => {}
-            Err(source) if is_asked_for => {
+            Err(source) if is_configured => {
                 return Err(ServeError::Listen { setting: SETTING, address, source });
             }
             Err(error) => {
@@ -75,12 +75,12 @@ pub(crate) fn accept_web(
     runtime
         .shared()
         .set_removal_handler(Box::new(move |account| upload_admin.on_account_removed(account.as_str())));
-    let pass_on = move |connection: DetachedHttpConnection| {
+    let forward = move |connection: DetachedHttpConnection| {
         let direct = if connection.is_bosh() { ConnectionPurpose::Bosh } else { ConnectionPurpose::Pages };
         let purpose = if connection.is_proxied() { ConnectionPurpose::Proxied } else { direct };
         pages.accept(connection.address(), purpose, Box::new(move || adopt_connection(connection)));
     };
-    let web = Arc::new(WebAcceptor::new(Arc::clone(services), config.web.proxies.clone(), limits, pass_on));
+    let web = Arc::new(WebAcceptor::new(Arc::clone(services), config.web.proxies.clone(), limits, forward));
     let accepting = crate::serve::accept(ports, |listener| {
         let web = Arc::clone(&web);
         let runtime = Arc::clone(runtime);
@@ -117,11 +117,11 @@ fn bosh(
 ) -> BoshHandler {
     let bosh = Arc::new(BoshManager::new(Arc::clone(services), Arc::clone(runtime), sessions_max));
     let own = Arc::clone(&bosh);
-    let answer: RelayHandler = Box::new(move |request| {
+    let relay_handler: RelayHandler = Box::new(move |request| {
         let bosh = Arc::clone(&own);
         Box::pin(async move { bosh.handle_relayed(&request).await.into() })
     });
-    runtime.shared().set_relay_handler(answer, relayed_max);
+    runtime.shared().set_relay_handler(relay_handler, relayed_max);
     BoshHandler(Box::new(move |address, body| {
         let bosh = Arc::clone(&bosh);
         Box::pin(async move { bosh.handle_request(address, &body).await })
@@ -135,7 +135,7 @@ fn site(
     services: &Arc<SessionServices>,
 ) -> Result<PublicSite, ServeError> {
     Ok(PublicSite {
-        domains: Box::new(LiveDomainTable(services.administration.clone())),
+        domains: Box::new(LiveDomainTable(services.runtime.clone())),
         bosh,
         invitations: invitation_pages(services, config),
         resets: Box::new(super::resets::ResetPages(Arc::clone(services))),
@@ -146,7 +146,7 @@ fn site(
             terms: config.web.terms_url.clone(),
         },
         chat: chat_folder(config),
-        uploads: uploads::settings(config, key, &services.administration)?,
+        uploads: uploads::settings(config, key, &services.runtime)?,
     })
 }
 

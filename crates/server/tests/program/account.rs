@@ -52,14 +52,14 @@ impl<'a> AccountBrowser<'a> {
 }
 
 #[test]
-fn page_is_off_until_the_settings_name_it() {
+fn account_page_is_off_by_default() {
     let console = ConsoleFixture::start();
     assert_eq!(exchange(console.server.web.unwrap(), "GET /account/", "", "").status, 404);
     console.stop(&[]);
 }
 
 #[test]
-fn user_manages_only_the_own_account() {
+fn user_manages_only_own_account() {
     let console = ConsoleFixture::with(ON);
     let server = &console.server;
     server.ensure_account("romeo@example.org");
@@ -124,7 +124,7 @@ fn user_manages_only_the_own_account() {
 }
 
 #[test]
-fn login_is_a_permit() {
+fn login_ends_when_account_loses_access() {
     let console = ConsoleFixture::with(ON);
     let server = &console.server;
     assert_succeeds(server, "domain create verona.example");

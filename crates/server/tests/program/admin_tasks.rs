@@ -32,7 +32,7 @@ fn online(server: &CheckedServer, name: &str) -> TestClient {
 }
 
 /// Logs in, and returns everything that the account receives, including its offline messages.
-fn waiting(server: &CheckedServer, account: &str, last: &str) -> String {
+fn received_at_login(server: &CheckedServer, account: &str, last: &str) -> String {
     let mut client = TestClient::bound(server, address("chores"), &format!("{account}/a"));
     client.send("<presence/>");
     client.read_until(last) + &client.sync()
@@ -90,9 +90,9 @@ fn spammer_is_reported_traced_and_banned() {
     wait_for("the waiting messages", || {
         run_json(&server, "user show away@example.net")["offline_messages"] == 2
     });
-    let waits =
+    let offline_trace =
         assert_output(&server, "trace away@example.net spam@example.org", 0, "no client is connected");
-    assert!(!(refused + &waits).contains("text of"));
+    assert!(!(refused + &offline_trace).contains("text of"));
     assert_output(&server, "trace a@far.example b@far.example", 1, "neither");
     assert_eq!(run_json(&server, "space accounts --limit 1")["entries"][0]["jid"], "spam@example.org");
     assert_eq!(run_json(&server, "space rooms")["entries"][0]["jid"], ROOM);
@@ -110,7 +110,7 @@ fn spammer_is_reported_traced_and_banned() {
     assert_eq!(bans("--destroy-rooms"), [0, 0, 0, 0, 0, 0, 0, 1], "a repeat");
     assert_output(&server, &format!("room show {ROOM}"), 1, "there is no room");
     assert!(!is_served(&server, &file));
-    assert!(!waiting(&server, "away@example.net", "text of honest").contains("spam"));
+    assert!(!received_at_login(&server, "away@example.net", "text of honest").contains("spam"));
     assert_output(&server, "user ban typo@example.org", 1, "there is no account typo@example.org");
     assert_output(&server, "user unban spam@example.org", 0, "the ban has ended");
     TestClient::online(&server, address("chores"), "spam@example.org/a");
@@ -143,7 +143,7 @@ fn defaults_and_bans_survive_a_crash() {
 }
 
 #[test]
-fn accounts_come_from_a_table_and_get_an_announcement() {
+fn bulk_created_accounts_receive_announcement() {
     let server = CheckedServer::start(&[]);
     let mut juliet = online(&server, "juliet");
     // More accounts than fit on one page.
@@ -174,7 +174,7 @@ fn accounts_come_from_a_table_and_get_an_announcement() {
     assert_eq!(announces("teatime"), [105, 1]);
     assert_eq!(announces("teatime --key again --host example.org"), [1, 0]);
     assert_output(&server, "announce \u{1b}", 1, "no control characters");
-    assert_eq!(waiting(&server, "u104@example.net", "teatime</body>").matches("<body>").count(), 1);
+    assert_eq!(received_at_login(&server, "u104@example.net", "teatime</body>").matches("<body>").count(), 1);
     assert_eq!(numbers(&run_json(&server, "space accounts"), ["owners", "count"]), [106, 107]);
     assert!(server.log().iter().all(|line| !line.contains("secret-") && !line.contains("teatime")));
     stop(server);

@@ -14,16 +14,16 @@ use crate::domains::{assert_succeeds, change_file, stop};
 const JULIET: &str = "juliet@example.org";
 
 /// Formats the subjects and texts of concerns. Omits those about the disk, which may be nearly full on this machine.
-fn named(concerns: &Value) -> String {
+fn format_concerns(concerns: &Value) -> String {
     let concerns = concerns.as_array().unwrap().iter().filter(|concern| concern["subject"] != "disk");
     concerns.map(|concern| format!("{} {}\n", concern["subject"], concern["text"])).collect()
 }
 
 #[test]
-fn status_reload_and_overview_name_the_same() {
+fn status_reload_and_overview_report_the_same_concerns() {
     let server = CheckedServer::start(&[]);
     let service = MockService::start();
-    let status = || named(&server.run_json(&["status"])["concerns"]);
+    let status = || format_concerns(&server.run_json(&["status"])["concerns"]);
     assert_eq!(status(), "");
 
     service.respond_always(500, "");
@@ -53,7 +53,7 @@ fn status_reload_and_overview_name_the_same() {
     for concern in expected.iter() {
         wait_for(concern, || status().contains(concern));
     }
-    assert_eq!(named(&server.run_json(&["overview"])["members"][0]["concerns"]), status());
+    assert_eq!(format_concerns(&server.run_json(&["overview"])["members"][0]["concerns"]), status());
 
     service.respond_always(200, r#"{"allow":false}"#);
     check();
@@ -83,13 +83,13 @@ fn reload_changes_the_limits_of_uploads() {
         send_iq(&mut juliet, "upload.example.org", "get", request)
     };
     let before = fs::read_to_string(server.folder().join("stentor.toml")).unwrap();
-    for (place, limit) in [
+    for (section, limit) in [
         ("[[host]]\n", "upload.file_bytes_max = 0"),
         ("[[host]]\n", "upload.file_bytes_max = 4_000"),
         ("\n[web]\n", "uploads_bytes_max = 4_000"),
     ] {
         assert!(slot().contains("<put "), "before {limit}");
-        change_file(&server, |text| text.replacen(place, &format!("{place}{limit}\n"), 1));
+        change_file(&server, |text| text.replacen(section, &format!("{section}{limit}\n"), 1));
         assert_eq!(server.run_json(&["reload"])["changes"]["needs_restart"], Value::Array(Vec::new()));
         assert!(slot().contains("<error "), "{limit}");
         change_file(&server, |_| before.clone());

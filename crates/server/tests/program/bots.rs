@@ -12,7 +12,7 @@ use stentor_testkit::scram::ClientChannelBinding;
 use stentor_testkit::tools::require;
 
 const ANY_PORT: &str = "['127.0.0.1:0']";
-const HERE: [u8; 4] = [127, 0, 0, 1];
+const LOCALHOST: [u8; 4] = [127, 0, 0, 1];
 
 /// Starts a server with these settings, and the accounts `bot` and `juliet`. Returns it with its only port.
 fn serve(folder: &Path, settings: &[(&str, &str)]) -> (ServerProcess, SocketAddr) {
@@ -27,7 +27,7 @@ fn serve(folder: &Path, settings: &[(&str, &str)]) -> (ServerProcess, SocketAddr
 
 /// Opens a stream, and again after STARTTLS.
 fn starttls(port: SocketAddr) -> TestClient {
-    let mut client = TestClient::from_socket(connect(port, HERE.into()), "example.org");
+    let mut client = TestClient::from_socket(connect(port, LOCALHOST.into()), "example.org");
     client.open_stream();
     client.send("<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>");
     client.read_until("<proceed");
@@ -86,8 +86,10 @@ fn port_without_tls_serves_only_load_balancers() {
     let settings =
         [("STENTOR__LISTEN__C2S_PROXIED", ANY_PORT), ("STENTOR__LISTEN__LOAD_BALANCERS", "['127.0.0.2']")];
     let (mut server, port) = serve(folder.path(), &settings);
-    let mut stranger = TestClient::from_socket(connect(port, HERE.into()), "example.org");
-    assert!(stranger.send_bytes(header("example.org").as_bytes()).is_err() || !stranger.gets_features());
+    let mut direct_client = TestClient::from_socket(connect(port, LOCALHOST.into()), "example.org");
+    assert!(
+        direct_client.send_bytes(header("example.org").as_bytes()).is_err() || !direct_client.gets_features()
+    );
 
     let mut device = TestClient::from_socket(connect(port, IpAddr::from([127, 0, 0, 2])), "example.org");
     device.send("PROXY TCP4 192.0.2.7 192.0.2.1 40000 5223\r\n");
@@ -100,7 +102,7 @@ fn port_without_tls_serves_only_load_balancers() {
 
 /// With the limits, these items would be refused, and their bytes would take minutes.
 #[test]
-fn unlimited_account_has_no_rates() {
+fn unlimited_account_has_no_rate_limits() {
     let server = CheckedServer::start(&[
         ("STENTOR__LIMITS__UNLIMITED", "['Bot@example.org']"),
         ("STENTOR__LIMITS__BYTES_PER_SECOND", "1000"),
@@ -109,23 +111,23 @@ fn unlimited_account_has_no_rates() {
     ]);
     server.ensure_account("bot@example.org");
     let mut bot = TestClient::online(&server, address("unlimited bot"), "bot@example.org/a");
-    let mut order = |namespace: &str, request: &str| {
+    let mut send_pubsub = |namespace: &str, request: &str| {
         let request =
             format!("<pubsub xmlns='http://jabber.org/protocol/pubsub{namespace}'>{request}</pubsub>");
         let response = send_iq(&mut bot, "pubsub.example.org", "set", &request);
         assert!(response.contains("type='result'"), "{response}");
     };
-    order("", "<create node='news'/>");
+    send_pubsub("", "<create node='news'/>");
     for number in 0..3 {
         // White space counts for the rate, and is no part of the item.
         let padding = " ".repeat(100_000);
-        order(
+        send_pubsub(
             "",
             &format!(
                 "<publish node='news'><item><n xmlns='urn:example'>{number}</n></item></publish>{padding}"
             ),
         );
     }
-    order("#owner", "<delete node='news'/>");
+    send_pubsub("#owner", "<delete node='news'/>");
     server.allow_loaded("news");
 }

@@ -20,9 +20,9 @@ fn connect(port: u16, id: &str) -> Option<TcpStream> {
     let hash = Sha1::digest(format!("{id}{SENDER}{TARGET}"));
     let name = hash.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
     socket.write_all(&[&[5, 1, 0, 5, 1, 0, 3, 40], name.as_bytes(), &[0, 0]].concat()).unwrap();
-    let mut answers = [0; 2 + 47];
-    socket.read_exact(&mut answers).unwrap();
-    (answers[3] == 0).then_some(socket)
+    let mut response = [0; 2 + 47];
+    socket.read_exact(&mut response).unwrap();
+    (response[3] == 0).then_some(socket)
 }
 
 fn activate(client: &mut TestClient, id: &str) -> String {
@@ -75,7 +75,7 @@ fn only_the_requester_joins_two_connections_within_its_limit() {
 }
 
 #[test]
-fn no_proxy_unless_the_settings_name_it() {
+fn proxy_is_off_by_default() {
     let server = CheckedServer::start(&[]);
     let mut juliet = online(&server, SENDER);
     let items =

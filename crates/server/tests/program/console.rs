@@ -153,7 +153,7 @@ pub(crate) fn encoded(text: &str) -> String {
 fn each_page_needs_a_login_and_its_role() {
     let console = ConsoleFixture::start();
     let wrong = ConsoleLogin { cookie: format!("stentor-login={}.0", u64::MAX), csrf_token: String::new() };
-    let [reader, administrator, stranger] =
+    let [reader, administrator, other_domain_admin] =
         ["--role read", "", "--domain example.net"].map(|options| console.log_in_by_link(options));
     // The status for a reader, and for the administrator of another domain.
     for (page, expected) in [
@@ -185,15 +185,15 @@ fn each_page_needs_a_login_and_its_role() {
         for nobody in [&ConsoleLogin::default(), &wrong] {
             assert!(console.get(nobody, page).head.contains("location: /console/login"), "{page}");
         }
-        let answers = [&reader, &stranger, &administrator].map(|login| console.get(login, page));
+        let responses = [&reader, &other_domain_admin, &administrator].map(|login| console.get(login, page));
         assert_eq!(
-            answers.each_ref().map(|response| response.status),
+            responses.each_ref().map(|response| response.status),
             [expected[0], expected[1], 200],
-            "{page}: {answers:?}"
+            "{page}: {responses:?}"
         );
-        assert!(page.contains(JULIET) || !answers[1].body.contains(JULIET), "{page}");
+        assert!(page.contains(JULIET) || !responses[1].body.contains(JULIET), "{page}");
         let policy = "content-security-policy: default-src 'none'; style-src 'self'; script-src 'self';";
-        assert!(page.starts_with("export/") || answers[2].head.contains(policy), "{page}");
+        assert!(page.starts_with("export/") || responses[2].head.contains(policy), "{page}");
     }
     for page in ["login/../accounts", "login/%2e%2e/accounts", "console.css/../accounts", "/accounts"] {
         assert_eq!(console.get(&ConsoleLogin::default(), page).status, 303, "{page}");
@@ -448,11 +448,11 @@ fn markup_and_formulas_stay_text() {
 fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
     let console = ConsoleFixture::start();
     let login = console.log_in_by_link("");
-    let stranger = console.log_in_by_link("--domain example.net");
+    let other_domain_admin = console.log_in_by_link("--domain example.net");
     for (login, operation, form) in [
         (&login, "user.add", "jid=john.doe&password=a+long+password"),
         (&login, "user.add", "jid=mercutio&_domain=example.net&password=a+long+password"),
-        (&stranger, "user.add", "jid=tybalt&password=a+long+password"),
+        (&other_domain_admin, "user.add", "jid=tybalt&password=a+long+password"),
         (&login, "room.create", "room=lounge&owner=juliet"),
         (
             &login,
@@ -473,7 +473,7 @@ fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
     let audit_events = console.server.run_json(&["audit", "--operation", "room.config"]);
     assert!(!audit_events[0]["detail"].as_str().unwrap().contains("persistentroom"), "{audit_events}");
     for page in ["do/group.create", "do/group.create?_domain=example.org", "do/trace?host=example.org"] {
-        let form = console.get(&stranger, page).body;
+        let form = console.get(&other_domain_admin, page).body;
         assert!(
             !form.contains(JULIET)
                 && (page.contains('?')
@@ -482,8 +482,8 @@ fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
         );
     }
     let link = format!("GET /console/export/user.export?jid={JULIET}");
-    let foreign = format!("Sec-Fetch-Site: cross-site\r\nCookie: {}\r\n", login.cookie);
-    assert_eq!(exchange(console.address, &link, &foreign, "").status, 403);
+    let cross_site_headers = format!("Sec-Fetch-Site: cross-site\r\nCookie: {}\r\n", login.cookie);
+    assert_eq!(exchange(console.address, &link, &cross_site_headers, "").status, 403);
     console.stop(&[]);
 }
 
@@ -574,7 +574,7 @@ fn token_outlasts_the_link_that_created_it() {
 }
 
 #[test]
-fn pages_follow_the_browser_and_show_the_operator() {
+fn pages_use_browser_language_and_operator_branding() {
     let logo = tempfile::Builder::new().suffix(".svg").tempfile().unwrap();
     std::fs::write(&logo, "<svg/>").unwrap();
     let console = ConsoleFixture::with(&[
@@ -617,7 +617,7 @@ fn pages_follow_the_browser_and_show_the_operator() {
 }
 
 #[test]
-fn pages_ask_for_ten_characters() {
+fn pages_require_passwords_of_ten_characters() {
     let console = ConsoleFixture::start();
     let login = console.log_in_by_link("");
     let reset = console.link(&format!("user reset {JULIET}"));

@@ -54,7 +54,7 @@ impl RawComponent {
 }
 
 #[test]
-fn component_answers_in_place_of_the_server() {
+fn component_responds_in_place_of_the_server() {
     let folder = initialised();
     let secret = folder.path().join("component.secret");
     fs::write(&secret, "secret\n").expect("written");

@@ -19,7 +19,7 @@ fn traced(folder: &Path, arguments: &[&str]) -> Command {
 
 #[test]
 #[ignore = "needs strace"]
-fn each_new_name_is_synced() {
+fn each_new_directory_entry_is_synced() {
     require("strace").expect("it is installed");
     let folder = tempfile::tempdir().unwrap();
     let folder = &folder.path().canonicalize().unwrap();
@@ -55,7 +55,7 @@ fn each_new_name_is_synced() {
 }
 
 #[test]
-fn check_names_damage_and_backup_saves_the_rest() {
+fn check_reports_damage_and_backup_saves_the_rest() {
     let folder = initialised();
     let folder = folder.path();
     let run_command = |arguments: &[&str]| {

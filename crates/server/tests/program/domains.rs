@@ -159,7 +159,7 @@ fn added_domain_is_served_also_after_a_restart() {
 }
 
 #[test]
-fn mistaken_commands_change_nothing() {
+fn invalid_commands_change_nothing() {
     let server = start();
     add(&server, "a.example", "");
     let before = server.run_json(&["domain", "list"]);
@@ -217,15 +217,15 @@ fn closed_domain_refuses_and_keeps_its_data() {
     assert_succeeds(&server, "domain open a.example");
     let mut away = TestClient::bound(&server, address("domains"), "away@a.example/a");
     away.send("<presence/>");
-    let waited = away.read_until("<body>before</body>") + &away.sync();
-    assert!(!waited.contains("meanwhile"), "{waited}");
+    let received = away.read_until("<body>before</body>") + &away.sync();
+    assert!(!received.contains("meanwhile"), "{received}");
     assert!(enter_room(&mut away, "hall@rooms.a.example").contains("affiliation='owner'"));
     drop(away);
     stop(server);
 }
 
 #[test]
-fn removal_erases_all_and_returns_waiting_messages() {
+fn removal_erases_all_and_bounces_offline_messages() {
     let server = start();
     add(&server, "a.example", "");
     add(&server, "b.example", "");
@@ -318,7 +318,7 @@ fn removal_waits_for_outboxes_and_survives_a_crash() {
 }
 
 #[test]
-fn tenants_keep_their_directories() {
+fn directories_are_private_to_their_tenant() {
     let server = start();
     add(&server, "a.example", "--tenant acme");
     add(&server, "b.example", "--tenant acme");
@@ -340,14 +340,14 @@ fn tenants_keep_their_directories() {
         let mut client = online(&server, &format!("user@{own}"));
         let rooms = format!("rooms.{other}");
         let nodes = format!("pubsub.{other}");
-        let answers = [
+        let responses = [
             send_iq(&mut client, "get", &rooms, ITEMS),
             send_iq(&mut client, "get", &rooms, search),
             send_iq(&mut client, "get", &nodes, ITEMS),
             create_node(&mut client, &nodes, own),
             enter_room(&mut client, &format!("{own}@{rooms}")),
         ];
-        for response in answers {
+        for response in responses {
             assert_eq!(!response.contains("type='error'"), is_shared, "{own} at {other}: {response}");
         }
     }
@@ -389,10 +389,10 @@ fn reload_adds_and_drops_hosts() {
     ));
     change_file(&server, |text| text.replace("'example.net.", "'h.example.") + "registration = 'open'\n");
     assert_succeeds(&server, "reload");
-    let (mut stranger, _) = TestClient::starttls(&server, address("domains"), "h.example");
-    stranger.send("<iq type='get' id='form'><query xmlns='jabber:iq:register'/></iq>");
-    stranger.read_until("<username");
-    assert!(is_certificate_served(&server, stranger, "h.example"));
+    let (mut unauthenticated, _) = TestClient::starttls(&server, address("domains"), "h.example");
+    unauthenticated.send("<iq type='get' id='form'><query xmlns='jabber:iq:register'/></iq>");
+    unauthenticated.read_until("<username");
+    assert!(is_certificate_served(&server, unauthenticated, "h.example"));
 
     change_file(&server, |text| text.replace("'gold'", "'silver'"));
     assert_fails(&server, "reload", "stored domains (1) have the profile gold");
@@ -423,7 +423,7 @@ pub(crate) fn costs(server: &CheckedServer, account: &str) -> [f64; 4] {
 }
 
 #[test]
-fn ten_thousand_domains_cost_a_login_nothing() {
+fn ten_thousand_domains_add_no_login_cost() {
     let server = start();
     write_certificate(server.folder(), "*.many.example");
     let wildcard =

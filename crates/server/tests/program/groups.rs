@@ -92,7 +92,7 @@ fn connected_clients_follow_the_commands() {
 }
 
 #[test]
-fn mistakes_are_refused_and_change_nothing() {
+fn invalid_commands_are_refused_and_change_nothing() {
     let server = CheckedServer::start(&[]);
     for account in [ANNA, BERT, "other@example.net"].iter() {
         server.ensure_account(account);
@@ -186,7 +186,7 @@ fn import_prosody(server: &CheckedServer, accounts: &[String], groups: &str) -> 
 }
 
 #[test]
-fn change_ends_after_a_kill() {
+fn group_change_completes_after_a_kill() {
     let server = CheckedServer::start(&[]);
     let accounts: Vec<String> = (10..70).map(|number| format!("u{number}@example.org")).collect();
     import_prosody(&server, &accounts, "[Other]\nu10@example.org");

@@ -172,13 +172,13 @@ fn begin_import(server: &CheckedServer, source: &Path) {
 }
 
 fn send(server: &CheckedServer, json: &Value) -> Value {
-    terminal(server)
+    cli_session(server)
         .call(&transfer::Import { json: json.to_string(), written: None, is_continued: false })
         .unwrap()[0]
         .take()
 }
 
-fn terminal(server: &CheckedServer) -> CliSession {
+fn cli_session(server: &CheckedServer) -> CliSession {
     CliSession::new(server.folder().join("data/control.sock"), CliOutput { is_json: true })
 }
 
@@ -188,7 +188,7 @@ fn known(server: &CheckedServer) -> Vec<Value> {
     let mut cursor = json!({ "stage": 0 });
     while !cursor.is_null() {
         let json = json!({ "owners": ["example.org", cursor] }).to_string();
-        let page = terminal(server).call(&transfer::QueryPrevious { json }).unwrap();
+        let page = cli_session(server).call(&transfer::QueryPrevious { json }).unwrap();
         all.extend(page[0].as_array().unwrap().iter().cloned());
         cursor = page[1].clone();
     }
@@ -210,7 +210,7 @@ fn archived(server: &CheckedServer) -> Vec<String> {
 }
 
 #[test]
-fn broken_import_continues_without_doubles() {
+fn interrupted_import_resumes_without_duplicates() {
     // With another number, the source has changed since the interruption, so the account starts again.
     for messages in [600, 300] {
         let server = CheckedServer::start(&[]);
@@ -229,7 +229,7 @@ fn broken_import_continues_without_doubles() {
 }
 
 #[test]
-fn new_account_inherits_nothing_and_stays() {
+fn account_created_during_import_inherits_nothing_and_is_kept() {
     let server = CheckedServer::start(&[]);
     let source = prosody(&server, 300);
     begin_import(&server, &source);
@@ -257,7 +257,7 @@ fn pass_through(server: &CheckedServer, source: &Path) -> PathBuf {
 
 #[test]
 #[ignore = "needs Garage"]
-fn export_import_and_export_give_the_same() {
+fn export_import_round_trip_gives_the_same_export() {
     let one = CheckedServer::start(&WEB);
     let first = pass_through(&one, &prosody(&one, 120));
     // The second server has its files in a bucket.

@@ -41,9 +41,9 @@ fn presence_waits_for_an_important_stanza() {
 
     friend.send("<message to='idle@example.org' type='chat'><body>look</body></message>");
     let got = idle.read_until("<body>look</body>");
-    let places =
+    let offsets =
         ["<show>away</show>", "<show>dnd</show>", "<body>look</body>"].map(|text| got.find(text).unwrap());
-    assert!(places.is_sorted(), "in their order: {got}");
+    assert!(offsets.is_sorted(), "in their order: {got}");
 
     friend.send("<presence><show>xa</show></presence>");
     friend.read_until("<show>xa</show>");

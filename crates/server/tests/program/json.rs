@@ -67,7 +67,7 @@ fn failure_is_a_json_object_with_kind() {
 }
 
 #[test]
-fn mistakes_are_always_json_objects() {
+fn configuration_errors_are_always_json_objects() {
     let folder = initialised();
     let folder = folder.path();
     let server = ServerProcess::start(folder);

@@ -160,7 +160,7 @@ fn unusable_certificates_are_refused() {
 }
 
 #[test]
-fn secret_changes_and_can_be_given_up() {
+fn secret_can_be_rotated_or_declared_lost() {
     let mut server = start();
     // More than are encrypted at once.
     let names: Vec<_> = (0..9).map(|number| format!("*.d{number}.example")).collect();
@@ -211,7 +211,7 @@ fn with_ca(server: CheckedServer) -> (CheckedServer, TcpListener) {
 }
 
 #[test]
-fn ten_thousand_certificates_cost_a_login_nothing() {
+fn ten_thousand_certificates_add_no_login_cost() {
     let server = start();
     assert_succeeds(&server, "domain add d0.example");
     add(&server, "d0.example");
@@ -254,7 +254,7 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
 
 /// The CA refuses the first request, and asks to wait for a day.
 #[test]
-fn limit_of_the_authority_outlasts_a_restart() {
+fn ca_rate_limit_survives_a_restart() {
     let server = start();
     let (server, listener) = with_ca(server);
     assert_eq!(assert_succeeds(&server, "domain add a.example b.example"), "");

@@ -16,16 +16,18 @@ fn entities(server: &CheckedServer) -> f64 {
 }
 
 /// The names of the metrics in a response.
-fn named(metrics: &str) -> BTreeSet<String> {
+fn metric_names(metrics: &str) -> BTreeSet<String> {
     let heads = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     heads.filter_map(|head| head.split(' ').next()).map(str::to_owned).collect()
 }
 
 /// The names of the documented metrics, except those with these prefixes.
-fn documented(but: &[&str]) -> BTreeSet<String> {
+fn documented(excluded_prefixes: &[&str]) -> BTreeSet<String> {
     let text = include_str!("../../../../docs/metrics.md");
     let rows = text.lines().filter_map(|line| line.strip_prefix("| `")?.split(['`', '{']).next());
-    rows.filter(|name| !but.iter().any(|start| name.starts_with(start))).map(str::to_owned).collect()
+    rows.filter(|name| !excluded_prefixes.iter().any(|start| name.starts_with(start)))
+        .map(str::to_owned)
+        .collect()
 }
 
 #[test]
@@ -132,7 +134,7 @@ fn metrics_do_not_name_users() {
         "stentor_uploads_",
         "stentor_webhook_",
     ]);
-    assert_eq!(documented, named(&metrics), "docs/metrics.md names each metric");
+    assert_eq!(documented, metric_names(&metrics), "docs/metrics.md names each metric");
     assert!(!metrics.contains("metered") && !metrics.contains("example"), "{metrics}");
 
     server.signal(Signal::TERM);

@@ -3,13 +3,13 @@
 use stentor_testkit::program::{ServerProcess, initialised, run};
 
 #[test]
-fn name_that_other_servers_respell_gets_a_warning() {
+fn name_that_other_servers_normalize_gets_a_warning() {
     let folder = initialised();
     let _server = ServerProcess::start(folder.path());
     for (name, is_warned) in [("stra\u{df}e@example.org", true), ("zo\u{eb}@example.org", false)] {
         let output = run(folder.path(), &["user", "add", name, "--password", "secret"]);
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{said}");
-        assert_eq!(said.contains("turn this name into"), is_warned, "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{stderr}");
+        assert_eq!(stderr.contains("turn this name into"), is_warned, "{stderr}");
     }
 }

@@ -9,7 +9,7 @@ use stentor_testkit::client::{TestClient, send_iq};
 const ITEM: &str = "<entry xmlns='urn:example'/>";
 
 #[test]
-fn no_entrance_outlasts_the_end_of_its_account() {
+fn revoking_an_account_ends_all_access() {
     // The commands, and whether the account may act afterwards.
     let ways: [(&[&str], bool); 5] = [
         (&["user disable"], false),
@@ -66,7 +66,7 @@ fn no_entrance_outlasts_the_end_of_its_account() {
 
 /// Only a stored domain can be closed.
 #[test]
-fn no_entrance_is_open_at_a_closed_domain() {
+fn closing_a_domain_ends_all_access() {
     const ANN: &str = "ann@shop.example";
     let console = ConsoleFixture::start();
     let server = &console.server;
@@ -78,19 +78,19 @@ fn no_entrance_is_open_at_a_closed_domain() {
     let login = console.log_in("/console/login", &format!("address={ANN}&password={}", encoded(PASSWORD)));
     let mut ann = TestClient::online(server, address("permits"), &format!("{ANN}/a"));
     let slots = ["a", "b"].map(|name| web::slot(&mut ann, name, 5).0);
-    let entrances = |slot: &str| {
+    let has_access = |slot: &str| {
         let uploads = web::status(&web::exchange(server, &web::put(slot, "hello"))) == "201";
         let sends = server.command(&["message", "send", ANN, JULIET, "hello"]).status.success();
         [console.is_logged_in(login.as_ref().expect("a login")), uploads, sends]
     };
-    assert_eq!(entrances(&slots[0]), [true; 3]);
+    assert_eq!(has_access(&slots[0]), [true; 3]);
     domains::assert_succeeds(server, "domain close shop.example");
     ann.read_until("<host-gone");
-    assert_eq!(entrances(&slots[1]), [false; 3]);
+    assert_eq!(has_access(&slots[1]), [false; 3]);
 }
 
 #[test]
-fn login_does_not_return_with_its_role() {
+fn regranting_a_role_does_not_restore_the_login() {
     let console = ConsoleFixture::start();
     let grant = format!("admin grant {JULIET} --role read");
     console.run(&grant, "");

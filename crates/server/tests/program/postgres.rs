@@ -196,7 +196,7 @@ fn single_server_continues_on_a_promoted_standby() {
 /// A machine without a server only reads the database, so the running server must stay connected.
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn a_backup_from_elsewhere_shuts_nobody_out() {
+fn backup_from_another_machine_does_not_lock_out_the_server() {
     let postgres = TestDatabase::postgres();
     let one = initialised();
     let other = initialised();
@@ -241,7 +241,7 @@ fn store_of_another_cluster_is_refused() {
 /// Quotes and blanks around the password may be a decoration, or belong to it.
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn both_readings_of_the_password_file_work() {
+fn password_file_works_both_trimmed_and_verbatim() {
     let postgres = TestDatabase::postgres();
     let folder = initialised();
     let settings = postgres.settings(folder.path());
@@ -333,8 +333,8 @@ fn database_that_could_lose_writes_is_reported() {
         warnings
     };
     assert_eq!(warnings(&["check"], &[]), "");
-    let unasked = warnings(&["check"], &[("STENTOR__STORE__TLS", "verify")]);
-    assert!(unasked.starts_with("stentor: database: could not check its settings: "), "{unasked}");
+    let unchecked = warnings(&["check"], &[("STENTOR__STORE__TLS", "verify")]);
+    assert!(unchecked.starts_with("stentor: database: could not check its settings: "), "{unchecked}");
 
     set(&postgres, "fsync", "off");
     for arguments in [&["check"][..], &["check", "database"]] {

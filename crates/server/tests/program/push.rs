@@ -84,7 +84,7 @@ fn romeo_writes(server: &CheckedServer, text: &str) {
 
 #[test]
 #[ignore = "needs OpenSSL"]
-fn message_is_shown_and_fits() {
+fn notification_has_the_message_within_the_size_limit() {
     let (server, google) = with_fcm();
     respond_with(&google, 200, "");
     romeo_writes(&server, &"\"ü".repeat(3_000));
@@ -99,7 +99,7 @@ fn message_is_shown_and_fits() {
 
 #[test]
 #[ignore = "needs OpenSSL"]
-fn notification_is_repeated_after_a_kill() {
+fn notification_is_retried_after_a_kill() {
     let (server, google) = with_fcm();
     respond_with(&google, 503, "UNAVAILABLE");
     romeo_writes(&server, "Hello");

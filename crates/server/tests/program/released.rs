@@ -94,7 +94,7 @@ pub(crate) fn golden(name: &str) -> PathBuf {
 fn check_golden_data(mut server: CheckedServer) {
     let mut alice = TestClient::bound(&server, address("released"), "alice@example.org/new");
     accounts(&server, &mut alice);
-    waiting(&server);
+    check_offline_messages(&server);
     rooms(&server, &mut alice);
     assert_contains(&send_iq(&mut alice, "get", NODES, &items("News")), &["item one", "item two"]);
     let subscribers =
@@ -162,7 +162,7 @@ fn accounts(server: &CheckedServer, alice: &mut TestClient) {
     }
 }
 
-fn waiting(server: &CheckedServer) {
+fn check_offline_messages(server: &CheckedServer) {
     let mut carol = TestClient::bound(server, address("released"), "carol@example.org/sensor");
     carol.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq><presence/>");
     let got = carol.read_until("for a device") + &carol.sync();

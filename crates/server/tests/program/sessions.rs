@@ -92,9 +92,9 @@ fn sigterm_ends_streams_and_keeps_everything() {
     server.ensure_account("term@example.org");
     server.ensure_account("away@example.org");
     let mut client = TestClient::online(&server, from, "term@example.org/a");
-    let mut stranger = TestClient::connect_plain(&server, from);
-    stranger.open_stream();
-    stranger.read_until("</stream:features>");
+    let mut unauthenticated = TestClient::connect_plain(&server, from);
+    unauthenticated.open_stream();
+    unauthenticated.read_until("</stream:features>");
     let id = client.enable_sm();
     for n in 0..20 {
         client.send(&message("away@example.org", &n.to_string()));
@@ -105,7 +105,7 @@ fn sigterm_ends_streams_and_keeps_everything() {
     client.read_until("id='1'");
     client.read_until(">");
     server.signal(Signal::TERM);
-    let end = stranger.read_to_end();
+    let end = unauthenticated.read_to_end();
     assert!(end.contains("<system-shutdown") && end.ends_with("</stream:stream>"), "{end}");
     // The server does not close this stream, because a closed stream could not be resumed.
     assert_eq!(client.read_to_end(), "");

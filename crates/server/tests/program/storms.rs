@@ -129,9 +129,9 @@ fn storm_is_admitted_with_few_statements() {
 
 /// Sends messages to the partner, and reads those of the partner. Responds to the server's pings.
 fn chat(mut client: TestClient, n: usize, messages: usize, may_begin: &AtomicBool) {
-    let begun = Instant::now();
+    let started = Instant::now();
     while !may_begin.load(Ordering::Relaxed) {
-        assert!(begun.elapsed() < 9 * TIMEOUT, "the test has failed before");
+        assert!(started.elapsed() < 9 * TIMEOUT, "the test has failed before");
         client.send(" ");
         std::thread::park_timeout(Duration::from_millis(100));
     }
@@ -144,7 +144,7 @@ fn chat(mut client: TestClient, n: usize, messages: usize, may_begin: &AtomicBoo
     }
     let mut next = 0;
     while next < messages {
-        assert!(begun.elapsed() < 12 * TIMEOUT, "only {next} messages have arrived");
+        assert!(started.elapsed() < 12 * TIMEOUT, "only {next} messages have arrived");
         let tag = client.read_until(">");
         assert!(!tag.contains("error"), "{tag}{}", client.read_until(">"));
         if tag.contains("urn:xmpp:ping") {

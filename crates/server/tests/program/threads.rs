@@ -20,9 +20,9 @@ fn setting_decides_the_number_of_arbiters() {
         let mut server = ServerProcess::spawn(serve.env("STENTOR__RUNTIME__THREADS", threads.to_string()));
         server.wait_for("ready");
         // A thread that an arbiter starts has the arbiter's name until it has set its own.
-        let begun = Instant::now();
+        let started = Instant::now();
         while arbiters(&server) != threads {
-            assert!(begun.elapsed() < TIMEOUT, "{} arbiters instead of {threads}", arbiters(&server));
+            assert!(started.elapsed() < TIMEOUT, "{} arbiters instead of {threads}", arbiters(&server));
             std::thread::yield_now();
         }
     }

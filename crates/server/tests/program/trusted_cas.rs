@@ -6,7 +6,7 @@ use stentor_testkit::program::{initialised, stentor};
 
 /// A server must still start if its system has lost its list of CAs, so that case is only a warning.
 #[test]
-fn check_finds_missing_authorities() {
+fn check_finds_missing_cas() {
     const SETTING: &str = "STENTOR__FEDERATION__AUTHORITIES";
     let folder = initialised();
     fs::write(folder.path().join("empty.pem"), "").expect("written");

@@ -13,7 +13,7 @@ pub(crate) const ROWS: &[SecurityCase] = &[
     ("a password in a file, as Windows saves it", password_from_a_file),
     ("S066 a password is changed, an account removed", password_changed),
     ("S067 resumption of what is not one's own", resume_hijack),
-    ("S068 what is stored", what_is_stored),
+    ("S068 what is stored", stored_credentials),
     ("XEP-0077 3.1: registration", registration),
     ("XEP-0445: an invitation is good for one account", invitation),
 ];
@@ -116,10 +116,10 @@ fn resume_hijack(server: &CheckedServer) {
         assert!(failed.contains("<item-not-found") && !failed.contains(" h="), "{previd}: {failed}");
     }
     // A client cannot resume before it has authenticated. `nothing_before_tls` tests this without TLS.
-    let (mut stranger, _) = TestClient::starttls(server, from, "example.org");
-    stranger.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{id}' h='0'/>"));
-    let _ = stranger.send_bytes(b"</stream:stream>");
-    let end = stranger.read_to_end();
+    let (mut unauthenticated, _) = TestClient::starttls(server, from, "example.org");
+    unauthenticated.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{id}' h='0'/>"));
+    let _ = unauthenticated.send_bytes(b"</stream:stream>");
+    let end = unauthenticated.read_to_end();
     assert!(end.contains("<unexpected-request") && !end.contains("<resumed"), "{end}");
     owner.sync();
     // A closed stream cannot be resumed.
@@ -131,7 +131,7 @@ fn resume_hijack(server: &CheckedServer) {
     again.read_until("<item-not-found");
 }
 
-fn what_is_stored(server: &CheckedServer) {
+fn stored_credentials(server: &CheckedServer) {
     server.ensure_account("s068@example.org");
     let mut folders = vec![server.folder().join("data")];
     let mut files = 0;
@@ -245,7 +245,7 @@ fn invitation(server: &CheckedServer) {
     assert!(uri.starts_with("xmpp:host0445@example.org?roster;preauth=") && uri.ends_with(";ibr=y"), "{uri}");
     let token = uri.split_once("preauth=").unwrap().1.trim_end_matches(";ibr=y");
     let from = address("0445");
-    let ask = |client: &mut TestClient, request: &str| {
+    let send_set = |client: &mut TestClient, request: &str| {
         client.send(&format!("<iq type='set' id='1'>{request}</iq>"));
         let tag = client.read_until(">");
         if tag.contains("type='result'") { tag } else { tag + &client.read_until("</iq>") }
@@ -257,32 +257,32 @@ fn invitation(server: &CheckedServer) {
         )
     };
     let (mut client, _) = TestClient::starttls(server, from, "example.org");
-    assert!(ask(&mut client, &register("guest0445")).contains("<service-unavailable"));
-    assert!(ask(&mut client, &preauth("guessed")).contains("<item-not-found"));
-    assert!(ask(&mut client, &preauth(token)).contains("type='result'"));
+    assert!(send_set(&mut client, &register("guest0445")).contains("<service-unavailable"));
+    assert!(send_set(&mut client, &preauth("guessed")).contains("<item-not-found"));
+    assert!(send_set(&mut client, &preauth(token)).contains("type='result'"));
     // The invitation stays valid if the chosen name is taken, or if the guest disconnects.
-    assert!(ask(&mut client, &register("host0445")).contains("<conflict"));
+    assert!(send_set(&mut client, &register("host0445")).contains("<conflict"));
     drop(client);
     let (mut client, _) = TestClient::starttls(server, from, "example.org");
-    assert!(ask(&mut client, &preauth(token)).contains("type='result'"));
-    let response = ask(&mut client, &register("guest0445"));
+    assert!(send_set(&mut client, &preauth(token)).contains("type='result'"));
+    let response = send_set(&mut client, &register("guest0445"));
     assert!(response.contains("type='result'"), "{response}");
-    assert!(!ask(&mut client, &register("second0445")).contains("type='result'"));
+    assert!(!send_set(&mut client, &register("second0445")).contains("type='result'"));
     client.authenticate("SCRAM-SHA-256", "guest0445", PASSWORD, &ClientChannelBinding::None).unwrap();
     client.bind("a");
     client.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
     let roster = client.read_until("</iq>");
     assert!(roster.contains("host0445@example.org") && roster.contains("subscription='both'"), "{roster}");
     let (mut client, _) = TestClient::starttls(server, from, "example.org");
-    assert!(ask(&mut client, &preauth(token)).contains("<item-not-found"), "it is used up");
+    assert!(send_set(&mut client, &preauth(token)).contains("<item-not-found"), "it is used up");
 
     // A name that an invitation reserves is not available to others.
     let promised = server.run_json(&["invite", "--host", "example.net", "--name", "promised0445"]);
     let uri = promised["uri"].as_str().unwrap();
     assert!(uri.starts_with("xmpp:promised0445@example.net?register;preauth="), "{uri}");
     let (mut client, _) = TestClient::starttls(server, address("0445 promised"), "example.net");
-    assert!(ask(&mut client, &register("promised0445")).contains("<conflict"));
-    assert!(ask(&mut client, &preauth(uri.split_once("preauth=").unwrap().1)).contains("type='result'"));
-    assert!(ask(&mut client, &register("another0445")).contains("<not-acceptable"));
-    assert!(ask(&mut client, &register("promised0445")).contains("type='result'"));
+    assert!(send_set(&mut client, &register("promised0445")).contains("<conflict"));
+    assert!(send_set(&mut client, &preauth(uri.split_once("preauth=").unwrap().1)).contains("type='result'"));
+    assert!(send_set(&mut client, &register("another0445")).contains("<not-acceptable"));
+    assert!(send_set(&mut client, &register("promised0445")).contains("type='result'"));
 }

@@ -10,10 +10,10 @@ use stentor_testkit::client::{SASL, TestClient, TestTlsConfig};
 use stentor_testkit::scram::{self, ClientChannelBinding};
 
 pub(crate) const ROWS: &[SecurityCase] = &[
-    ("S050 PLAIN for somebody else", plain_for_another),
+    ("S050 PLAIN for somebody else", plain_with_other_authzid),
     ("S052 mechanisms that are not offered", mechanisms_not_offered),
     ("S053 a user who does not exist", unknown_user),
-    ("S055 SCRAM done wrong", scram_done_wrong),
+    ("S055 SCRAM done wrong", invalid_scram_exchanges),
     ("S056 channel binding", channel_binding),
     ("S057 what was offered is signed", offer_is_signed),
     ("S059 SASL out of order and out of size", out_of_order),
@@ -26,7 +26,7 @@ fn plain(client: &mut TestClient, authzid: &str, authcid: &str, password: &str) 
     scram::response(client)
 }
 
-fn plain_for_another(server: &CheckedServer) {
+fn plain_with_other_authzid(server: &CheckedServer) {
     server.ensure_account("s050@example.org");
     server.ensure_account("victim@example.org");
     for (n, (authzid, is_accepted)) in [
@@ -81,7 +81,7 @@ fn mechanisms_not_offered(server: &CheckedServer) {
 
 fn unknown_user(server: &CheckedServer) {
     server.ensure_account("s053@example.org");
-    let ask = |local: &str| {
+    let try_login = |local: &str| {
         let (mut client, features) =
             TestClient::starttls(server, address(&format!("S053 {local}")), "example.org");
         let challenge =
@@ -92,17 +92,17 @@ fn unknown_user(server: &CheckedServer) {
         let mechanisms = features.split("<mechanisms").nth(1).unwrap().split("</mechanisms>").next().unwrap();
         (fields, failure, mechanisms.to_owned())
     };
-    let known = ask("s053");
-    let unknown = ask("nobody-53");
-    assert_eq!(unknown, ask("nobody-53"), "the salt is stable");
-    let other = ask("nobody-54");
+    let known = try_login("s053");
+    let unknown = try_login("nobody-53");
+    assert_eq!(unknown, try_login("nobody-53"), "the salt is stable");
+    let other = try_login("nobody-54");
     assert_ne!(unknown.0[0], other.0[0], "and another for each");
     assert_eq!(known.0[0].len(), unknown.0[0].len());
     assert_eq!(known.0[1], unknown.0[1], "iterations");
     assert_eq!((known.1, known.2), (unknown.1, unknown.2));
 }
 
-fn scram_done_wrong(server: &CheckedServer) {
+fn invalid_scram_exchanges(server: &CheckedServer) {
     server.ensure_account("s055@example.org");
     let mut n = 0;
     let mut check = |expected: &str, run: &dyn Fn(&mut TestClient) -> Result<(), String>| {
@@ -284,18 +284,18 @@ fn out_of_order(server: &CheckedServer) {
 
 fn brute_force(server: &CheckedServer) {
     server.ensure_account("s060@example.org");
-    let stranger = address("S060 stranger");
+    let attacker = address("S060 stranger");
     let user = address("S060 user");
     let attempt = |from, local: &str, password: &str| {
         let (mut client, _) = TestClient::starttls(server, from, "example.org");
         client.authenticate("SCRAM-SHA-256", local, password, &ClientChannelBinding::None)
     };
     for _ in 0..10 {
-        let failure = attempt(stranger, "s060", "wrong").unwrap_err();
+        let failure = attempt(attacker, "s060", "wrong").unwrap_err();
         assert!(failure.contains("<not-authorized"), "{failure}");
     }
     // From this address, even the right password is now refused. From other addresses it is accepted.
-    let failure = attempt(stranger, "s060", PASSWORD).unwrap_err();
+    let failure = attempt(attacker, "s060", PASSWORD).unwrap_err();
     assert_postponed(&failure);
     attempt(user, "s060", PASSWORD).unwrap();
     // One address tries many accounts.

@@ -68,34 +68,34 @@ fn s042_client_that_does_not_read_can_resume() {
     let before = server.resident_bytes();
 
     // The client sends requests and does not read the responses. The server stops reading from it.
-    let mut asking = TestClient::online(&server, from, "talker@example.org/asking");
-    asking.socket().set_write_timeout(Some(Duration::from_secs(2))).unwrap();
+    let mut requester = TestClient::online(&server, from, "talker@example.org/asking");
+    requester.socket().set_write_timeout(Some(Duration::from_secs(2))).unwrap();
     let query =
         "<iq type='get' id='q'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>".repeat(100);
-    let mut asked = 0;
-    while asked < 200_000_000 && asking.send_bytes(query.as_bytes()).is_ok() {
-        asked += query.len();
+    let mut sent_bytes = 0;
+    while sent_bytes < 200_000_000 && requester.send_bytes(query.as_bytes()).is_ok() {
+        sent_bytes += query.len();
     }
-    assert!(asked < 100_000_000, "the server read on: {asked}");
+    assert!(sent_bytes < 100_000_000, "the server read on: {sent_bytes}");
     let grown = server.resident_bytes().saturating_sub(before);
     assert!(grown < 32 * 1024 * 1024, "{grown} bytes for one client that does not read");
-    drop(asking);
+    drop(requester);
 
     // Others send headlines to the client, which no log keeps. Its connection is ended. After resuming, it gets all
     // that it has missed.
-    let mut deaf = TestClient::online(&server, from, "deaf@example.org/a");
-    let id = deaf.enable_sm();
-    let mut talker = TestClient::online(&server, from, "talker@example.org/a");
+    let mut non_reader = TestClient::online(&server, from, "deaf@example.org/a");
+    let id = non_reader.enable_sm();
+    let mut sender = TestClient::online(&server, from, "talker@example.org/a");
     let body = "x".repeat(10_000);
     let mut count = 0;
     while !server.log().iter().any(|line| line.contains("a client does not read")) {
         assert!(count < 4_000, "nothing holds it");
         for _ in 0..20 {
             let text = message("deaf@example.org/a", &format!("{count}.{body}"));
-            talker.send(&text.replace("chat", "headline"));
+            sender.send(&text.replace("chat", "headline"));
             count += 1;
         }
-        talker.sync();
+        sender.sync();
     }
     let mut again = TestClient::authenticated(&server, from, "deaf@example.org");
     again.send(&format!("<resume {SM} previd='{id}' h='0'/>"));
@@ -104,7 +104,7 @@ fn s042_client_that_does_not_read_can_resume() {
         let text = again.read_until("</body>");
         assert!(text.contains(&format!("<body>{n}.")), "{n} of {count}: {}", &text[..200]);
     }
-    drop((deaf, again, talker));
+    drop((non_reader, again, sender));
 }
 
 /// S042: a client that closes its sending side has ended the connection. This holds in each stage, and also if the
@@ -146,11 +146,11 @@ fn s042_half_closed_connection_ends() {
     // side.
     let query =
         "<iq type='get' id='q'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>".repeat(100);
-    let mut deaf = TestClient::online(&server, from, "half@example.org/deaf");
-    while deaf.send_some(query.as_bytes()) == query.len() {}
-    deaf.socket().shutdown(Shutdown::Write).unwrap();
+    let mut non_reader = TestClient::online(&server, from, "half@example.org/deaf");
+    while non_reader.send_some(query.as_bytes()) == query.len() {}
+    non_reader.socket().shutdown(Shutdown::Write).unwrap();
     wait_for("it is given up", is_over);
-    drop(deaf);
+    drop(non_reader);
 }
 
 /// The server accepts 64 unconfirmed stanzas at a time. Clients send more in one write, and all are acknowledged.

@@ -8,10 +8,10 @@ use stentor_testkit::checked::{CanaryClient, CheckedServer, address, scaled_coun
 use stentor_testkit::client::{TestClient, TestTlsConfig, connect};
 use stentor_testkit::scram;
 
-pub(crate) const ROWS: &[SecurityCase] = &[("S020 connections that come and go", come_and_go)];
+pub(crate) const ROWS: &[SecurityCase] = &[("S020 connections that come and go", connection_churn)];
 
 /// Opens connections and closes them, each at a different stage.
-fn come_and_go(server: &CheckedServer) {
+fn connection_churn(server: &CheckedServer) {
     const STAGES: usize = 8;
     server.ensure_account("s020@example.org");
     let base = server.descriptors();

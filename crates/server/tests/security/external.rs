@@ -26,41 +26,41 @@ fn certificates_of_clients(server: &CheckedServer) {
             assert_eq!(response.is_ok(), is_accepted, "{n} {server_name}: {response:?}");
         }
     };
-    let by = server.ca();
-    check(by.issue_user(&["s061@example.org"], |_| {}), "example.org", "", true);
-    check(by.issue_user(&["s061@example.org"], |_| {}), "example.org", "s061@example.org", true);
-    check(by.issue_user(&["s061@example.org"], |_| {}), "example.org", "other61@example.org", false);
+    let ca = server.ca();
+    check(ca.issue_user(&["s061@example.org"], |_| {}), "example.org", "", true);
+    check(ca.issue_user(&["s061@example.org"], |_| {}), "example.org", "s061@example.org", true);
+    check(ca.issue_user(&["s061@example.org"], |_| {}), "example.org", "other61@example.org", false);
     check(
-        by.issue_user(&["s061@example.org", "x@example.org"], |_| {}),
+        ca.issue_user(&["s061@example.org", "x@example.org"], |_| {}),
         "example.org",
         "s061@example.org",
         true,
     );
-    check(by.issue_user(&["s061@example.org", "x@example.org"], |_| {}), "example.org", "", false);
-    check(by.issue_user(&["nobody61@example.org"], |_| {}), "example.org", "", false);
+    check(ca.issue_user(&["s061@example.org", "x@example.org"], |_| {}), "example.org", "", false);
+    check(ca.issue_user(&["nobody61@example.org"], |_| {}), "example.org", "", false);
     // The common name does not count, even if it contains an address.
     let named = |name: &str| {
         let name = name.to_owned();
-        by.issue_user(&[], move |params| params.distinguished_name.push(rcgen::DnType::CommonName, name))
+        ca.issue_user(&[], move |params| params.distinguished_name.push(rcgen::DnType::CommonName, name))
     };
     check(named("s061@example.org"), "example.org", "s061@example.org", false);
     check(named("x,OU=CN=s061@example.org,"), "example.org", "s061@example.org", false);
     // The account is on another host, for which this CA may not issue certificates.
-    check(by.issue_user(&["s061@example.net"], |_| {}), "example.org", "", false);
-    check(by.issue_user(&["s061@example.net"], |_| {}), "example.net", "s061@example.net", false);
+    check(ca.issue_user(&["s061@example.net"], |_| {}), "example.org", "", false);
+    check(ca.issue_user(&["s061@example.net"], |_| {}), "example.net", "s061@example.net", false);
     // Certificates that have expired, that are not valid yet, that are for servers, or that another CA has issued.
     let ymd = rcgen::date_time_ymd;
-    check(by.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1)), "example.org", "", false);
-    check(by.issue_user(&["s061@example.org"], |p| p.not_before = ymd(2090, 1, 1)), "example.org", "", false);
+    check(ca.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1)), "example.org", "", false);
+    check(ca.issue_user(&["s061@example.org"], |p| p.not_before = ymd(2090, 1, 1)), "example.org", "", false);
     let for_servers = |p: &mut rcgen::CertificateParams| {
         p.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth];
     };
-    check(by.issue_user(&["s061@example.org"], for_servers), "example.org", "", false);
-    let stranger = stentor_testkit::certificates::TestCa::generate();
-    check(stranger.issue_user(&["s061@example.org"], |_| {}), "example.org", "", false);
+    check(ca.issue_user(&["s061@example.org"], for_servers), "example.org", "", false);
+    let other_ca = stentor_testkit::certificates::TestCa::generate();
+    check(other_ca.issue_user(&["s061@example.org"], |_| {}), "example.org", "", false);
     // A client with an unusable certificate can still log in by password.
-    let expired = by.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1));
-    for certified in [stranger.issue_user(&["s061@example.org"], |_| {}), expired] {
+    let expired = ca.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1));
+    for certified in [other_ca.issue_user(&["s061@example.org"], |_| {}), expired] {
         let certificate = Some((certified.certificate, certified.key));
         let setup = TestTlsConfig { certificate, ..TestTlsConfig::new("example.org") };
         let mut client = TestClient::connect_tls(server, address("S061"), &setup).unwrap();
@@ -73,9 +73,9 @@ fn certificates_of_clients(server: &CheckedServer) {
 /// The CA's certificate revocation list applies, as it was at the last reload.
 fn revoked_certificates(server: &CheckedServer) {
     server.ensure_account("s062@example.org");
-    let by = server.ca();
+    let ca = server.ca();
     let numbered =
-        |serial: u64| by.issue_user(&["s062@example.org"], |p| p.serial_number = Some(serial.into()));
+        |serial: u64| ca.issue_user(&["s062@example.org"], |p| p.serial_number = Some(serial.into()));
     let one = numbered(4_711);
     let other = numbered(4_712);
     let mut n = 0;
@@ -93,7 +93,7 @@ fn revoked_certificates(server: &CheckedServer) {
     };
     let list = server.folder().join("clients.crl");
     check(&one, true);
-    by.write_crl(&list, &[4_711], 2090);
+    ca.write_crl(&list, &[4_711], 2090);
     // The server reads the list only at a reload.
     check(&one, true);
     assert!(server.command(&["reload"]).status.success());
@@ -110,13 +110,13 @@ fn revoked_certificates(server: &CheckedServer) {
     check(&one, false);
     check(&other, false);
     // The list is out of date. Nobody knows which certificates have been revoked since.
-    by.write_crl(&list, &[], 2021);
+    ca.write_crl(&list, &[], 2021);
     let reloaded = server.command(&["reload"]);
     assert!(reloaded.status.success());
-    let run_json = String::from_utf8_lossy(&reloaded.stdout) + String::from_utf8_lossy(&reloaded.stderr);
-    assert!(run_json.contains("is out of date since"), "{run_json}");
+    let output = String::from_utf8_lossy(&reloaded.stdout) + String::from_utf8_lossy(&reloaded.stderr);
+    assert!(output.contains("is out of date since"), "{output}");
     check(&other, false);
-    by.write_crl(&list, &[], 2090);
+    ca.write_crl(&list, &[], 2090);
     server.signal(rustix::process::Signal::HUP);
     wait_for("the newest list", || {
         let certificate = Some((one.certificate.clone(), one.key.clone()));

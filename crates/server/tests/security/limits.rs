@@ -9,9 +9,9 @@ use stentor_testkit::scram::ClientChannelBinding;
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
 /// Waits until the server ends the connection. Returns the time, and the text that it sent.
-fn ended(mut client: TestClient, begun: Instant) -> (Duration, String) {
-    let said = client.read_to_end();
-    (begun.elapsed(), said)
+fn wait_for_close(mut client: TestClient, begun: Instant) -> (Duration, String) {
+    let received = client.read_to_end();
+    (begun.elapsed(), received)
 }
 
 /// S040. The times are only lower bounds, and timeouts against hanging.
@@ -47,12 +47,12 @@ fn s040_each_stage_has_a_time_limit() {
     let mut response = Vec::new();
     let _ = std::io::Read::read_to_end(&mut half, &mut response);
     assert!(response.first().is_none_or(|kind| *kind == 0x15), "{response:?}");
-    let (_, end) = ended(proceeding, begun);
+    let (_, end) = wait_for_close(proceeding, begun);
     assert_eq!(end, "", "a handshake that does not begin is cut");
     for (client, stage) in
         [(silent, "silent"), (features, "features"), (secure, "TLS"), (authenticated, "SASL")]
     {
-        let (time, end) = ended(client, begun);
+        let (time, end) = wait_for_close(client, begun);
         assert!(end.contains("<connection-timeout") && end.ends_with("</stream:stream>"), "{stage}: {end}");
         assert!(time >= Duration::from_secs(4) && time < TIMEOUT, "{stage}: {time:?}");
     }
@@ -111,8 +111,8 @@ fn silent_client_is_disconnected_and_can_resume() {
     let mut plain = TestClient::online(&server, from, "silent@example.org/plain");
     let mut alive = TestClient::online(&server, from, "silent@example.org/alive");
     // The client that responds stays connected.
-    let asked = alive.read_until("urn:xmpp:ping");
-    let ping = asked.rsplit("<iq").next().unwrap().split(" id='").nth(1).unwrap();
+    let received = alive.read_until("urn:xmpp:ping");
+    let ping = received.rsplit("<iq").next().unwrap().split(" id='").nth(1).unwrap();
     let ping = ping.split('\'').next().unwrap().to_owned();
     alive.send(&format!("<iq type='result' id='{ping}'/>"));
     // S102: a response counts only on the stream that got the request. It does not help the client that it addresses.

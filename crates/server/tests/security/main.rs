@@ -70,7 +70,7 @@ const TABLES: &[&[SecurityCase]] = &[
 /// Runs all rows on one server. After each row, the process must still run, its resources must be free again, and a
 /// healthy client must still be served. After the last row, its memory must be free too.
 #[test]
-fn rows() {
+fn all_security_cases_pass_on_one_server() {
     let mut server = CheckedServer::start(&[]);
     let baseline = server.baseline();
     let canary_client = CanaryClient::start(&server);

@@ -7,7 +7,7 @@ use stentor_testkit::client::{TestClient, send_iq};
 pub(crate) const ROWS: &[SecurityCase] = &[
     ("S135 a node that is not for everybody", whitelisted),
     ("S136 publish options that do not hold", options),
-    ("S137 events that a stranger makes up", made_up_events),
+    ("S137 events that a stranger makes up", forged_events),
     ("S138 requests without their node", incomplete),
 ];
 
@@ -40,7 +40,7 @@ fn publish(node: &str, text: &str) -> String {
 /// nothing.
 fn whitelisted(server: &CheckedServer) {
     let mut owner = user(server, "owner135@example.org");
-    let mut stranger = user(server, "stranger135@example.org");
+    let mut outsider = user(server, "stranger135@example.org");
     server.allow_loaded("the part of the service that lists the owner's nodes");
     for (service, own) in [("pubsub.example.org", "pubsub.example.org"), ("owner135@example.org", "")] {
         let config = form("node_config", &[("access_model", "whitelist")]);
@@ -85,7 +85,7 @@ fn whitelisted(server: &CheckedServer) {
             ),
         ];
         for (kind, payload) in attempts {
-            let response = send_iq(&mut stranger, service, kind, &payload);
+            let response = send_iq(&mut outsider, service, kind, &payload);
             assert!(
                 response.contains("type='error'") && !response.contains("dear diary"),
                 "{payload}: {response}"
@@ -100,7 +100,7 @@ fn whitelisted(server: &CheckedServer) {
             &format!("<pubsub xmlns='{PUBSUB}#owner'><delete node='diary'/></pubsub>"),
         );
     }
-    let received = stranger.sync();
+    let received = outsider.sync();
     assert!(!received.contains("diary"), "{received}");
 }
 
@@ -122,7 +122,7 @@ fn options(server: &CheckedServer) {
 }
 
 /// Clients trust an event without a sender, or one from their own account.
-fn made_up_events(server: &CheckedServer) {
+fn forged_events(server: &CheckedServer) {
     let mut victim = user(server, "victim137@example.org");
     let event = format!(
         "<event xmlns='{PUBSUB}#event'><items node='urn:xmpp:bookmarks:1'><item id='trap@rooms.example.org'/></items></event>"

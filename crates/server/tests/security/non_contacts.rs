@@ -41,9 +41,9 @@ fn probe(non_contact: &mut TestClient, local: &str, to: &str, text: &str) -> Str
     if let Some(id) = id.filter(|id| !got.contains(id)) {
         got += &(non_contact.read_until(&id) + &non_contact.read_until("</iq>"));
     }
-    let mut answers: Vec<&str> = got.split_inclusive("</iq>").collect();
-    answers.sort_unstable();
-    answers.concat().replace(local, "NAME")
+    let mut responses: Vec<&str> = got.split_inclusive("</iq>").collect();
+    responses.sort_unstable();
+    responses.concat().replace(local, "NAME")
 }
 
 fn assert_same_responses(non_contact: &mut TestClient, text: &str) {

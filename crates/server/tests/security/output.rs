@@ -5,7 +5,7 @@ use roxmltree::Document;
 use stentor_xml::{Framer, XmlFrame, XmlLimits};
 
 use crate::SecurityCase;
-use crate::programs::{PARSERS, line_of, read, takes};
+use crate::programs::{PARSERS, line_of, parser_accepts, read};
 use crate::said::{ParserEvent, roxmltree, walk};
 use crate::support::{HEADER, SeededRng, damage, stanza};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, address};
@@ -13,7 +13,7 @@ use stentor_testkit::client::TestClient;
 use stentor_testkit::scram::{self, ClientChannelBinding};
 
 pub(crate) const ROWS: &[SecurityCase] = &[
-    ("S010 what is sent on, as clients read it", sent_on),
+    ("S010 what is sent on, as clients read it", forwarded),
     ("S010 what is refused is not sent on", refused),
 ];
 
@@ -68,11 +68,11 @@ fn framed(text: &[u8]) -> Result<(), Option<stentor_xml::XmlError>> {
 fn content(document: &Document<'_>, id: &str) -> Vec<ParserEvent> {
     let mut stanzas = document.root_element().children().filter(|child| child.is_element());
     let stanza = stanzas.find(|stanza| stanza.attribute("id") == Some(id));
-    let mut said = Vec::new();
-    walk(stanza.unwrap_or_else(|| panic!("no stanza {id}")), &mut said);
+    let mut events = Vec::new();
+    walk(stanza.unwrap_or_else(|| panic!("no stanza {id}")), &mut events);
     // The stanza's own start tag is left out. Its addresses differ, and readers do not depend on its prefixes.
-    said.remove(0);
-    said
+    events.remove(0);
+    events
 }
 
 /// The rows compare with roxmltree alone. This test adds the parsers of common clients.
@@ -84,7 +84,7 @@ fn s010_parsers_of_clients_read_the_same() {
     check_refused(&server, &PARSERS);
 }
 
-fn sent_on(server: &CheckedServer) {
+fn forwarded(server: &CheckedServer) {
     check_forwarded(server, &[REFERENCE_PARSER]);
 }
 
@@ -101,7 +101,7 @@ fn check_forwarded(server: &CheckedServer, parsers: &[&str]) {
         for seed in 0..STANZAS {
             let text = headline(seed, &stanza(&mut SeededRng::new(seed), false));
             // roxmltree, the reference parser, accepts the prefix `xml` only for attributes.
-            if framed(text.as_bytes()).is_ok() && takes(parser, &text) && !text.contains("<xml:") {
+            if framed(text.as_bytes()).is_ok() && parser_accepts(parser, &text) && !text.contains("<xml:") {
                 client.send(&text);
                 sent.push((seed.to_string(), text));
             }
@@ -130,7 +130,7 @@ fn check_forwarded(server: &CheckedServer, parsers: &[&str]) {
         received += &client.read_until("id='last'");
         received += &end(&mut client);
         if *parser != REFERENCE_PARSER {
-            agree(parser, &received);
+            assert_parser_agrees(parser, &received);
         }
 
         let document = Document::parse(&received).unwrap();
@@ -145,7 +145,7 @@ fn check_forwarded(server: &CheckedServer, parsers: &[&str]) {
 }
 
 /// Checks that this parser reads the stream in the same way as roxmltree.
-fn agree(parser: &str, received: &str) {
+fn assert_parser_agrees(parser: &str, received: &str) {
     let expected = line_of(&roxmltree(received).unwrap_or_else(|| panic!("not well-formed: {received}")));
     assert_eq!(read(parser, &[received.to_owned()]), [expected], "{parser} reads {received}");
 }

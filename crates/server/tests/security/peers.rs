@@ -17,9 +17,9 @@ fn start(settings: &[(&'static str, &str)]) -> (CheckedServer, TestTlsConfig, Te
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new([DOMAIN.to_owned()]).expect("a name");
     let certified = params.self_signed(&key).expect("signed");
-    let authority = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(authority.path(), certified.pem()).expect("written");
-    let authorities = format!("[{:?}]", authority.path());
+    let ca_file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(ca_file.path(), certified.pem()).expect("written");
+    let authorities = format!("[{:?}]", ca_file.path());
     let mut all = vec![
         ("STENTOR__FEDERATION__ENABLED", "true"),
         ("STENTOR__FEDERATION__LISTEN", "[]"),
@@ -33,7 +33,7 @@ fn start(settings: &[(&'static str, &str)]) -> (CheckedServer, TestTlsConfig, Te
     let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
     setup.certificate = Some((certified.der().clone(), Arc::new(key)));
     server.ensure_account("romeo@example.org");
-    (server, setup, authority.into_temp_path())
+    (server, setup, ca_file.into_temp_path())
 }
 
 /// Responds to the server's ping, so that its messages count as delivered.
@@ -49,7 +49,7 @@ fn respond_to_ping(peer: &mut TestClient) {
 /// older one slowly.
 #[test]
 fn newer_connections_wait_for_older_ones() {
-    let (server, setup, _authority) = start(&[("STENTOR__FEDERATION__BYTES_PER_SECOND_MAX", "20_000")]);
+    let (server, setup, _ca_file) = start(&[("STENTOR__FEDERATION__BYTES_PER_SECOND_MAX", "20_000")]);
     let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
     let mut older = authenticated_stream(&server, &setup, "");
     // This is more than the rate limit allows at once, so a part of it stays unread.
@@ -66,13 +66,13 @@ fn newer_connections_wait_for_older_ones() {
 /// happens if the peer disappears without closing the stream. In that case, the message can arrive twice, with the
 /// same id.
 #[test]
-fn messages_outlive_the_streams_by_which_they_go() {
-    let (server, setup, _authority) = start(&[]);
+fn unconfirmed_messages_are_resent_on_the_next_stream() {
+    let (server, setup, _ca_file) = start(&[]);
     let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
     // Some servers request bidirectional streams in the namespace of the offer.
-    for (number, ask) in ["urn:xmpp:bidi", "urn:xmpp:features:bidi"].into_iter().enumerate() {
-        let ask = format!("<bidi xmlns='{ask}'/>");
-        let mut peer = authenticated_stream(&server, &setup, &ask);
+    for (number, bidi) in ["urn:xmpp:bidi", "urn:xmpp:features:bidi"].into_iter().enumerate() {
+        let bidi = format!("<bidi xmlns='{bidi}'/>");
+        let mut peer = authenticated_stream(&server, &setup, &bidi);
         romeo.send(&format!(
             "<message to='juliet@{DOMAIN}' type='chat' id='m{number}'><body>m{number}</body></message>"
         ));
@@ -83,7 +83,7 @@ fn messages_outlive_the_streams_by_which_they_go() {
         } else {
             peer.reset();
         }
-        let mut next = authenticated_stream(&server, &setup, &ask);
+        let mut next = authenticated_stream(&server, &setup, &bidi);
         next.read_until(&format!("<body>m{number}</body>"));
         respond_to_ping(&mut next);
         // Stanzas that arrive after the server has closed its direction are still accepted.
@@ -99,7 +99,7 @@ fn messages_outlive_the_streams_by_which_they_go() {
 /// once, with the stanzas handled so far, even if the store does not respond.
 #[test]
 fn acknowledgements_do_not_wait_for_the_store() {
-    let (mut server, setup, _authority) = start(&[]);
+    let (mut server, setup, _ca_file) = start(&[]);
     let mut peer = authenticated_stream(&server, &setup, "");
     peer.send("<enable xmlns='urn:xmpp:sm:3'/>");
     peer.read_until("<enabled");
@@ -119,8 +119,8 @@ fn acknowledgements_do_not_wait_for_the_store() {
 
 /// A renewed certificate is used for new connections. Open streams stay.
 #[test]
-fn renewed_certificates_are_shown_to_other_servers() {
-    let (server, setup, _authority) = start(&[]);
+fn renewed_certificates_are_presented_to_other_servers() {
+    let (server, setup, _ca_file) = start(&[]);
     let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
     let shown =
         |peer: &mut TestClient| peer.tls().conn.peer_certificates().expect("one")[0].clone().into_owned();
@@ -139,7 +139,7 @@ fn renewed_certificates_are_shown_to_other_servers() {
 /// and pending messages are refused.
 #[test]
 fn blocking_a_domain_ends_its_connections() {
-    let (server, setup, _authority) = start(&[]);
+    let (server, setup, _ca_file) = start(&[]);
     let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
     let mut peer = authenticated_stream(&server, &setup, "<bidi xmlns='urn:xmpp:bidi'/>");
     romeo.send(&format!("<message to='juliet@{DOMAIN}' type='chat' id='m'><body>waits</body></message>"));
@@ -156,8 +156,8 @@ fn blocking_a_domain_ends_its_connections() {
 
 /// S083: the server never turns one stanza into many. It does not offer XEP-0033, and ignores its address lists.
 #[test]
-fn lists_of_addresses_multiply_nothing() {
-    let (server, setup, _authority) = start(&[]);
+fn address_lists_do_not_multiply_stanzas() {
+    let (server, setup, _ca_file) = start(&[]);
     let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
     let mut peer = authenticated_stream(&server, &setup, "<bidi xmlns='urn:xmpp:bidi'/>");
     let others = "<address type='to' jid='romeo@example.org/a'/>".repeat(20);

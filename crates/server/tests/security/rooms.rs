@@ -193,14 +193,14 @@ fn entry_restrictions(server: &CheckedServer) {
     }
     drop(guest);
     run(server, &["config", room, "passwordprotectedroom=0", "membersonly=1"]);
-    let mut stranger = user(server, "stranger", room);
-    stranger.send(&format!("<presence to='{room}/stranger'><x xmlns='{MUC}'/></presence>"));
-    let response = stranger.read_until("</presence>");
+    let mut outsider = user(server, "stranger", room);
+    outsider.send(&format!("<presence to='{room}/stranger'><x xmlns='{MUC}'/></presence>"));
+    let response = outsider.read_until("</presence>");
     assert!(response.contains("<registration-required"), "{response}");
     run(server, &["config", room, "membersonly=0"]);
     run(server, &["affiliate", room, "stranger-doors@example.org", "outcast"]);
-    stranger.send(&format!("<presence to='{room}/stranger'><x xmlns='{MUC}'/></presence>"));
-    let response = stranger.read_until("</presence>");
+    outsider.send(&format!("<presence to='{room}/stranger'><x xmlns='{MUC}'/></presence>"));
+    let response = outsider.read_until("</presence>");
     assert!(response.contains("<forbidden"), "{response}");
 }
 

@@ -11,10 +11,10 @@ pub(crate) const ROWS: &[SecurityCase] = &[
     ("S093 S094 addresses at their limits, and keys", limits_and_keys),
     ("S095 names are not kept", names_are_not_kept),
     ("S096 what peers write does not forge the log", log_injection),
-    ("S100 S118 'from' of a client", from_of_a_client),
-    ("S101 a roster is its owner's", roster_of_another),
+    ("S100 S118 'from' of a client", client_from_attribute),
+    ("S101 a roster is its owner's", roster_of_another_user),
     ("S104 forged ids and delays", forged_ids),
-    ("S115 times far away", times_far_away),
+    ("S115 times far away", extreme_timestamps),
 ];
 
 fn spellings(server: &CheckedServer) {
@@ -181,7 +181,7 @@ fn log_injection(server: &CheckedServer) {
     }
 }
 
-fn from_of_a_client(server: &CheckedServer) {
+fn client_from_attribute(server: &CheckedServer) {
     let address = address("S100");
     server.ensure_account("s100@example.org");
     for (from, is_accepted) in [
@@ -217,7 +217,7 @@ fn from_of_a_client(server: &CheckedServer) {
     }
 }
 
-fn roster_of_another(server: &CheckedServer) {
+fn roster_of_another_user(server: &CheckedServer) {
     let from = address("S101");
     server.ensure_account("s101@example.org");
     server.ensure_account("mallory@example.org");
@@ -281,7 +281,7 @@ fn forged_ids(server: &CheckedServer) {
     assert!(!message.contains("2001-01-01"), "a stamp in the server's name: {message}");
 }
 
-fn times_far_away(server: &CheckedServer) {
+fn extreme_timestamps(server: &CheckedServer) {
     let from = address("S115");
     server.ensure_account("s115@example.org");
     let mut client = TestClient::online(server, from, "s115@example.org/a");

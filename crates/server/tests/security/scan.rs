@@ -81,11 +81,11 @@ fn response(server: &CheckedServer, from: IpAddr, sent: &[u8]) -> Option<u16> {
     socket.write_all(sent).unwrap();
     // The client sends nothing more. A server that accepts the hello responds before it notices that.
     socket.shutdown(std::net::Shutdown::Write).unwrap();
-    let mut said = Vec::new();
-    let _ = socket.read_to_end(&mut said);
+    let mut received = Vec::new();
+    let _ = socket.read_to_end(&mut received);
     // A handshake record with a ServerHello. Otherwise the server has sent an alert, or closed the connection.
-    let [0x16, _, _, _, _, 0x02, _, _, _, _, _, rest @ ..] = said.as_slice() else {
-        assert!(said.first().is_none_or(|kind| *kind == 0x15), "{said:?}");
+    let [0x16, _, _, _, _, 0x02, _, _, _, _, _, rest @ ..] = received.as_slice() else {
+        assert!(received.first().is_none_or(|kind| *kind == 0x15), "{received:?}");
         return None;
     };
     let (_random, rest) = rest.split_at(32);

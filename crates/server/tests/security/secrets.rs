@@ -29,20 +29,20 @@ fn s046_secrets_are_not_logged() {
     plain.send(&format!("<auth xmlns='{SASL}' mechanism='PLAIN'>{right}</auth>"));
     scram::response(&mut plain).unwrap();
 
-    let (mut stranger, _) = TestClient::starttls(&server, from, "example.net");
-    stranger.send(&format!(
+    let (mut new_user, _) = TestClient::starttls(&server, from, "example.net");
+    new_user.send(&format!(
         "<iq type='set' id='reg'><query xmlns='jabber:iq:register'><username>secret</username>\
          <password>{PASSWORD}</password></query></iq>"
     ));
-    stranger.read_until("type='result'");
-    stranger.read_until(">");
-    stranger.authenticate("SCRAM-SHA-256", "secret", PASSWORD, &ClientChannelBinding::None).unwrap();
-    stranger.bind("a");
-    stranger.send(&format!(
+    new_user.read_until("type='result'");
+    new_user.read_until(">");
+    new_user.authenticate("SCRAM-SHA-256", "secret", PASSWORD, &ClientChannelBinding::None).unwrap();
+    new_user.bind("a");
+    new_user.send(&format!(
         "<iq type='set' id='change'><query xmlns='jabber:iq:register'><username>secret</username>\
          <password>{NEW}</password></query></iq>"
     ));
-    stranger.read_until("id='change'");
+    new_user.read_until("id='change'");
 
     let (mut first, _) = TestClient::starttls(&server, from, "example.org");
     let challenge = scram::begin(&mut first, "SCRAM-SHA-256", "secret", &ClientChannelBinding::None).unwrap();

@@ -11,12 +11,12 @@ use stentor_testkit::client::{TIMEOUT, TestClient};
 
 pub(crate) const ROWS: &[SecurityCase] = &[
     ("XEP-0198 4: acknowledged", acknowledged),
-    ("XEP-0198 4: asked along with a message", asked_along_with_a_message),
+    ("XEP-0198 4: asked along with a message", ack_requested_with_message),
     ("XEP-0198 5: resumed", resumed),
     ("XEP-0198 5: resumed while attached", resumed_while_attached),
-    ("XEP-0198 5: refused once too often", refused_once_too_often),
+    ("XEP-0198 5: refused once too often", too_many_failed_resumptions),
     ("S043 a thousand stanzas in one write", thousand_in_one_write),
-    ("S043 more answers than are written at once", more_than_is_written_at_once),
+    ("S043 more answers than are written at once", output_beyond_write_limit),
     ("S043 tiny stanzas of a client that does not read", tiny_stanzas),
     ("S044 floods of <r/> and of whitespace", request_flood),
     ("RFC 6120 4.4: closed both ways", closed_both_ways),
@@ -50,7 +50,7 @@ fn acknowledged(server: &CheckedServer) {
 
 /// The server requests an acknowledgement together with the message. So a client that disconnects at once can
 /// acknowledge it, and does not get it again.
-fn asked_along_with_a_message(server: &CheckedServer) {
+fn ack_requested_with_message(server: &CheckedServer) {
     let from = address("asked");
     server.ensure_account("asked@example.org");
     let mut client = TestClient::online(server, from, "asked@example.org/a");
@@ -106,7 +106,7 @@ fn resumed_while_attached(server: &CheckedServer) {
 }
 
 /// After too many refusals, the server ends the stream and the connection without waiting for the client.
-fn refused_once_too_often(server: &CheckedServer) {
+fn too_many_failed_resumptions(server: &CheckedServer) {
     let from = address("refused");
     server.ensure_account("refused@example.org");
     let mut client = TestClient::online(server, from, "refused@example.org/a");
@@ -139,7 +139,7 @@ fn thousand_in_one_write(server: &CheckedServer) {
 
 /// When a client's output reaches its limit, the server stops reading from the client. It continues once the output
 /// is written, even if the client sends nothing more.
-fn more_than_is_written_at_once(server: &CheckedServer) {
+fn output_beyond_write_limit(server: &CheckedServer) {
     let from = address("answers");
     server.ensure_account("answers@example.org");
     let mut client = TestClient::online(server, from, "answers@example.org/a");
@@ -176,9 +176,9 @@ fn tiny_stanzas(server: &CheckedServer) {
     let mut turns = 0;
     let mut out = Vec::new();
     let mut read = String::new();
-    let mut heard = Instant::now();
+    let mut last_received_at = Instant::now();
     while received < count {
-        assert!(heard.elapsed() < TIMEOUT, "nothing arrives after {received} of {sent} stanzas");
+        assert!(last_received_at.elapsed() < TIMEOUT, "nothing arrives after {received} of {sent} stanzas");
         while sent < count && out.len() < 1_024 * 1_024 {
             let text =
                 format!("<message to='s043@example.org/a' type='headline'><body>{sent}</body></message>");
@@ -197,7 +197,7 @@ fn tiny_stanzas(server: &CheckedServer) {
             for message in read.get(..whole).unwrap().split_terminator("</body>") {
                 assert!(message.ends_with(&format!("<body>{received}")), "{received}: {message}");
                 received += 1;
-                heard = Instant::now();
+                last_received_at = Instant::now();
             }
             read.drain(..whole);
         }

@@ -72,9 +72,12 @@ fn quoting(server: &CheckedServer) {
     client.sync();
     let mut away = TestClient::bound(server, from, "away24@example.org/a");
     away.send("<presence/>");
-    let waited = away.read_until("<body>") + &away.read_until("</message>");
-    assert!(waited.contains("<body>&lt;&amp;\"\n<") || waited.contains("<body>&lt;&amp;&quot;"), "{waited}");
-    is_as_sent(waited.split_at(waited.find("<message").unwrap()).1);
+    let offline_message = away.read_until("<body>") + &away.read_until("</message>");
+    assert!(
+        offline_message.contains("<body>&lt;&amp;\"\n<") || offline_message.contains("<body>&lt;&amp;&quot;"),
+        "{offline_message}"
+    );
+    is_as_sent(offline_message.split_at(offline_message.find("<message").unwrap()).1);
     away.send(&format!("<iq type='set' id='s'><query xmlns='jabber:iq:roster'><item jid='a@b.example' name='{ODD}'><group>{ODD}</group></item></query></iq>"));
     away.send("<iq type='get' id='g'><query xmlns='jabber:iq:roster'/></iq>");
     let roster = away.read_until("id='g'") + &away.read_until("</iq>");
@@ -104,8 +107,8 @@ fn quoting_by_operators(server: &CheckedServer) {
     let read = roxmltree::Document::parse(&stream).unwrap_or_else(|error| panic!("{error}: {stream}"));
     let text = read.descendants().find(|node| node.has_tag_name((STREAMS, "text"))).unwrap();
     // A character that XML forbids is left out or replaced.
-    let run_json: String = text.text_storage_all().chars().filter(|c| *c != '\u{fffd}').collect();
-    assert_eq!(run_json, "\"'<>&]]></text>\u{1f600}", "{stream}");
+    let received_reason: String = text.text_storage_all().chars().filter(|c| *c != '\u{fffd}').collect();
+    assert_eq!(received_reason, "\"'<>&]]></text>\u{1f600}", "{stream}");
 }
 
 trait TextStorage {

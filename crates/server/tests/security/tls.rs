@@ -86,10 +86,10 @@ fn state_is_forgotten(server: &CheckedServer) {
     let end = client.read_to_end();
     assert!(end.contains("<bad-namespace-prefix"), "{end}");
     // The stream after SASL does not inherit the language or the prefixes of the stream before it.
-    let of_before =
+    let earlier_header =
         header("example.org").replace("<stream:stream ", "<stream:stream xml:lang='tlh' xmlns:x='urn:x' ");
     let mut client = TestClient::connect_tls(server, from, &TestTlsConfig::new("example.org")).unwrap();
-    client.send(&of_before);
+    client.send(&earlier_header);
     client.read_until("</stream:features>");
     client.authenticate("SCRAM-SHA-256", "s031", PASSWORD, &ClientChannelBinding::None).unwrap();
     client.bind("b");
@@ -324,24 +324,24 @@ fn connections_of_one_address(server: &CheckedServer) {
         client.authenticate("SCRAM-SHA-256", "s041", PASSWORD, &ClientChannelBinding::None).unwrap();
     }
     drop(open);
-    let comes = |from| {
+    let can_connect = |from| {
         let mut again = TestClient::connect_plain(server, from);
         again.send_bytes(header("example.org").as_bytes()).is_ok() && again.gets_features()
     };
-    wait_for("the address has its share again", || comes(one));
+    wait_for("the address has its share again", || can_connect(one));
     // An address that keeps opening and closing connections is refused after a number of them, until it stops.
     let flood = address("S041 flood");
     let mut client = TestClient::online(server, flood, "s041@example.org/flood");
     // A connection counts when the server has closed it. A hundred may be open at a time, so more are accepted.
     let mut served = 0;
     for _ in 0..600 {
-        if comes(flood) {
+        if can_connect(flood) {
             served += 1;
         }
     }
     assert!((250..=400).contains(&served), "{served}");
     client.sync();
-    assert!(comes(other));
+    assert!(can_connect(other));
 }
 
 fn another_host(server: &CheckedServer) {

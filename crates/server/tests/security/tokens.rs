@@ -47,10 +47,10 @@ fn log_in(
 
 fn by_password(server: &CheckedServer, password: &str) -> String {
     let response = format!("\0s065@example.org\0{password}").replace("@example.org", "");
-    let answer = log_in(server, "PLAIN", PHONE, REQUEST_TOKEN, |_| response.clone().into_bytes());
-    let (before, _) = answer.rsplit_once("</success>").expect("it is logged in");
+    let outcome = log_in(server, "PLAIN", PHONE, REQUEST_TOKEN, |_| response.clone().into_bytes());
+    let (before, _) = outcome.rsplit_once("</success>").expect("it is logged in");
     // The attribute belongs to the last start tag.
-    attribute(before, "token").unwrap_or_else(|| panic!("no token: {answer}"))
+    attribute(before, "token").unwrap_or_else(|| panic!("no token: {outcome}"))
 }
 
 fn by_token(server: &CheckedServer, token: &str, agent: &str, mechanism: &str) -> String {
@@ -67,26 +67,27 @@ fn by_token(server: &CheckedServer, token: &str, agent: &str, mechanism: &str) -
 fn tokens(server: &CheckedServer) {
     server.ensure_account("s065@example.org");
     let token = by_password(server, PASSWORD);
-    let is_taken = |response: String| assert!(response.contains("<success"), "{response}");
-    let is_refused = |response: String, why: &str| assert!(response.contains(why), "{why}: {response}");
-    is_taken(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
-    is_taken(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
+    let assert_accepted = |response: String| assert!(response.contains("<success"), "{response}");
+    let assert_refused = |response: String, why: &str| assert!(response.contains(why), "{why}: {response}");
+    assert_accepted(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
+    assert_accepted(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
     // 3.4: a token is valid for one mechanism and one client.
-    is_refused(by_token(server, &token, PHONE, "HT-SHA-256-EXPR"), "<not-authorized");
-    is_refused(by_token(server, &token, "another", "HT-SHA-256-NONE"), "<not-authorized");
-    is_refused(by_token(server, "guessed", PHONE, "HT-SHA-256-NONE"), "<not-authorized");
-    let operate = |arguments: &[&str]| assert!(server.command(arguments).status.success(), "{arguments:?}");
-    operate(&["user", "passwd", "s065@example.org", "--password", "new-4711"]);
+    assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-EXPR"), "<not-authorized");
+    assert_refused(by_token(server, &token, "another", "HT-SHA-256-NONE"), "<not-authorized");
+    assert_refused(by_token(server, "guessed", PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+    let run_command =
+        |arguments: &[&str]| assert!(server.command(arguments).status.success(), "{arguments:?}");
+    run_command(&["user", "passwd", "s065@example.org", "--password", "new-4711"]);
     // 4.2.
-    is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<credentials-expired");
+    assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<credentials-expired");
     let token = by_password(server, "new-4711");
-    is_taken(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
+    assert_accepted(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
     let devices = server.run_json(&["client", "list", "s065@example.org"]);
     assert_eq!((&devices[0]["id"], &devices[0]["has_token"]), (&PHONE.into(), &true.into()), "{devices}");
-    operate(&["client", "remove", "s065@example.org", "d4565fa7"]);
-    is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
-    operate(&["user", "remove", "s065@example.org"]);
-    is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+    run_command(&["client", "remove", "s065@example.org", "d4565fa7"]);
+    assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+    run_command(&["user", "remove", "s065@example.org"]);
+    assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
 }
 
 /// Monal names its installation in SASL2, and then binds in the way of RFC 6120.
@@ -109,7 +110,7 @@ fn own_resource(server: &CheckedServer) {
 
 /// S060: a device with an old password does not lock out the account's other devices at its address.
 #[test]
-fn token_works_while_passwords_are_barred() {
+fn token_works_while_password_logins_are_blocked() {
     let server = CheckedServer::start(&[]);
     server.ensure_account("s065@example.org");
     let token = by_password(&server, PASSWORD);
@@ -132,16 +133,16 @@ fn token_is_valid_after_a_move_to_a_database_and_back() {
 }
 
 /// Restores a backup into each destination in turn: a database, or an empty data folder. Only the backup is moved.
-fn token_survives_restores(places: &[Option<&TestDatabase>]) {
+fn token_survives_restores(destinations: &[Option<&TestDatabase>]) {
     let mut server = CheckedServer::start(&[]);
     server.ensure_account("s065@example.org");
     let token = by_password(&server, PASSWORD);
     let backup = server.folder().join("backup");
-    for place in places {
+    for destination in destinations {
         let written = server.command(&["backup", "-"]);
         assert!(written.status.success(), "{}", String::from_utf8_lossy(&written.stderr));
         std::fs::write(&backup, written.stdout).unwrap();
-        server = match place {
+        server = match destination {
             None => server.kill_and_restore(&backup),
             Some(postgres) => {
                 std::fs::remove_file(server.folder().join("data/secret")).unwrap();

@@ -24,11 +24,13 @@ fn compression(server: &CheckedServer) {
     let from = address("S023");
     // `nothing_before_tls` tests this without TLS. Here the client requests it before authentication, after it, and
     // with a resource.
-    let (stranger, features) = TestClient::starttls(server, from, "example.org");
+    let (unauthenticated, features) = TestClient::starttls(server, from, "example.org");
     assert_absent(&features);
     let authenticated = TestClient::authenticated(server, from, "s023@example.org");
     let bound = TestClient::online(server, from, "s023@example.org/a");
-    for (stage, mut client) in [("stranger", stranger), ("authenticated", authenticated), ("bound", bound)] {
+    for (stage, mut client) in
+        [("stranger", unauthenticated), ("authenticated", authenticated), ("bound", bound)]
+    {
         client.send(compress);
         // XEP-0138 3: the stream continues unchanged.
         let failure = client.read_until("</failure>");

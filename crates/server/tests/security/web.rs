@@ -12,14 +12,14 @@ use stentor_testkit::metrics::values;
 /// S155 to S157: a file can be uploaded once, to its own slot and with the declared size. Browsers show it without
 /// running it.
 #[test]
-fn uploads() {
+fn upload_slot_accepts_one_file_of_the_declared_size() {
     check_uploads(&start());
 }
 
 /// The checks for uploads also pass if the files are stored in a bucket of an S3 server.
 #[test]
 #[ignore = "needs Garage"]
-fn uploads_to_a_bucket() {
+fn uploads_to_an_s3_bucket_pass_the_same_checks() {
     let s3 = TestS3Server::start();
     let server = CheckedServer::start(&[
         ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
@@ -79,7 +79,7 @@ fn check_uploads(server: &CheckedServer) {
 
 /// S161: requests that two programs could understand differently, and headers without an end.
 #[test]
-fn smuggled_requests() {
+fn smuggled_requests_are_rejected() {
     let server = start();
     let two = "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n";
     let twice = "Content-Length: 5\r\nContent-Length: 6\r\n";
@@ -140,7 +140,7 @@ fn frame(first: u8, length: &[u8], payload: &str) -> Vec<u8> {
 
 /// S159: invalid frames (RFC 6455) end the connection. Valid ones may arrive byte by byte.
 #[test]
-fn websocket_frames() {
+fn invalid_websocket_frames_end_the_connection() {
     let server = start();
     let upgrade = request(
         "GET",
@@ -187,7 +187,7 @@ fn bosh(server: &CheckedServer, body: &str) -> String {
 
 /// S160: only a client that knows its id can use a session. Requests are handled in their order.
 #[test]
-fn bosh_sessions() {
+fn bosh_session_needs_its_id_and_ordered_requests() {
     let server = start();
     let ns = "xmlns='http://jabber.org/protocol/httpbind'";
     let begin = format!(
@@ -240,7 +240,7 @@ fn connections_are_counted_by_purpose() {
 
 /// S158: uploads cannot take the space that the store needs.
 #[test]
-fn slot_is_refused_without_room() {
+fn upload_slot_is_refused_without_free_space() {
     let check = |setting: &'static str, value: &str, files: u64| {
         let server = CheckedServer::start(&[
             ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
@@ -275,7 +275,7 @@ fn slot_is_refused_without_room() {
 
 /// The files of an account are deleted when a command or its own client removes it, and also if the process dies.
 #[test]
-fn files_go_with_their_account() {
+fn uploads_are_deleted_with_their_account() {
     let server = start();
     let online = |server: &CheckedServer, name: &str| {
         let added = server.command(&["user", "add", &format!("{name}@example.org"), "--password", PASSWORD]);

@@ -17,18 +17,18 @@ pub(crate) const ROWS: &[SecurityCase] = &[
 ];
 
 /// Sends `text` on a stream before authentication and on one with a resource. Returns the end of each stream.
-fn both(server: &CheckedServer, row: &str, text: &[u8]) -> [String; 2] {
+fn send_before_and_after_login(server: &CheckedServer, row: &str, text: &[u8]) -> [String; 2] {
     let from = address(row);
-    let (mut stranger, _) = TestClient::starttls(server, from, "example.org");
+    let (mut unauthenticated, _) = TestClient::starttls(server, from, "example.org");
     let mut user = TestClient::bound(server, from, "xml@example.org/a");
-    [&mut stranger, &mut user].map(|client| {
+    [&mut unauthenticated, &mut user].map(|client| {
         let _ = client.send_bytes(text);
         client.read_to_end()
     })
 }
 
 fn check(server: &CheckedServer, row: &str, text: &[u8], expected: &[&str]) {
-    for end in both(server, row, text) {
+    for end in send_before_and_after_login(server, row, text) {
         let shown = String::from_utf8_lossy(&text[..text.len().min(120)]);
         assert!(expected.iter().any(|expected| end.contains(expected)), "{shown:?}: {end}");
         assert!(end.ends_with("</stream:stream>"), "{shown:?}: {end}");
@@ -326,8 +326,8 @@ fn garbage(server: &CheckedServer) {
                 _ => bytes.insert(at, next() as u8),
             }
         }
-        let (mut stranger, _) = TestClient::starttls(server, from, "example.org");
-        let _ = stranger.send_bytes(&bytes);
+        let (mut unauthenticated, _) = TestClient::starttls(server, from, "example.org");
+        let _ = unauthenticated.send_bytes(&bytes);
         let mut clear = TestClient::connect_plain(server, from);
         let _ = clear.send_bytes(&bytes);
         if n % 5 == 0 {

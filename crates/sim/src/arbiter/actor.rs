@@ -28,7 +28,7 @@ impl SimActor {
     /// Puts a message into the actor's mailbox.
     pub(super) fn post(&self, key: &EntityKey, message: SupervisorMessage, sim: &mut SimContext) {
         let sim_endpoint = SimEndpoint::Entity(key.clone());
-        sim.send(sim_endpoint.clone(), sim_endpoint, MemberEvent::Mail(key.clone(), self.number, message));
+        sim.send(sim_endpoint.clone(), sim_endpoint, MemberEvent::Mailbox(key.clone(), self.number, message));
     }
 
     /// True if the entity stops waiting for its sessions at this event, and counts the missing ones as lost.
@@ -61,7 +61,12 @@ impl SimDriver<'_> {
         self.decide().execute(key, epoch, outputs);
     }
 
-    pub(super) fn handle_mail(&mut self, key: &EntityKey, number: u64, message: SupervisorMessage) {
+    pub(super) fn handle_supervisor_message(
+        &mut self,
+        key: &EntityKey,
+        number: u64,
+        message: SupervisorMessage,
+    ) {
         let now = self.sim.time();
         let hosts = Arc::clone(&self.arbiter.hosts);
         let actor = self.arbiter.entities.get_mut(key);

@@ -144,11 +144,11 @@ impl ArbiterDriver for SimDriver<'_> {
         self.sim.send(self.endpoint(), SimEndpoint::Arbiter(arbiter), MemberEvent::Arbiter(arbiter, message));
     }
 
-    fn send_to_member(&mut self, member: MemberId, what: ToMember) {
+    fn send_to_member(&mut self, member: MemberId, message: ToMember) {
         let state = &self.arbiter.state;
         let from = state.number();
         let table = state.table().version();
-        self.out.envelopes.push(MemberEnvelope { from, table, to: member, what });
+        self.out.envelopes.push(MemberEnvelope { from, table, to: member, message });
     }
 
     /// Nothing to do: everything that an arbiter sends is in the queue at once.

@@ -29,7 +29,7 @@ pub(super) struct SimLinks {
     version: u64,
     ends: BTreeMap<MemberId, SimLinkEnd>,
     /// Partly received hello frames of incoming connections.
-    greetings: BTreeMap<u64, BytesMut>,
+    partial_hellos: BTreeMap<u64, BytesMut>,
     /// Links that came up, or were lost for this reason.
     pub changed: Vec<(MemberId, Option<DisconnectReason>)>,
     /// The version of the table for which a message waits.
@@ -124,7 +124,7 @@ impl SimLinks {
     }
 
     pub(super) fn on_closed(&mut self, now: u64, connection: u64) {
-        self.greetings.remove(&connection);
+        self.partial_hellos.remove(&connection);
         if let Some(end) = self.ends.values_mut().find(|end| end.connection == Some(connection)) {
             end.connection = None;
             end.link.on_disconnected(now);
@@ -136,11 +136,11 @@ impl SimLinks {
             end.link.on_received(now, BytesMut::from(bytes.as_ref()));
             return;
         }
-        let mut input = self.greetings.remove(&connection).unwrap_or_default();
+        let mut input = self.partial_hellos.remove(&connection).unwrap_or_default();
         input.extend_from_slice(bytes);
         match LinkHello::read(&mut input) {
             Ok(None) => {
-                self.greetings.insert(connection, input);
+                self.partial_hellos.insert(connection, input);
             }
             Ok(Some(hello)) => self.on_hello(now, connection, &hello, input, sim),
             Err(_) => sim.close(connection),

@@ -25,7 +25,7 @@ impl SimSession {
             self.is_timer_set = true;
             sim.after(
                 ACK_REQUEST_DELAY,
-                MemberEvent::SimSessionTimer(self.key.serial, SimSessionTimer::Request),
+                MemberEvent::SessionTimer(self.key.serial, SimSessionTimer::Request),
             );
         }
     }
@@ -41,10 +41,7 @@ impl SimSession {
     fn watch(&mut self, sim: &mut SimContext) {
         if self.watched.is_none() {
             self.watched = Some(self.requests);
-            sim.after(
-                ACK_TIMEOUT,
-                MemberEvent::SimSessionTimer(self.key.serial, SimSessionTimer::AckTimeout),
-            );
+            sim.after(ACK_TIMEOUT, MemberEvent::SessionTimer(self.key.serial, SimSessionTimer::AckTimeout));
         }
     }
 
@@ -90,6 +87,6 @@ impl SimSession {
             self.was_probed = true;
         }
         let wait = if self.was_probed { ACK_TIMEOUT } else { IDLE_TIMEOUT };
-        sim.after(wait, MemberEvent::SimSessionTimer(self.key.serial, SimSessionTimer::Idle));
+        sim.after(wait, MemberEvent::SessionTimer(self.key.serial, SimSessionTimer::Idle));
     }
 }

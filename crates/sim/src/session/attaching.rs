@@ -19,7 +19,7 @@ impl SimSession {
                 self.is_attaching = true;
                 self.attached += 1;
                 let timer = SimSessionTimer::Attach(self.attached);
-                sim.after(TAKEOVER_ATTACH_TIMEOUT, MemberEvent::SimSessionTimer(self.key.serial, timer));
+                sim.after(TAKEOVER_ATTACH_TIMEOUT, MemberEvent::SessionTimer(self.key.serial, timer));
             }
             None => self.on_connection_lost(sim),
         }

@@ -109,7 +109,7 @@ impl Simulation {
         let Some(process_id) = old.or_else(|| sim.random.pick(&sim.serving).copied()) else { return };
         sim.draining = Some(process_id);
         sim.coverage.drains += 1;
-        sim.coverage.drains_amid += u64::from(sim.faults.has_any());
+        sim.coverage.drains_during_fault += u64::from(sim.faults.has_any());
         self.handle_process_event(process_id, ToProcess::Drain);
     }
 

@@ -12,11 +12,11 @@ fn check(members: usize, seeds: u64) {
 }
 
 #[test]
-fn devices_of_a_single_server_get_everything() {
+fn single_server_delivers_items_and_carbons_to_devices() {
     check(1, 20);
 }
 
 #[test]
-fn devices_in_a_cluster_get_everything() {
+fn cluster_delivers_items_and_carbons_to_devices() {
     check(3, 4);
 }

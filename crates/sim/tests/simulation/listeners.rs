@@ -20,12 +20,12 @@ fn check_listeners(members: usize, seeds: u64) {
 }
 
 #[test]
-fn listeners_of_a_single_server_keep_their_promises() {
+fn listener_guarantees_hold_on_a_single_server() {
     check_listeners(1, seed_count(5, 100));
 }
 
 #[test]
-fn listeners_in_a_cluster_keep_their_promises() {
+fn listener_guarantees_hold_in_a_cluster() {
     check_listeners(3, seed_count(1, 30));
 }
 

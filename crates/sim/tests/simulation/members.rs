@@ -10,7 +10,7 @@ use crate::series::{check, has_all, run_seed, seed_count};
 use stentor_sim::{Coverage, SimOptions, run};
 
 #[test]
-fn promises_hold_in_a_calm_cluster() {
+fn guarantees_hold_in_a_fault_free_cluster() {
     let options = SimOptions { members: 3, is_fault_free: true, ..SimOptions::default() };
     let is_reached = |coverage: &Coverage| {
         has_all(&[coverage.moved, coverage.resumes, coverage.streams_moved, coverage.streams_cut])
@@ -19,7 +19,7 @@ fn promises_hold_in_a_calm_cluster() {
 }
 
 #[test]
-fn promises_hold_despite_member_faults() {
+fn guarantees_hold_despite_member_faults() {
     let run = |seed| {
         let covered = run_seed(seed, SimOptions { members: 3, ..SimOptions::default() });
         let Coverage { members, users, client_inputs, overlapping, kills, .. } = covered;
@@ -34,7 +34,7 @@ fn promises_hold_despite_member_faults() {
 }
 
 #[test]
-fn a_seed_replays() {
+fn same_seed_gives_same_result() {
     for seed in 0..2 {
         let options = SimOptions { members: 3, ..SimOptions::default() };
         assert_eq!(run(seed, options), run(seed, options), "seed {seed}");

@@ -5,7 +5,7 @@ use std::process::Command;
 
 #[test]
 #[ignore = "needs cargo"]
-fn the_program_is_built_without_planted_bugs() {
+fn server_is_built_without_injected_bugs() {
     let cargo = option_env!("CARGO").unwrap_or("cargo");
     let arguments =
         ["tree", "--offline", "-p", "stentor-server", "-e", "normal,build,features", "--prefix", "none"];

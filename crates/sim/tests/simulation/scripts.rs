@@ -12,17 +12,17 @@ fn check_scripts(members: usize, seeds: u64) {
 }
 
 #[test]
-fn scripts_of_a_single_server_keep_the_promise() {
+fn guarantees_hold_with_scripts_on_a_single_server() {
     check_scripts(1, seed_count(5, 100));
 }
 
 #[test]
-fn scripts_in_a_cluster_keep_the_promise() {
+fn guarantees_hold_with_scripts_in_a_cluster() {
     check_scripts(3, seed_count(2, 30));
 }
 
 /// A client asks to enter a room, and its next message waits for a script while its stream breaks.
 #[test]
-fn presence_before_a_waiting_message_is_not_repeated() {
+fn presence_before_a_waiting_message_is_not_duplicated() {
     run_seed(83, SimOptions { members: 1, has_scripts: true, ..SimOptions::default() });
 }

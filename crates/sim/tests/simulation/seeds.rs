@@ -4,7 +4,7 @@ use crate::series::{check, run_seed, seed_count};
 use stentor_sim::{SimOptions, run};
 
 #[test]
-fn the_promises_hold() {
+fn guarantees_hold_on_a_single_server() {
     check(
         seed_count(50, 200),
         |seed| run_seed(seed, SimOptions::default()),
@@ -13,7 +13,7 @@ fn the_promises_hold() {
 }
 
 #[test]
-fn a_seed_replays() {
+fn same_seed_gives_same_result() {
     for seed in 0..4 {
         assert_eq!(run(seed, SimOptions::default()), run(seed, SimOptions::default()), "seed {seed}");
     }

@@ -40,7 +40,7 @@ struct OwnerData {
     collections: NameMap<NameMap<(u64, Bytes)>>,
     log: BTreeMap<LogId, MemoryLogEntry>,
     tail: LogId,
-    facts: IndexedState,
+    indexed_state: IndexedState,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,7 +202,7 @@ impl OwnerData {
                     self.amend(id, None);
                 }
             }
-            StoreWrite::Erase => *self = Self { facts: self.facts, ..Self::default() },
+            StoreWrite::Erase => *self = Self { indexed_state: self.indexed_state, ..Self::default() },
         }
     }
 

@@ -29,16 +29,16 @@ impl MemoryStore {
             return;
         }
         let Some(stored) = self.owners.get_mut(owner) else { return };
-        let before = stored.facts;
+        let before = stored.indexed_state;
         // Reading memory cannot fail.
-        stored.facts = before.after(owner, changed, stored).unwrap_or(before);
-        if stored.facts != before {
+        stored.indexed_state = before.after(owner, changed, stored).unwrap_or(before);
+        if stored.indexed_state != before {
             for index_entry in before.index_entries(owner) {
                 self.index_entries.remove(&index_entry.key());
             }
             self.index_entries.extend(
                 stored
-                    .facts
+                    .indexed_state
                     .index_entries(owner)
                     .into_iter()
                     .map(|index_entry| (index_entry.key(), index_entry)),

@@ -100,10 +100,10 @@ fn copy_rows(path: &Path, mut writer: Writer) -> lsm_tree::Result<Option<String>
         let behind = behind.or_else(|| range.map(|range| range.max().clone()));
         format!("from {} to {}", owner(before, "the first owner"), owner(behind, "the last owner"))
     };
-    let places = gaps.into_iter().map(describe).collect::<Vec<_>>().join(", ");
-    let loss = match places.is_empty() || old.as_ref().is_some_and(|old| old.metadata.item_count == rows) {
+    let ranges = gaps.into_iter().map(describe).collect::<Vec<_>>().join(", ");
+    let loss = match ranges.is_empty() || old.as_ref().is_some_and(|old| old.metadata.item_count == rows) {
         true => "no row is lost".to_owned(),
-        false => format!("rows are lost or have an earlier value, {places}"),
+        false => format!("rows are lost or have an earlier value, {ranges}"),
     };
     Ok(writer.finish()?.map(|_| loss))
 }

@@ -149,8 +149,8 @@ fn damaged_row_affects_only_its_owner() {
     let whole = table.view();
     let mut seen = 0;
     // Rows that only refer to another row have no content that could be damaged.
-    let says_something = |value: &[u8]| value != super::layout::contact_value();
-    for (key, value) in whole.iter().filter(|(key, v)| key.starts_with(b"ua@x.org") && says_something(v)) {
+    let has_content = |value: &[u8]| value != super::layout::contact_value();
+    for (key, value) in whole.iter().filter(|(key, v)| key.starts_with(b"ua@x.org") && has_content(v)) {
         let is_derived = key.ends_with(b"\0u");
         for damaged in damages(value) {
             // Only the engine's checksums protect the value itself.
@@ -159,9 +159,9 @@ fn damaged_row_affects_only_its_owner() {
             *table.rows.lock().unwrap() = whole.clone();
             table.rows.lock().unwrap().insert(key.clone(), damaged);
             let mut backend = OrderedBackend::new(table.clone());
-            let answers = backend.reader().query(&user("a@x.org"), &sample_queries());
+            let results = backend.reader().query(&user("a@x.org"), &sample_queries());
             let failed =
-                answers.iter().filter(|query_result| matches!(query_result, QueryResult::Failed(_))).count();
+                results.iter().filter(|query_result| matches!(query_result, QueryResult::Failed(_))).count();
             if !is_readable && !is_derived {
                 assert!(failed > 0, "{key:?}");
                 seen += 1;
@@ -198,7 +198,7 @@ fn unknown_key_ends_an_export() {
     for key in ["", "u", "\0", "\0\0", "ua\0", "ua\0l", "ua\0l1234567", "ua\0x", "ua\0tt", "ua\0rc"] {
         let table = MapTable::default();
         table.rows.lock().unwrap().insert(key.into(), vec![1, 0, 0, 0, 0, 0, 0, 0, 0]);
-        let answer = OrderedBackend::new(table).reader().rows(&mut |_| true);
-        assert!(matches!(answer, Err(StoreError::Corrupt(_))), "{key:?}: {answer:?}");
+        let result = OrderedBackend::new(table).reader().rows(&mut |_| true);
+        assert!(matches!(result, Err(StoreError::Corrupt(_))), "{key:?}: {result:?}");
     }
 }

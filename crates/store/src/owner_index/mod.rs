@@ -141,7 +141,7 @@ impl OwnerList {
             let range = |last| (day_sort_key(prefix, 0), day_sort_key(prefix, last));
             end.checked_sub(1).map(range).into_iter().collect()
         };
-        let (kind, places) = match self {
+        let (kind, sort_keys) = match self {
             Self::InSlots(reason, slots) => (reason.kind(), runs(slots)),
             Self::Accounts => (kind::ACCOUNT, one(Vec::new())),
             Self::AccountsOf(domain) => (kind::DOMAIN, one(domain_sort_key(domain))),
@@ -156,7 +156,7 @@ impl OwnerList {
             let start = after.filter(|after| **after > *start).map_or(start, <[u8]>::to_vec);
             (start < end).then_some((start, end))
         };
-        places.into_iter().filter_map(range).collect()
+        sort_keys.into_iter().filter_map(range).collect()
     }
 }
 

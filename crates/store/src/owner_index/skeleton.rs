@@ -46,7 +46,7 @@ mod tests {
 
     /// Digests are stored. Other Unicode tables change some, and need a migration that rebuilds the owner index.
     #[test]
-    fn tables_are_those_of_stored_digests() {
+    fn unicode_version_matches_stored_digests() {
         assert_eq!(unicode_security::UNICODE_VERSION, (18, 0, 0));
     }
 }

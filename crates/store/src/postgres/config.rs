@@ -193,7 +193,7 @@ impl PostgresContext {
             PostgresOpenError::Url(format!("{error}{}", source.unwrap_or_default()))
         };
         let parsed = tokio_postgres::Config::from_str(&url).map_err(bad)?;
-        let places = endpoints(&parsed)?;
+        let host_endpoints = endpoints(&parsed)?;
         let mut settings = without_hosts(&parsed);
         if let Some(password) = &config.password {
             settings.password(password);
@@ -215,7 +215,7 @@ impl PostgresContext {
         Ok(Self {
             config: settings,
             password_file: config.password_file.clone(),
-            endpoints: places,
+            endpoints: host_endpoints,
             has_connected: AtomicBool::new(false),
             primary: PrimaryTracker::default(),
             outage: OutageLogger::default(),
@@ -419,7 +419,7 @@ mod tests {
 
     /// The file is read as when the server starts.
     #[test]
-    fn a_password_is_the_same_whichever_program_saved_it() {
+    fn password_file_is_parsed_regardless_of_editor_conventions() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for text in ["secret", "secret\n", "secret\r\nmore", "\u{feff}secret\n", "\n# mine\n 'secret' \n"] {
             std::fs::write(file.path(), text).unwrap();

@@ -45,11 +45,11 @@ impl ConnectionBudget {
     pub fn query(config: &PostgresConfig, member: Option<&str>) -> Result<Self, PostgresOpenError> {
         let context = Arc::new(PostgresContext::from_config(config)?);
         let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
-        let requests = run_blocking(|| {
+        let limits = run_blocking(|| {
             session.run(context.statement_timeout, async |live| query_limits(live, member).await)
         });
         let failed = |reason| PostgresOpenError::Database { location: context.location.clone(), reason };
-        let (allowed, limit, others) = requests.map_err(|error| failed(error.to_string()))?;
+        let (allowed, limit, others) = limits.map_err(|error| failed(error.to_string()))?;
         let readers = (context.reading.readers + context.reading.searchers()) as u64;
         let per_server = u64::from(context.lanes) + readers + EXTRA_CONNECTIONS;
         Ok(Self { per_server, servers: others.unsigned_abs() + 1, allowed: allowed.unsigned_abs(), limit })

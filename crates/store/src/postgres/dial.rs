@@ -105,12 +105,12 @@ fn is_without_tls(error: &Error) -> bool {
 /// Checks again whether a server supports TLS. A server that cannot start a process responds to the first request with
 /// an error.
 async fn has_no_tls(address: SocketAddr) -> bool {
-    let answer = async {
+    let response = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(&SSL_REQUEST).await?;
         stream.read_u8().await
     };
-    answer.await.is_ok_and(|answer| answer == b'N')
+    response.await.is_ok_and(|response| response == b'N')
 }
 
 /// The first attempt that succeeds. Each begins once the one before it has failed or used up its head start. If one
@@ -118,15 +118,15 @@ async fn has_no_tls(address: SocketAddr) -> bool {
 async fn first<T>(
     mut attempts: impl Iterator<Item = impl Future<Output = Result<T, DatabaseError>>>,
 ) -> Result<T, DatabaseError> {
-    let mut under_way = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     let mut failed: Option<DatabaseError> = None;
     loop {
         let next = attempts.next();
         let ended = if next.is_none() {
-            under_way.next().await
+            in_flight.next().await
         } else {
-            under_way.extend(next);
-            match timeout(CONNECTION_ATTEMPT_DELAY, under_way.next()).await {
+            in_flight.extend(next);
+            match timeout(CONNECTION_ATTEMPT_DELAY, in_flight.next()).await {
                 Ok(ended) => ended,
                 Err(_) => continue,
             }
@@ -167,16 +167,16 @@ mod tests {
     }
 
     #[test]
-    fn unavailable_host_leads_to_the_next() {
-        let passes = || DatabaseError::Transient("passes".to_owned());
-        let is_final = || DatabaseError::Permanent("final".to_owned());
+    fn unavailable_host_falls_back_to_the_next() {
+        let transient = || DatabaseError::Transient("passes".to_owned());
+        let permanent = || DatabaseError::Permanent("final".to_owned());
         let fails = |error| -> ConnectAttempt { Box::pin(ready(Err(error))) };
         check(vec![Box::pin(ready(Ok(1))), Box::pin(ready(Ok(2)))], Ok(1));
         check(vec![Box::pin(pending()), Box::pin(ready(Ok(2)))], Ok(2));
-        check(vec![Box::pin(pending()), fails(is_final()), Box::pin(ready(Ok(3)))], Ok(3));
-        check(vec![fails(is_final()), fails(is_final())], Err(is_final()));
+        check(vec![Box::pin(pending()), fails(permanent()), Box::pin(ready(Ok(3)))], Ok(3));
+        check(vec![fails(permanent()), fails(permanent())], Err(permanent()));
         check(
-            vec![fails(is_final()), fails(passes())],
+            vec![fails(permanent()), fails(transient())],
             Err(DatabaseError::Transient("final; passes".to_owned())),
         );
         check(vec![], Err(DatabaseError::Transient("the database's host has no address".to_owned())));

@@ -35,8 +35,11 @@ impl DatabaseError {
 
 impl From<&Error> for DatabaseError {
     fn from(error: &Error) -> Self {
-        if let Some(said) = error.as_db_error() {
-            return from_sql_state(said.code(), format!("{} ({})", said.message(), said.code().code()));
+        if let Some(db_error) = error.as_db_error() {
+            return from_sql_state(
+                db_error.code(),
+                format!("{} ({})", db_error.message(), db_error.code().code()),
+            );
         }
         let source = error.source();
         let reason = source.map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
@@ -69,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn temporary_database_errors_are_not_final() {
+    fn temporary_database_errors_are_not_permanent() {
         for (code, expected) in [
             ("40001", "not done"),
             ("53300", "not done"),

@@ -121,10 +121,10 @@ impl PostgresLane {
                     self.failure = Some(if self.standalone.is_some() { REPLACED } else { FENCED });
                     return Err(CommitError::Fenced);
                 }
-                Ok(CommitAttempt::RolledBack(last, answered)) => {
+                Ok(CommitAttempt::RolledBack(last, acknowledged)) => {
                     return Err(self.failed(StoreFailure::WentBack(format!(
                         "the database at {} has gone back to an earlier state. A standby without the last writes may \
-                         have taken over. The database has this server's commits up to {last}, but {answered} was acknowledged",
+                         have taken over. The database has this server's commits up to {last}, but {acknowledged} was acknowledged",
                         self.target.location
                     ))));
                 }
@@ -153,14 +153,22 @@ impl PostgresLane {
     ) -> Result<CommitAttempt, DatabaseError> {
         let member = number(self.lane.member.0);
         let lane = i32::from(self.lane.lane);
-        let is_alone = self.standalone.is_some();
+        let is_standalone = self.standalone.is_some();
         if let Some(moves) = self.moves {
             let parameters = batch_columns.parameters(
                 shape,
-                vec![&member, &lane, &n, &moves, &is_alone, &batch_columns.senders, &batch_columns.followers],
+                vec![
+                    &member,
+                    &lane,
+                    &n,
+                    &moves,
+                    &is_standalone,
+                    &batch_columns.senders,
+                    &batch_columns.followers,
+                ],
             );
-            let answer = self.session.run(self.target.statement_timeout, async |live| {
-                let opening = is_alone.then_some(moves);
+            let response = self.session.run(self.target.statement_timeout, async |live| {
+                let opening = is_standalone.then_some(moves);
                 if let Some(lost) =
                     self.lane_progress.find_lost_batches(live, (member, self.lane.lane), opening).await?
                 {
@@ -169,11 +177,11 @@ impl PostgresLane {
                 let statement = live.prepared(shape.statement()).await?;
                 live.client.query_opt(&statement, &parameters).await.map(Ok)
             })?;
-            let answer = match answer {
-                Ok(answer) => answer,
-                Err((last, answered)) => return Ok(CommitAttempt::RolledBack(last, answered)),
+            let response = match response {
+                Ok(response) => response,
+                Err((last, acknowledged)) => return Ok(CommitAttempt::RolledBack(last, acknowledged)),
             };
-            if let Some(row) = answer
+            if let Some(row) = response
                 && !self.session.was_warned()
             {
                 return verdict(&row, 0).map(CommitAttempt::Done);
@@ -191,7 +199,7 @@ impl PostgresLane {
         let moves: i64 = get(&row, 1)?;
         // For a server without a cluster, this number only changes when another server opens the store.
         let previous = self.moves.replace(moves);
-        let known = if is_alone { previous.unwrap_or(moves) } else { moves };
+        let known = if is_standalone { previous.unwrap_or(moves) } else { moves };
         Ok(match n - last {
             _ if known < moves => CommitAttempt::Fenced,
             _ if known > moves => CommitAttempt::RolledBack(last, n - 1),

@@ -37,12 +37,12 @@ impl LaneProgress {
         }
         let last =
             |(number, last): (u16, &AtomicI64)| if number == lane { 0 } else { last.load(Ordering::SeqCst) };
-        let answered: Vec<i64> = (0..).zip(&self.0).map(last).collect();
-        if answered.iter().all(|number| *number == 0) {
+        let acknowledged: Vec<i64> = (0..).zip(&self.0).map(last).collect();
+        if acknowledged.iter().all(|number| *number == 0) {
             return Ok(None);
         }
         let statement = connection.prepared(BEHIND).await?;
-        let row = connection.client.query_opt(&statement, &[&member, &answered, &opening]).await?;
+        let row = connection.client.query_opt(&statement, &[&member, &acknowledged, &opening]).await?;
         row.map(|row| Ok((row.try_get(0)?, row.try_get(1)?))).transpose()
     }
 }

@@ -202,8 +202,8 @@ impl ClusterRegister for PostgresStore {
     fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
         let session = match &mut self.register {
             Some(session) => session,
-            place => match PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register) {
-                Ok(session) => place.insert(session),
+            empty => match PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register) {
+                Ok(session) => empty.insert(session),
                 Err(error) => return RegistryResponse::Failed(error.to_string()),
             },
         };

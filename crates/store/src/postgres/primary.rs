@@ -23,11 +23,11 @@ pub(super) struct WalTimeline(u32);
 impl WalTimeline {
     /// Queries the database's timeline. `None` if it has no timelines, or does not show them.
     pub(super) async fn query(client: &Client) -> Result<Option<Self>, Error> {
-        let answer = match client.simple_query(TIMELINE).await {
+        let response = match client.simple_query(TIMELINE).await {
             Err(error) if error.as_db_error().is_some() => return Ok(None),
-            answer => answer?,
+            response => response?,
         };
-        Ok(answer.iter().find_map(|message| {
+        Ok(response.iter().find_map(|message| {
             let SimpleQueryMessage::Row(row) = message else { return None };
             u32::from_str_radix(row.try_get(0).ok()??, 16).ok().map(Self)
         }))

@@ -20,8 +20,8 @@ pub(super) fn query_all(
     let mut groups = VecDeque::from([(0, requests)]);
     while let Some((first, group)) = groups.pop_front() {
         let error = match attempt(session, context, group) {
-            Ok(answers) => {
-                for (at, query_result) in (first..).zip(answers) {
+            Ok(results) => {
+                for (at, query_result) in (first..).zip(results) {
                     on_result(at, query_result);
                 }
                 continue;

@@ -47,9 +47,9 @@ impl PostgresReader {
 
 impl StoreReader for PostgresReader {
     fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
-        let mut answers = Vec::new();
-        self.query_all(&[(owner.clone(), queries.to_vec())], &mut |_, query_result| answers = query_result);
-        answers
+        let mut results = Vec::new();
+        self.query_all(&[(owner.clone(), queries.to_vec())], &mut |_, query_result| results = query_result);
+        results
     }
 
     fn query_all(

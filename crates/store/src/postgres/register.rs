@@ -45,7 +45,7 @@ const VERSION: &str = "SELECT version, last_member, digest FROM cluster FOR UPDA
 pub(super) fn handle_request(session: &mut PostgresSession, request: &RegistryRequest) -> RegistryResponse {
     let mut postgres_retry = PostgresRetry::until(REQUEST_TIMEOUT);
     loop {
-        let (is_repeatable, answer) = match request {
+        let (is_idempotent, result) = match request {
             RegistryRequest::Join(info) => {
                 (false, session.run(REQUEST_TIMEOUT, async |live| join(&mut live.client, info).await))
             }
@@ -61,9 +61,9 @@ pub(super) fn handle_request(session: &mut PostgresSession, request: &RegistryRe
                 (false, session.run(REQUEST_TIMEOUT, async |live| change(&mut live.client, made).await))
             }
         };
-        match answer {
+        match result {
             Ok(reply) => return reply,
-            Err(DatabaseError::Unknown(reason)) if !is_repeatable => return RegistryResponse::Failed(reason),
+            Err(DatabaseError::Unknown(reason)) if !is_idempotent => return RegistryResponse::Failed(reason),
             Err(error) if !error.is_permanent() && postgres_retry.wait() => {}
             Err(error) => return RegistryResponse::Failed(error.to_string()),
         }

@@ -288,10 +288,10 @@ impl<'a> SelectStatement<'a> {
             }
         }
         let mut found = found.into_iter();
-        let answers = |(_, queries): &(EntityKey, Vec<StoreQuery>)| {
+        let request_results = |(_, queries): &(EntityKey, Vec<StoreQuery>)| {
             queries.iter().map(|query| build_result(query, &mut found)).collect()
         };
-        self.requests.iter().map(answers).collect()
+        self.requests.iter().map(request_results).collect()
     }
 }
 

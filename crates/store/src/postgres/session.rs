@@ -141,8 +141,8 @@ impl PostgresSession {
         call: impl AsyncFnOnce(&mut PostgresConnection) -> Result<R, Error>,
     ) -> Result<R, DatabaseError> {
         let began = Instant::now();
-        let answer = self.attempt(time, call);
-        match &answer {
+        let result = self.attempt(time, call);
+        match &result {
             Ok(_) => {
                 if self.failures.take().is_some_and(|(count, _)| count >= OUTAGE_FAILURES) {
                     self.target.outage.record_success();
@@ -157,7 +157,7 @@ impl PostgresSession {
                 }
             }
         }
-        answer
+        result
     }
 
     fn attempt<R>(
@@ -187,8 +187,8 @@ impl PostgresSession {
                 Some(open) => open,
                 None => connection.insert(connect(target, purpose).await?),
             };
-            let answer = match timeout(time, call(open)).await {
-                Ok(Ok(answer)) => return Ok(answer),
+            let result = match timeout(time, call(open)).await {
+                Ok(Ok(result)) => return Ok(result),
                 Ok(Err(error)) => Err(DatabaseError::from(&error)),
                 Err(_) => Err(DatabaseError::Unknown(format!("no answer within {} s", time.as_secs()))),
             };
@@ -196,7 +196,7 @@ impl PostgresSession {
             if let Some(connection) = connection.take() {
                 connection.close().await;
             }
-            answer
+            result
         })
     }
 
@@ -233,7 +233,7 @@ impl PostgresSession {
         loop {
             match self.run(each, &mut call) {
                 Err(error) if !error.is_permanent() && postgres_retry.wait() => {}
-                answer => return answer,
+                result => return result,
             }
         }
     }
@@ -357,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_that_run_short_say_nothing_of_a_commit() {
+    fn transaction_id_wraparound_warning_is_not_unsafe() {
         let warning = Some(Severity::Warning);
         assert!(is_unsafe_warning(warning, Some("SyncRepWaitForLSN")) && is_unsafe_warning(warning, None));
         assert!(!is_unsafe_warning(warning, Some("GetNewTransactionId")));

@@ -125,20 +125,20 @@ mod tests {
         writes: impl Iterator<Item = (Duration, u32)>,
     ) -> (usize, usize, usize) {
         let start = Instant::now();
-        let mut coming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
+        let mut upcoming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
         let mut policy = GroupCommitPolicy::new(interval, BatchLimits::default(), start);
         let mut now = start;
         let mut last = start;
         let mut counts = (0, 0, 0);
         while now < start + TEST_DURATION
-            && let Some(Reverse((first, _))) = coming.peek()
+            && let Some(Reverse((first, _))) = upcoming.peek()
         {
             now = now.max(*first);
             policy.record_sets(0, now);
             let (enough, end) = policy.wait_target(last, COMMIT, now).unwrap_or((usize::MAX, now));
             let mut batch = Vec::new();
-            while batch.len() < enough && coming.peek().is_some_and(|Reverse((at, _))| *at <= end) {
-                batch.extend(coming.pop().map(|Reverse(write)| write));
+            while batch.len() < enough && upcoming.peek().is_some_and(|Reverse((at, _))| *at <= end) {
+                batch.extend(upcoming.pop().map(|Reverse(write)| write));
             }
             let joined = batch.last().map(|(at, _)| *at).unwrap();
             last = if batch.len() < enough { end } else { joined.max(now) };
@@ -147,7 +147,7 @@ mod tests {
             counts = (counts.0 + 1, counts.1 + batch.len(), counts.2 + usize::from(last > now));
             now = last + COMMIT;
             let following = batch.iter().filter_map(|(_, more)| more.checked_sub(1));
-            coming.extend(following.map(|more| Reverse((now + COMMIT / 10, more))));
+            upcoming.extend(following.map(|more| Reverse((now + COMMIT / 10, more))));
         }
         counts
     }

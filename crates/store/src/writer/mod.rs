@@ -219,9 +219,9 @@ impl BatchWriter<'_> {
 }
 
 /// Sends one message to each arbiter that has results.
-fn report(commit_outcome: Vec<CommitOutcome<u16>>, notifier: &CommitNotifier) {
+fn report(outcomes: Vec<CommitOutcome<u16>>, notifier: &CommitNotifier) {
     let mut messages: Vec<(u16, Vec<CommitResult>)> = Vec::new();
-    for CommitOutcome { tag, owner, epoch, ticket, result } in commit_outcome {
+    for CommitOutcome { tag, owner, epoch, ticket, result } in outcomes {
         let commit_result = CommitResult { owner, epoch, ticket, result };
         match messages.iter_mut().find(|(arbiter, _)| *arbiter == tag) {
             Some((_, results)) => results.push(commit_result),

@@ -12,7 +12,7 @@ use stentor_store::limits::{KEY_BYTES_MAX, LOG_ID_MAX};
 
 /// The cases, in a good order for reading.
 const CASES: &[(&str, fn(&mut EngineFixture))] = &[
-    ("nothing is there at first", nothing),
+    ("nothing is there at first", empty_store),
     ("records have versions", versions),
     ("records are expected", expectations),
     ("records are listed by name", listing),
@@ -22,14 +22,14 @@ const CASES: &[(&str, fn(&mut EngineFixture))] = &[
     ("log ids only grow", log_ids),
     ("entries are amended and removed", amending),
     ("erase leaves nothing", erasing),
-    ("a refused owner is split off whole", splitting),
+    ("a refused owner is split off whole", rejected_owner_is_isolated),
     ("sets of one owner apply in order", ordering),
-    ("writes see those before them in the batch", seeing),
+    ("writes see those before them in the batch", read_your_writes),
     ("owners whose names begin alike are apart", alike),
     ("owners are listed by what they have", owners::cases),
     ("values are any bytes", any_bytes),
     ("long names are refused, alone", long_names),
-    ("readers live beside commits", living_readers),
+    ("readers live beside commits", readers_see_later_commits),
 ];
 
 #[test]
@@ -75,7 +75,7 @@ fn on(empty: impl Fn() -> StoreTestDatabase) {
     }
 }
 
-fn nothing(engine_fixture: &mut EngineFixture) {
+fn empty_store(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     for _ in 0..2 {
         for (query, expected) in [
@@ -125,7 +125,7 @@ fn expectations(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     // Columns: the expected version, and whether the write is accepted. The versions of the record are 0, then 1, 2,
     // and absent.
-    for (precondition, is_taken) in [
+    for (precondition, is_accepted) in [
         (Precondition::Version(0), false),
         (Precondition::Version(1), false),
         (Precondition::Absent, true),
@@ -138,7 +138,7 @@ fn expectations(engine_fixture: &mut EngineFixture) {
         (Precondition::Any, true),
     ] {
         let refused = engine_fixture.commit(vec![set(&romeo, vec![put(ROSTER, "a", "v", precondition)])]);
-        let expected = if is_taken { vec![] } else { vec![(romeo.clone(), CommitError::Conflict)] };
+        let expected = if is_accepted { vec![] } else { vec![(romeo.clone(), CommitError::Conflict)] };
         assert_eq!(refused, expected, "{}: {precondition:?}", engine_fixture.name);
         engine_fixture.reopen();
     }
@@ -209,10 +209,11 @@ fn paging(engine_fixture: &mut EngineFixture) {
 
 fn log_ids(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
-    for (id, is_taken) in [(0, false), (5, true), (5, false), (4, false), (6, true), (100, true), (99, false)]
+    for (id, is_accepted) in
+        [(0, false), (5, true), (5, false), (4, false), (6, true), (100, true), (99, false)]
     {
         let refused = engine_fixture.commit(vec![set(&romeo, vec![append(id, "x")])]);
-        assert_eq!(refused.is_empty(), is_taken, "{}: id {id}", engine_fixture.name);
+        assert_eq!(refused.is_empty(), is_accepted, "{}: id {id}", engine_fixture.name);
         engine_fixture.reopen();
     }
     engine_fixture.write(&romeo, vec![remove(100), remove(6)]);
@@ -264,7 +265,7 @@ fn erasing(engine_fixture: &mut EngineFixture) {
     engine_fixture.check("all", &romeo, records(ROSTER, None, 9), QueryResult::Records(vec![]));
 }
 
-fn splitting(engine_fixture: &mut EngineFixture) {
+fn rejected_owner_is_isolated(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     let juliet = user("juliet@example.org");
     let nurse = user("nurse@example.org");
@@ -312,7 +313,7 @@ fn ordering(engine_fixture: &mut EngineFixture) {
     engine_fixture.check("and the last entry", &romeo, before(None, 1), is_log(&[(50, "50")]));
 }
 
-fn seeing(engine_fixture: &mut EngineFixture) {
+fn read_your_writes(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     let refused = engine_fixture.commit(vec![
         set(&romeo, vec![put(ROSTER, "a", "1", Precondition::Absent), append(1, "1")]),
@@ -409,7 +410,7 @@ fn long_names(engine_fixture: &mut EngineFixture) {
     engine_fixture.check("an impossible question", &romeo, record(ROSTER, &long), QueryResult::Record(None));
 }
 
-fn living_readers(engine_fixture: &mut EngineFixture) {
+fn readers_see_later_commits(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     let reader = engine_fixture.backend().reader();
     for id in 1..=3 {

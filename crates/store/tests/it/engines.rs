@@ -92,8 +92,8 @@ impl EngineFixture {
     }
 
     pub(crate) fn check(&mut self, what: &str, owner: &EntityKey, query: StoreQuery, expected: QueryResult) {
-        let answer = self.query(owner, query.clone());
-        assert_eq!(answer, expected, "{}: {what}: {query:?}", self.name);
+        let result = self.query(owner, query.clone());
+        assert_eq!(result, expected, "{}: {what}: {query:?}", self.name);
     }
 }
 

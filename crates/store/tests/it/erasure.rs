@@ -18,7 +18,7 @@ use stentor_store::{MemoryStore, OwnedRow, PreloadReason, StorageEngine, Store, 
 const NURSE: Option<&str> = Some("nurse@example.org");
 
 /// The engines that have a sweeper.
-fn benches(engines: Engines) -> Vec<EngineFixture> {
+fn fixtures(engines: Engines) -> Vec<EngineFixture> {
     match engines {
         Engines::Embedded => [StorageEngine::Fjall, StorageEngine::Sled].map(EngineFixture::new).into(),
         Engines::Database(_) => engines.open(),
@@ -86,7 +86,7 @@ fn sweep(backend: &dyn StoreBackend) -> Vec<usize> {
 
 /// The commit deletes a fixed, small number of entries, whatever the log's size. The rest survives a restart, hidden.
 fn erased_log_is_hidden_and_deleted_in_batches(engines: Engines) {
-    for mut fixture in benches(engines) {
+    for mut fixture in fixtures(engines) {
         for batches in [1, 6] {
             let mut model = MemoryStore::new();
             let size = (INLINE_ERASE_MAX + batches * SWEPT_ENTRIES_MAX + 7) as u64;
@@ -113,7 +113,7 @@ fn erased_log_is_hidden_and_deleted_in_batches(engines: Engines) {
 test_each_engine!(erased_log_is_hidden_and_deleted_in_batches);
 
 fn short_log_needs_no_sweeper(engines: Engines) {
-    for mut fixture in benches(engines) {
+    for mut fixture in fixtures(engines) {
         fixture.write(&romeo(), entries(1..=INLINE_ERASE_MAX as u64));
         fixture.write(&romeo(), vec![StoreWrite::Erase]);
         assert_eq!(sweep(fixture.backend()), [0; 0], "{}", fixture.name);
@@ -133,7 +133,7 @@ fn new_entries_may_reuse_erased_ids(engines: Engines) {
         1 => id().prop_map(|id| StoreWrite::Trim { first: stentor_engine::LogId(id), last: stentor_engine::LogId(id + 50) }),
     ];
     let steps = vec(proptest::option::weighted(0.8, vec(change, 1..4)), 1..5);
-    for fixture in benches(engines) {
+    for fixture in fixtures(engines) {
         let fixture = std::cell::RefCell::new(fixture);
         let config = ProptestConfig { cases: 6, failure_persistence: None, ..ProptestConfig::default() };
         let run = TestRunner::new(config).run(&steps, |steps| {
@@ -158,7 +158,7 @@ fn new_entries_may_reuse_erased_ids(engines: Engines) {
 test_each_engine!(new_entries_may_reuse_erased_ids);
 
 fn changing_an_erased_entry_does_not_revive_it(engines: Engines) {
-    for mut fixture in benches(engines) {
+    for mut fixture in fixtures(engines) {
         let mut model = MemoryStore::new();
         write(&mut fixture, &mut model, entries(1..200));
         write(&mut fixture, &mut model, vec![StoreWrite::Erase]);
@@ -183,7 +183,7 @@ test_each_engine!(changing_an_erased_entry_does_not_revive_it);
 
 /// The entry is too old to be deleted by the erasure itself, so the sweeper must find its row by contact.
 fn entry_changed_in_the_erasing_batch_leaves_no_rows(engines: Engines) {
-    for mut fixture in benches(engines) {
+    for mut fixture in fixtures(engines) {
         let mut model = MemoryStore::new();
         write(&mut fixture, &mut model, entries(1..200));
         write(&mut fixture, &mut model, vec![amend(9, "amended"), remove(8), StoreWrite::Erase]);

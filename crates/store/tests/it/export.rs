@@ -12,7 +12,7 @@ use stentor_store::{
 const SECRET: StoreSecret = StoreSecret([7; 32]);
 
 /// Rows of every kind, with a removed entry, a tail beyond the last entry, and bytes that are not UTF-8.
-fn full(backend: &mut dyn StoreBackend) {
+fn fill(backend: &mut dyn StoreBackend) {
     let romeo = user("romeo@example.org");
     let juliet = user("juliet@example.org");
     let binary = LogAppend {
@@ -51,7 +51,7 @@ fn sorted(text: &str) -> Vec<&str> {
 #[test]
 fn export_format_never_changes() {
     let mut memory = MemoryBackend::new();
-    full(&mut memory);
+    fill(&mut memory);
     let expected = r#"{"stentor_export":4}
 {"secret":{"owner":"","base64":"BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc="}}
 {"entry":{"kind":"u","owner":"juliet@example.org","id":1,"value":""}}
@@ -94,7 +94,7 @@ fn export_moves_between_any_two_engines(databases: &[DatabaseKind]) {
             .chain(databases.iter().map(|kind| EngineFixture::with_database(kind.create())))
     };
     for mut from in empty() {
-        full(from.backend());
+        fill(from.backend());
         let text = text_of(from.backend());
         for mut to in empty() {
             let what = format!("{} to {}", from.name, to.name);
@@ -117,7 +117,7 @@ fn export_moves_between_any_two_engines(databases: &[DatabaseKind]) {
 fn import_creates_a_folder_of_any_engine() {
     for from in [StorageEngine::Memory, StorageEngine::Fjall, StorageEngine::Sled] {
         let mut engine_fixture = EngineFixture::new(from);
-        full(engine_fixture.backend());
+        fill(engine_fixture.backend());
         let text = text_of(engine_fixture.backend());
         for to in [StorageEngine::Fjall, StorageEngine::Sled] {
             let parent = tempfile::tempdir().unwrap();
@@ -141,7 +141,7 @@ fn import_creates_a_folder_of_any_engine() {
 
 /// The error must come before the export is read, which can take hours.
 #[test]
-fn a_place_that_cannot_be_replaced_is_refused_first() {
+fn directory_that_cannot_be_replaced_is_refused_before_reading() {
     let parent = tempfile::tempdir().unwrap();
     let target = parent.path().join("target");
     let link = parent.path().join("link");
@@ -155,7 +155,7 @@ fn a_place_that_cannot_be_replaced_is_refused_first() {
 #[test]
 fn damaged_export_is_refused() {
     let mut memory = MemoryBackend::new();
-    full(&mut memory);
+    fill(&mut memory);
     let text = text_of(&memory).into_bytes();
     restore(&mut MemoryBackend::new(), &text[..]).unwrap();
     // A missing line end after the last line is accepted, because some editors omit it.
@@ -182,7 +182,7 @@ fn a_refused_import_leaves_nothing() {
         // An earlier import was killed. Its files do not prevent a new one.
         drop(open_backend(&StoreConfig::new(engine, parent.path().join("store.importing"))).unwrap());
         let mut memory = MemoryBackend::new();
-        full(&mut memory);
+        fill(&mut memory);
         import(&config, text_of(&memory).as_bytes()).unwrap();
         open_backend(&config).unwrap();
     }

@@ -25,7 +25,7 @@ fn behind(proxy: &DatabaseProxy, server: &PostgresTestServer) -> PostgresConfig 
     PostgresConfig { url: config.url.replace(server.address(), &proxy.address), ..config }
 }
 
-fn bench(config: &PostgresConfig) -> SharedStoreFixture {
+fn fixture(config: &PostgresConfig) -> SharedStoreFixture {
     let postgres = PostgresStore::open(config).unwrap();
     SharedStoreFixture { name: "postgres", shared: Box::new(postgres.clone()), other: Box::new(postgres) }
 }
@@ -80,9 +80,9 @@ test_each_database!(batch_with_lost_response_is_applied_once);
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn database_restart_loses_and_repeats_nothing() {
+fn database_restart_loses_and_duplicates_nothing() {
     let server = PostgresTestServer::start();
-    let mut bench = bench(&server.config());
+    let mut bench = fixture(&server.config());
     let (member, mut lane) = bench.only_member();
     let acknowledged = AtomicUsize::new(0);
     std::thread::scope(|scope| {
@@ -112,16 +112,16 @@ fn database_restart_loses_and_repeats_nothing() {
 /// owner. Everything that it acknowledged is there.
 fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
     let database = kind.create();
-    let mut bench = database.members();
-    let members = [bench.join("one"), bench.join("two")];
-    bench.assign_slots(members[0], Slot::all());
-    let mut lanes = members.map(|member| bench.lane(member));
+    let mut fixture = database.members();
+    let members = [fixture.join("one"), fixture.join("two")];
+    fixture.assign_slots(members[0], Slot::all());
+    let mut lanes = members.map(|member| fixture.lane(member));
     let mut tail = 0;
     let mut epoch = 1;
     for round in 0..20 {
         let next = members[(round + 1) % 2];
         let lane = &mut lanes[round % 2];
-        let base_version = bench.table().version();
+        let base_version = fixture.table().version();
         let moves = vec![(romeo().slot(), next), (slot(1), next)];
         let change = RegistryRequest::Change(RoutingTableChange {
             base_version,
@@ -129,7 +129,7 @@ fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
             ..RoutingTableChange::default()
         });
         let begun = AtomicUsize::new(0);
-        let (told, seen) = std::thread::scope(|scope| {
+        let (last_acknowledged, seen) = std::thread::scope(|scope| {
             let writing = scope.spawn(|| {
                 for id in tail + 1.. {
                     let refused = lane.commit(vec![entry(&romeo(), epoch, id)]);
@@ -143,16 +143,16 @@ fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
             });
             until("batches are under way", || begun.load(Ordering::Relaxed) >= round);
             assert_eq!(
-                bench.shared.request(&change),
+                fixture.shared.request(&change),
                 RegistryResponse::Changed { version: base_version + 1 }
             );
-            let seen = bench.lane(next).tail(&romeo());
+            let seen = fixture.lane(next).tail(&romeo());
             (writing.join().unwrap(), seen)
         });
-        assert_eq!(told, seen, "round {round}");
-        tail = told;
+        assert_eq!(last_acknowledged, seen, "round {round}");
+        tail = last_acknowledged;
         epoch += 1;
-        assert_eq!(bench.table().owner(romeo().slot()).epoch, Epoch(epoch));
+        assert_eq!(fixture.table().owner(romeo().slot()).epoch, Epoch(epoch));
     }
 }
 test_each_database!(batch_is_committed_before_a_move_or_refused);
@@ -165,7 +165,7 @@ test_each_database!(batch_is_committed_before_a_move_or_refused);
 fn batch_overtaken_by_a_move_is_refused() {
     let server = PostgresTestServer::shared();
     let config = server.config();
-    let mut bench = bench(&config);
+    let mut bench = fixture(&config);
     let (_, mut lane) = bench.only_member();
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -215,7 +215,7 @@ fn a_refused_change_keeps_no_locks() {
     let name = "refused_change";
     let config = server.config();
     let config = PostgresConfig { url: format!("{}?application_name={name}", config.url), ..config };
-    let mut bench = bench(&config);
+    let mut bench = fixture(&config);
     let one = bench.join("one");
     let stale =
         RoutingTableChange { base_version: 99, moves: vec![(slot(1), one)], ..RoutingTableChange::default() };
@@ -254,7 +254,7 @@ fn silent_host_is_skipped() {
 
 /// PostgreSQL sends this error first if it cannot start a process. A permanent refusal ends the test.
 #[test]
-fn overloaded_database_is_tried_again() {
+fn overloaded_database_is_retried() {
     const OVERLOADED: &[u8] = b"Ecould not fork new process for connection: Cannot allocate memory\n\0";
     for (is_tls, refusal) in [(true, &b"N"[..]), (false, b"E\0\0\0\x17SFATAL\0C28P01\0Mno\0\0")] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

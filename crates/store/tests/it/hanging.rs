@@ -22,8 +22,8 @@ fn member_hanging_in_a_batch_does_not_block_others(kind: DatabaseKind) {
     let mut fixture = database.members();
     let proxy = DatabaseProxy::in_front_of(database.address());
     let hanging = database.open_at(&proxy.address).shared();
-    let heir = fixture.join("heir");
-    let mut heirs_lane = fixture.lane(heir);
+    let successor = fixture.join("heir");
+    let mut successor_lane = fixture.lane(successor);
     let mut id = 0;
     for is_removed in [true, false] {
         for passing in 0.. {
@@ -43,10 +43,10 @@ fn member_hanging_in_a_batch_does_not_block_others(kind: DatabaseKind) {
                     let removed = Vec::from_iter(is_removed.then_some(member));
                     fixture.change(RoutingTableChange {
                         removed,
-                        moves: vec![(romeo().slot(), heir)],
+                        moves: vec![(romeo().slot(), successor)],
                         ..RoutingTableChange::default()
                     });
-                    assert_eq!(heirs_lane.commit(message(epoch + 1, id, "heir")), [], "{what}");
+                    assert_eq!(successor_lane.commit(message(epoch + 1, id, "heir")), [], "{what}");
                 }
                 proxy.disarm();
                 batch.join().unwrap()
@@ -58,7 +58,7 @@ fn member_hanging_in_a_batch_does_not_block_others(kind: DatabaseKind) {
             assert_eq!(refused, [(romeo(), CommitError::Fenced)], "{what}");
             assert_eq!(lane.backend.failure().is_some(), is_removed, "{what}");
             let rows =
-                heirs_lane.backend.reader().query(&romeo(), &[after(id - 1, 9), record(ROSTER, "last")]);
+                successor_lane.backend.reader().query(&romeo(), &[after(id - 1, 9), record(ROSTER, "last")]);
             assert_eq!(rows, [is_log(&[(id, "heir")]), is_record("last", id, "heir")], "{what}");
         }
     }

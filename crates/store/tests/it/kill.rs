@@ -87,12 +87,12 @@ fn child() {
 }
 
 fn tail(store: &Store, owner: &EntityKey) -> u64 {
-    let (answer, answered) = std::sync::mpsc::channel();
-    let reply = Box::new(move |query_result: Vec<QueryResult>| answer.send(query_result).unwrap());
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let reply = Box::new(move |query_result: Vec<QueryResult>| sender.send(query_result).unwrap());
     let queries = vec![StoreQuery::Tail];
     let request = stentor_store::QueryRequest { arbiter: 0, owner: owner.clone(), queries, reply };
     assert!(store.query(request).is_ok());
-    match answered.recv().unwrap()[..] {
+    match receiver.recv().unwrap()[..] {
         [QueryResult::Tail(LogId(id))] => id,
         ref query_result => panic!("{query_result:?}"),
     }

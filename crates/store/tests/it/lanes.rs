@@ -50,7 +50,7 @@ fn users(count: usize) -> Vec<EntityKey> {
 /// A lock on one owner's row stands for a long statement.
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn slow_batch_holds_up_only_its_slots() {
+fn slow_batch_blocks_only_its_slots() {
     let server = PostgresTestServer::shared();
     let config = server.config();
     let (store, received) = open(PostgresStore::open(&config).unwrap().open_standalone().unwrap());
@@ -77,7 +77,7 @@ fn slow_batch_holds_up_only_its_slots() {
 /// A lock on the rows of two lanes blocks their batches.
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn spare_lane_closes_its_connection_and_comes_back() {
+fn spare_lane_disconnects_and_reconnects() {
     let server = PostgresTestServer::shared();
     let config = server.config();
     let (store, received) = open(PostgresStore::open(&config).unwrap().open_standalone().unwrap());
@@ -132,11 +132,11 @@ fn new_server_fences_every_lane(kind: DatabaseKind) {
     let mut lanes: Vec<TestLane> = handle.standalone().unwrap().extra_lanes().into_iter().map(lane).collect();
     assert_eq!(lanes.len(), 3);
     assert_eq!(lanes[0].commit(vec![entry(&romeo(), 1, 1)]), []);
-    let mut heir = lane(handle.standalone().unwrap().extra_lanes().remove(0));
+    let mut successor = lane(handle.standalone().unwrap().extra_lanes().remove(0));
     for lane in &mut lanes {
         assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
     }
-    assert_eq!(heir.commit(vec![entry(&romeo(), 1, 2)]), []);
+    assert_eq!(successor.commit(vec![entry(&romeo(), 1, 2)]), []);
 }
 test_each_database!(new_server_fences_every_lane);
 
@@ -217,7 +217,7 @@ fn lone_writes_use_the_first_lane_at_once() {
 }
 
 #[test]
-fn restore_uses_every_lane_in_large_portions() {
+fn restore_uses_every_lane_in_large_batches() {
     let mut source = MemoryBackend::new();
     let sets =
         users(100).iter().map(|owner| set(owner, (1..=99).map(|id| append(id, "x")).collect())).collect();

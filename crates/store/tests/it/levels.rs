@@ -69,14 +69,14 @@ fn restore_raises_the_level_of_an_empty_store(engines: Engines) {
 test_each_engine!(restore_raises_the_level_of_an_empty_store);
 
 fn old_member_prevents_raising_the_level(engines: Engines) {
-    keeps_the_level_down(engines, FormatLevel::V1, FormatLevel::V2);
-    keeps_the_level_down(engines, FormatLevel::V1, FormatLevel::V3);
-    keeps_the_level_down(engines, FormatLevel::V2, FormatLevel::V3);
+    check_old_member_blocks_level(engines, FormatLevel::V1, FormatLevel::V2);
+    check_old_member_blocks_level(engines, FormatLevel::V1, FormatLevel::V3);
+    check_old_member_blocks_level(engines, FormatLevel::V2, FormatLevel::V3);
 }
 test_each_engine!(old_member_prevents_raising_the_level);
 
 /// The store has the level `before`, which is the highest that the member `old` reads.
-fn keeps_the_level_down(engines: Engines, before: FormatLevel, after: FormatLevel) {
+fn check_old_member_blocks_level(engines: Engines, before: FormatLevel, after: FormatLevel) {
     let check = |mut fixture: members::SharedStoreFixture, format: Arc<dyn StoreFormat>| {
         format.set_level(before).unwrap();
         let [_, old] = [("new", FormatLevel::READABLE), ("old", FormatLevelRange(FormatLevel::V1, before))]
@@ -86,8 +86,8 @@ fn keeps_the_level_down(engines: Engines, before: FormatLevel, after: FormatLeve
                     reply => panic!("{}: {reply:?}", fixture.name),
                 }
             });
-        let unread = FormatLevelError::Unsupported { level: after, members: vec!["old".into()] };
-        assert_eq!(format.set_level(after), Err(unread), "{}", fixture.name);
+        let unsupported = FormatLevelError::Unsupported { level: after, members: vec!["old".into()] };
+        assert_eq!(format.set_level(after), Err(unsupported), "{}", fixture.name);
         assert_eq!(format.level(), Ok(before), "{}", fixture.name);
 
         let left =

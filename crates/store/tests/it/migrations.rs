@@ -195,10 +195,10 @@ fn a_newer_database_is_refused() {
     let refused = PostgresStore::open(&config).map(|_| ()).unwrap_err();
     let PostgresOpenError::Newer { found, known } = refused else { panic!("{refused}") };
     assert_eq!((found, known), (current + 1, current));
-    let told = refused.to_string();
+    let message = refused.to_string();
     assert!(
-        told.contains(&found.to_string()) && told.contains("use a later version of this program"),
-        "{told}"
+        message.contains(&found.to_string()) && message.contains("use a later version of this program"),
+        "{message}"
     );
     assert_eq!(version(server, &config), found);
     let rows: i64 = one_row(server, &config, "SELECT count(*) FROM log").get(0);

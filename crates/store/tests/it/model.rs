@@ -213,9 +213,9 @@ fn check_queries(engine_fixture: &mut EngineFixture, model: &MemoryStore) -> Res
     }
     let reader = engine_fixture.backend().reader();
     for owner in OWNERS.map(user) {
-        let answers = reader.query(&owner, &queries);
-        for (query, answer) in queries.iter().zip(answers) {
-            prop_assert_eq!(answer, model.query(&owner, query), "{:?} {:?}", owner, query);
+        let results = reader.query(&owner, &queries);
+        for (query, result) in queries.iter().zip(results) {
+            prop_assert_eq!(result, model.query(&owner, query), "{:?} {:?}", owner, query);
         }
     }
     Ok(())
@@ -236,21 +236,21 @@ fn check_rows(engine_fixture: &mut EngineFixture, model: &MemoryStore) -> Result
 /// Compares the lists of owners, page by page.
 fn check_owners(engine_fixture: &mut EngineFixture, model: &MemoryStore) -> Result<(), TestCaseError> {
     let reader = engine_fixture.backend().reader();
-    let is_quiet = |owner: &RowOwner| {
+    let is_idle = |owner: &RowOwner| {
         let key = EntityKey::from_parts(owner.kind, &owner.address).unwrap();
         model.query(&key, &record(LOG, IDLE_RECORD)) != stentor_engine::QueryResult::Record(None)
     };
     for preload_reason in [PreloadReason::Sending, PreloadReason::Online] {
         let mut expected: Vec<RowOwner> = Vec::new();
         for OwnedRow { owner, row } in model.rows() {
-            let is_had = match (&row, preload_reason) {
-                (StoredRow::Entry { .. }, PreloadReason::Sending) => !is_quiet(&owner),
+            let has_reason = match (&row, preload_reason) {
+                (StoredRow::Entry { .. }, PreloadReason::Sending) => !is_idle(&owner),
                 (StoredRow::Record { collection, .. }, PreloadReason::Online) => {
                     **collection == *COLLECTIONS[0].0
                 }
                 _ => false,
             };
-            if is_had && expected.last() != Some(&owner) {
+            if has_reason && expected.last() != Some(&owner) {
                 expected.push(owner);
             }
         }

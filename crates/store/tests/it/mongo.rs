@@ -120,15 +120,14 @@ impl MongoTestServer {
 
 /// The router's certificate is valid for 127.0.0.1.
 fn write_certificates(directory: &Path) {
-    let authority_key = rcgen::KeyPair::generate().unwrap();
+    let ca_key = rcgen::KeyPair::generate().unwrap();
     let key = rcgen::KeyPair::generate().unwrap();
-    let mut authority = rcgen::CertificateParams::default();
-    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    authority.distinguished_name.push(rcgen::DnType::CommonName, "authority");
-    std::fs::write(directory.join("authority.pem"), authority.self_signed(&authority_key).unwrap().pem())
-        .unwrap();
+    let mut ca = rcgen::CertificateParams::default();
+    ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    ca.distinguished_name.push(rcgen::DnType::CommonName, "authority");
+    std::fs::write(directory.join("authority.pem"), ca.self_signed(&ca_key).unwrap().pem()).unwrap();
     let router = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-    let router = router.signed_by(&key, &rcgen::Issuer::new(authority, authority_key)).unwrap();
+    let router = router.signed_by(&key, &rcgen::Issuer::new(ca, ca_key)).unwrap();
     std::fs::write(directory.join("router.pem"), router.pem() + &key.serialize_pem()).unwrap();
 }
 
@@ -160,18 +159,19 @@ impl MongoAdminClient {
     }
 
     pub(crate) fn run(&self, database: &str, command: Document) -> Document {
-        let answer = self
+        let response = self
             .runtime
             .block_on(async { self.client.database(database).run_command(command).await })
             .unwrap();
-        assert!(!answer.contains_key("writeErrors"), "{answer}");
-        answer
+        assert!(!response.contains_key("writeErrors"), "{response}");
+        response
     }
 
     /// The first thousand documents of a collection.
     pub(crate) fn find(&self, database: &str, collection: &str) -> Vec<Document> {
-        let answer = self.run(database, doc! { "find": collection, "batchSize": 1_000, "singleBatch": true });
-        let found = answer.get_document("cursor").unwrap().get_array("firstBatch").unwrap();
+        let response =
+            self.run(database, doc! { "find": collection, "batchSize": 1_000, "singleBatch": true });
+        let found = response.get_document("cursor").unwrap().get_array("firstBatch").unwrap();
         found.iter().map(|document| document.as_document().unwrap().clone()).collect()
     }
 }

@@ -7,7 +7,7 @@ use stentor_store::limits::MIGRATED_OWNERS_MAX;
 use stentor_store::postgres::{PostgresConfig, PostgresStore};
 use stentor_store::{OwnerList, PreloadReason};
 
-const MARKS: &str = include_str!("../../src/postgres/sql/marks.sql");
+const INDEX_ENTRIES: &str = include_str!("../../src/postgres/sql/marks.sql");
 const ACCOUNTS: &str = include_str!("../../src/postgres/sql/accounts.sql");
 
 /// SQL that creates `idle` accounts with a message of day 100, and ten in another domain that are online and have an
@@ -48,7 +48,9 @@ fn cost(server: &PostgresTestServer, config: &PostgresConfig, sql: &str) -> (i64
 fn plans_read_no_idle_account() {
     let server = PostgresTestServer::shared();
     let page = |start: &str, end: &str| {
-        format!("PREPARE page AS {MARKS}; EXECUTE page(ARRAY[{start}]::bytea[], ARRAY[{end}]::bytea[], 20)")
+        format!(
+            "PREPARE page AS {INDEX_ENTRIES}; EXECUTE page(ARRAY[{start}]::bytea[], ARRAY[{end}]::bytea[], 20)"
+        )
     };
     let put =
         |collection| format!("INSERT INTO records VALUES ('uu7@a.org', '{collection}', 'x', NULL, 1, '')");

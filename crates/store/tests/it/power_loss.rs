@@ -129,7 +129,7 @@ fn damage_before_later_commits_costs_one_commit() {
 }
 
 #[test]
-fn store_opens_after_a_cut_first_start() {
+fn store_opens_after_power_loss_during_first_start() {
     let unfinished: [(StorageEngine, &[(&str, &[u8])]); 3] = [
         (StorageEngine::Fjall, &[("0.jnl", b"")]),
         (StorageEngine::Fjall, &[("0.jnl", &[0; 512]), ("version", b"")]),

@@ -48,14 +48,12 @@ impl DatabaseProxy {
                 let server = TcpStream::connect(&database).unwrap();
                 state.connections.fetch_add(1, Ordering::Relaxed);
                 let state = Arc::clone(&state);
-                let is_doomed = Arc::new(AtomicBool::new(false));
-                let is_answer_lost = Arc::clone(&is_doomed);
-                pass(&client, &server, move |request| state.request(request, &is_doomed));
-                pass(
-                    &server,
-                    &client,
-                    move |answer| if is_answer_lost.load(Ordering::SeqCst) { 0 } else { answer.len() },
-                );
+                let loses_response = Arc::new(AtomicBool::new(false));
+                let is_response_lost = Arc::clone(&loses_response);
+                pass(&client, &server, move |request| state.request(request, &loses_response));
+                pass(&server, &client, move |response| {
+                    if is_response_lost.load(Ordering::SeqCst) { 0 } else { response.len() }
+                });
             }
         });
         proxy
@@ -89,7 +87,7 @@ impl DatabaseProxy {
 
 impl DatabaseProxyState {
     /// The number of bytes that pass.
-    fn request(&self, request: &[u8], is_doomed: &AtomicBool) -> usize {
+    fn request(&self, request: &[u8], loses_response: &AtomicBool) -> usize {
         // MongoDB's driver sends handshakes and heartbeats at unpredictable times.
         let has = |word: &[u8]| request.windows(word.len()).take(64).any(|bytes| bytes == word);
         if has(b"hello") || has(b"isMaster") || has(b"saslContinue") {
@@ -109,7 +107,7 @@ impl DatabaseProxyState {
             }
             DatabaseFault::LoseResponses(count) => {
                 plan.next = (count > 1).then(|| (DatabaseFault::LoseResponses(count - 1), 0));
-                is_doomed.store(true, Ordering::SeqCst);
+                loses_response.store(true, Ordering::SeqCst);
             }
             DatabaseFault::Hold => drop(self.released.wait_while(plan, |plan| plan.next.is_some()).unwrap()),
         }

@@ -44,7 +44,7 @@ fn filled(engine_fixture: &mut EngineFixture, owners: u64) -> Vec<(EntityKey, Ve
 }
 
 /// Runs the requests as one batch. Returns the results, and the number of statements that they took.
-fn together(
+fn query_batch(
     engine_fixture: &mut EngineFixture,
     requests: &[(EntityKey, Vec<StoreQuery>)],
 ) -> (Vec<Vec<QueryResult>>, u64) {
@@ -68,8 +68,8 @@ fn many_owners_are_read_by_one_statement() {
         let requests = filled(&mut postgres, owners);
         filled(&mut memory, owners);
         assert_eq!(
-            together(&mut postgres, &requests),
-            (together(&mut memory, &requests).0, 1),
+            query_batch(&mut postgres, &requests),
+            (query_batch(&mut memory, &requests).0, 1),
             "{owners} owners"
         );
     }
@@ -81,8 +81,8 @@ fn owners_read_in_one_batch_get_their_own_results(kind: DatabaseKind) {
     let mut engine_fixture = EngineFixture::with_database(kind.create());
     filled(&mut engine_fixture, 40);
     assert_eq!(
-        together(&mut engine_fixture, &requests).0,
-        together(&mut memory, &requests).0,
+        query_batch(&mut engine_fixture, &requests).0,
+        query_batch(&mut memory, &requests).0,
         "{}",
         engine_fixture.name
     );
@@ -118,11 +118,11 @@ fn damaged_owner_does_not_fail_the_others(kind: DatabaseKind) {
     let database = kind.create();
     let mut engine_fixture = EngineFixture::with_database(database);
     let mut requests = filled(&mut engine_fixture, 12);
-    let (expected, _) = together(&mut engine_fixture, &requests);
+    let (expected, _) = query_batch(&mut engine_fixture, &requests);
     let damaged = user("damaged@example.org");
     engine_fixture.write(&damaged, vec![put(LOG, OPEN_RECORD, "no JSON", Precondition::Any)]);
     requests.insert(5, (damaged, vec![StoreQuery::LogOpen { limit: 9 }]));
-    let (mut results, _) = together(&mut engine_fixture, &requests);
+    let (mut results, _) = query_batch(&mut engine_fixture, &requests);
     assert!(matches!(results.remove(5)[..], [QueryResult::Failed(_)]));
     assert_eq!(results, expected);
 }
@@ -145,7 +145,7 @@ fn with_locked_log(server: &PostgresTestServer, readers: usize) -> (Store, SqlCl
     (store, lock, move || watch.number(&waiting))
 }
 
-fn ask(store: &Store, name: &str, query: StoreQuery) -> Receiver<Vec<QueryResult>> {
+fn send_query(store: &Store, name: &str, query: StoreQuery) -> Receiver<Vec<QueryResult>> {
     let (sender, receiver) = channel();
     let owner = user(&format!("{name}@example.org"));
     let reply = Box::new(move |query_result| drop(sender.send(query_result)));
@@ -155,14 +155,14 @@ fn ask(store: &Store, name: &str, query: StoreQuery) -> Receiver<Vec<QueryResult
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn waiting_questions_share_their_statements() {
+fn queued_queries_share_their_statements() {
     let server = PostgresTestServer::shared();
     for batches in [1, 8] {
         let (store, lock, blocked) = with_locked_log(server, 1);
-        let first = ask(&store, "first", after(0, 1));
+        let first = send_query(&store, "first", after(0, 1));
         until("the reader waits", || blocked() == 1);
         let names = 0..batches * LOOKUP_BATCH_MAX;
-        let receivers: Vec<_> = names.map(|n| ask(&store, &n.to_string(), StoreQuery::Tail)).collect();
+        let receivers: Vec<_> = names.map(|n| send_query(&store, &n.to_string(), StoreQuery::Tail)).collect();
         lock.run("COMMIT");
         assert_eq!(first.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
         for receiver in receivers.iter() {
@@ -178,11 +178,11 @@ fn waiting_questions_share_their_statements() {
 fn slow_searches_and_loads_delay_no_login() {
     let server = PostgresTestServer::shared();
     let (store, lock, blocked) = with_locked_log(server, 2);
-    let search = |n: u32| ask(&store, &n.to_string(), between(None, (0, 9), true, 51));
+    let search = |n: u32| send_query(&store, &n.to_string(), between(None, (0, 9), true, 51));
     let mut slow: Vec<_> = (0..100).map(search).collect();
-    slow.push(ask(&store, "large", after(0, 1)));
+    slow.push(send_query(&store, "large", after(0, 1)));
     until("a search and a load wait", || blocked() == 2);
-    let login = ask(&store, "juliet", record(ROSTER, "credentials"));
+    let login = send_query(&store, "juliet", record(ROSTER, "credentials"));
     assert_eq!(login.recv_timeout(DEADLINE), Ok(vec![QueryResult::Record(None)]));
     assert!(slow.iter().all(|receiver| receiver.try_recv().is_err()));
     lock.run("COMMIT");
@@ -198,7 +198,7 @@ fn spare_readers_close_their_connections() {
     let server = PostgresTestServer::shared();
     let (store, lock, blocked) = with_locked_log(server, 3);
     let receivers = [1, 2, 3].map(|n| {
-        let receiver = ask(&store, &n.to_string(), after(0, 1));
+        let receiver = send_query(&store, &n.to_string(), after(0, 1));
         until("one more reader waits", || blocked() == n);
         receiver
     });
@@ -212,7 +212,10 @@ fn spare_readers_close_their_connections() {
     assert_eq!(lock.number("SELECT count(*) FROM readers"), 3);
     // A trickle of queries needs only one of them.
     until("two readers have closed", || {
-        assert_eq!(ask(&store, "juliet", StoreQuery::Tail).recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
+        assert_eq!(
+            send_query(&store, "juliet", StoreQuery::Tail).recv_timeout(DEADLINE),
+            Ok(vec![is_tail(0)])
+        );
         std::thread::park_timeout(Duration::from_millis(200));
         lock.number("SELECT count(*) FROM readers JOIN pg_stat_activity USING (pid)") == 1
     });

@@ -13,7 +13,7 @@ use stentor_engine::{
 use stentor_store::MemoryBackend;
 
 const CASES: &[(&str, fn(&mut SharedStoreFixture))] = &[
-    ("nothing is there at first", nothing),
+    ("nothing is there at first", empty_store),
     ("a member joins by a new id", joining),
     ("a name in use is told", names),
     ("a lease is renewed until it is fenced", renewing),
@@ -94,7 +94,7 @@ fn in_another_lane(engines: Engines) {
 }
 test_each_engine!(in_another_lane);
 
-fn nothing(fixture: &mut SharedStoreFixture) {
+fn empty_store(fixture: &mut SharedStoreFixture) {
     fixture.check(RegistryRequest::Table, RegistryResponse::Table(RoutingTable::empty()));
     fixture.check(RegistryRequest::Leases, RegistryResponse::Leases { version: 0, counters: vec![] });
     fixture.check(RegistryRequest::Renew(MemberId(1)), RegistryResponse::Fenced);
@@ -361,14 +361,14 @@ fn fencing(fixture: &mut SharedStoreFixture) {
     let all = [(other.clone(), CommitError::Fenced), (romeo(), CommitError::Fenced)];
     assert_eq!(refused, all, "{}", fixture.name);
     assert!(lane.backend.failure().is_some(), "{}", fixture.name);
-    let mut heir = fixture.lane(two);
-    assert_eq!((heir.tail(&romeo()), heir.tail(&other)), (1, 0), "{}", fixture.name);
+    let mut successor = fixture.lane(two);
+    assert_eq!((successor.tail(&romeo()), successor.tail(&other)), (1, 0), "{}", fixture.name);
     // Its writes are also refused if the removed member opens its lane again.
     let mut lane = fixture.lane(one);
     assert_eq!(lane.commit(sets).len(), 2, "{}", fixture.name);
     fixture.assign_slots(two, [romeo().slot()]);
-    assert_eq!(heir.commit(vec![entry(&romeo(), 2, 2)]), [], "{}", fixture.name);
-    assert_eq!(heir.backend.failure(), None);
+    assert_eq!(successor.commit(vec![entry(&romeo(), 2, 2)]), [], "{}", fixture.name);
+    assert_eq!(successor.backend.failure(), None);
 }
 
 fn unknown_members(fixture: &mut SharedStoreFixture) {

@@ -138,9 +138,9 @@ fn range_moves_to_another_shard_under_writes() {
         });
         until("a batch is committed", || acknowledged.load(Ordering::Relaxed) > 0);
         // One of the shards has the range already.
-        let has_it = server.shards()[0]
+        let first_shard_count = server.shards()[0]
             .run(&database.name, doc! { "count": "rows", "query": { "_id": { "$lt": "7" } } });
-        let to = if has_it.get_i32("n").unwrap() > 0 { "b" } else { "config" };
+        let to = if first_shard_count.get_i32("n").unwrap() > 0 { "b" } else { "config" };
         let rows = format!("{}.rows", database.name);
         let moving =
             doc! { "moveRange": rows, "toShard": to, "min": { "_id": "200" }, "max": { "_id": "600" } };
@@ -190,7 +190,7 @@ fn export_outlives_its_snapshot_only_without_writes() {
 
 #[test]
 #[ignore = "needs MongoDB"]
-fn transaction_beyond_the_cache_is_halved() {
+fn transaction_too_large_for_the_cache_is_halved() {
     let server = MongoTestServer::shared();
     let database = server.own_database();
     let router = server.router();
@@ -217,7 +217,7 @@ fn transaction_beyond_the_cache_is_halved() {
 
 #[test]
 #[ignore = "needs MongoDB"]
-fn value_beyond_a_document_is_refused_alone() {
+fn oversized_value_rejects_only_its_owner() {
     let server = MongoTestServer::shared();
     let database = server.database();
     let mut lane = lane(&database);
@@ -279,7 +279,7 @@ fn password_and_certificate_are_checked() {
         TestLane { backend: MongoStore::open(&second).unwrap().open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
 
-    let impatient = MongoConfig { retry_timeout: Duration::ZERO, ..good.clone() };
+    let without_retries = MongoConfig { retry_timeout: Duration::ZERO, ..good.clone() };
     for (config, expected) in [
         (MongoConfig { passwords: vec!["wrong".to_owned()], ..good.clone() }, "Authentication failed"),
         (
@@ -289,8 +289,11 @@ fn password_and_certificate_are_checked() {
             },
             "privileges",
         ),
-        (MongoConfig { ca_file: None, ..impatient.clone() }, "UnknownIssuer"),
-        (MongoConfig { url: good.url.replace("127.0.0.1", "localhost"), ..impatient }, "not valid for name"),
+        (MongoConfig { ca_file: None, ..without_retries.clone() }, "UnknownIssuer"),
+        (
+            MongoConfig { url: good.url.replace("127.0.0.1", "localhost"), ..without_retries },
+            "not valid for name",
+        ),
     ] {
         let refused = MongoStore::open(&config).unwrap_err().to_string();
         assert!(refused.contains(expected) && !refused.contains(&good.passwords[0]), "{expected}: {refused}");

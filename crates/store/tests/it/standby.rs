@@ -27,9 +27,9 @@ impl ReplicatedPair {
         let first = PostgresTestServer::start();
         let second = first.start_standby();
         let sql = [&first, &second].map(|server| SqlClient::new(&server.url));
-        let place = first.address();
+        let address = first.address();
         let password = first.url.split([':', '@']).nth(2).unwrap();
-        let (host, port) = place.split_once(':').unwrap();
+        let (host, port) = address.split_once(':').unwrap();
         let stream = format!("host={host} port={port} user=stentor password={password}");
         Self { first, second, sql, stream }
     }
@@ -171,7 +171,7 @@ fn standby_without_last_commits_stops_the_lane() {
 /// The stand-by also lacks the record of who opened the store last.
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn standby_without_the_opening_stops_the_lane() {
+fn standby_that_missed_the_last_open_stops_the_lane() {
     let mut pair = ReplicatedPair::start();
     let postgres = PostgresStore::open(&pair.config()).unwrap();
     let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };

@@ -85,12 +85,12 @@ fn numbered(owner: &EntityKey, ticket: u64) -> WriteSet {
     WriteSet { ticket, ..set(owner, vec![append(ticket, "x")]) }
 }
 
-fn ask(store: &Store, owner: &EntityKey, queries: Vec<StoreQuery>) -> Vec<QueryResult> {
-    let (answer, answered) = channel();
-    let reply = Box::new(move |query_result| answer.send(query_result).unwrap());
+fn run_queries(store: &Store, owner: &EntityKey, queries: Vec<StoreQuery>) -> Vec<QueryResult> {
+    let (sender, receiver) = channel();
+    let reply = Box::new(move |query_result| sender.send(query_result).unwrap());
     let request = QueryRequest { arbiter: 0, owner: owner.clone(), queries, reply };
     assert!(store.query(request).is_ok());
-    answered.recv().unwrap()
+    receiver.recv().unwrap()
 }
 
 #[test]
@@ -109,14 +109,14 @@ fn waiting_writes_form_the_next_batch() {
     gate_command.send(GateCommand::Commit).unwrap();
     assert_eq!(first.recv(), Ok(ListenerCall::Committed(vec![(romeo.clone(), 1, true)])));
     assert_eq!(begins.recv(), Ok(4));
-    assert_eq!(ask(&store, &romeo, vec![StoreQuery::Tail]), [is_tail(1)], "not what is under way");
+    assert_eq!(run_queries(&store, &romeo, vec![StoreQuery::Tail]), [is_tail(1)], "not what is under way");
     gate_command.send(GateCommand::Commit).unwrap();
     // Each arbiter gets one message with all its results.
     let results = (2..=4).map(|ticket| (romeo.clone(), ticket, true)).collect();
     assert_eq!(first.recv(), Ok(ListenerCall::Committed(results)));
     assert_eq!(second.recv(), Ok(ListenerCall::Committed(vec![(juliet.clone(), 1, true)])));
     assert_eq!(
-        ask(&store, &romeo, vec![StoreQuery::Tail, before(None, 1)]),
+        run_queries(&store, &romeo, vec![StoreQuery::Tail, before(None, 1)]),
         [is_tail(4), is_log(&[(4, "x")])]
     );
     store.close();
@@ -229,11 +229,11 @@ struct ListingWriter(Store);
 impl std::io::Write for ListingWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let store = self.0.clone();
-        let (answer, answered) = channel();
+        let (sender, receiver) = channel();
         std::thread::spawn(move || {
-            answer.send(store.index_entries(&OwnerList::Accounts, None, 9).map(|all| all.len()))
+            sender.send(store.index_entries(&OwnerList::Accounts, None, 9).map(|all| all.len()))
         });
-        assert_eq!(answered.recv_timeout(std::time::Duration::from_secs(30)), Ok(Ok(0)));
+        assert_eq!(receiver.recv_timeout(std::time::Duration::from_secs(30)), Ok(Ok(0)));
         Ok(bytes.len())
     }
     fn flush(&mut self) -> std::io::Result<()> {
@@ -242,7 +242,7 @@ impl std::io::Write for ListingWriter {
 }
 
 #[test]
-fn who_is_there_is_told_during_an_export() {
+fn owners_can_be_listed_during_an_export() {
     let store = Store::from_backend(Box::new(MemoryBackend::new())).unwrap();
     store.export(&mut ListingWriter(store.clone())).unwrap();
     store.close();
@@ -297,7 +297,7 @@ fn export_during_writes_is_consistent() {
                 ListenerCall::Capacity => {}
             }
         }
-        assert_eq!(ask(&store, &owners[0], vec![StoreQuery::Tail]), [is_tail(200)]);
+        assert_eq!(run_queries(&store, &owners[0], vec![StoreQuery::Tail]), [is_tail(200)]);
         store.close();
     }
 }

@@ -49,7 +49,7 @@ fn database_with_untrusted_certificate_is_refused() {
         std::fs::write(&path, pem).unwrap();
         path
     };
-    let authority = file("authority.pem", pair.cert.pem());
+    let ca_path = file("authority.pem", pair.cert.pem());
     let config = |ca_file, is_tls| PostgresConfig {
         is_tls: Some(is_tls),
         ca_file: Some(ca_file),
@@ -58,12 +58,12 @@ fn database_with_untrusted_certificate_is_refused() {
     };
     let open =
         |config: &PostgresConfig| PostgresStore::open(config).map(|_| ()).map_err(|error| error.to_string());
-    let refused = open(&config(authority.clone(), true)).unwrap_err();
+    let refused = open(&config(ca_path.clone(), true)).unwrap_err();
     assert!(refused.contains("TLS"), "a server without TLS: {refused}");
 
     runtime.block_on(certify(&server.url, &pair));
     server.restart();
-    let postgres = PostgresStore::open(&config(authority.clone(), true)).unwrap();
+    let postgres = PostgresStore::open(&config(ca_path.clone(), true)).unwrap();
     let mut lane = postgres.open_standalone().unwrap();
     let sets = vec![set(&romeo(), vec![append(1, "x")])];
     assert_eq!(lane.commit(&WriteBatch { number: 1, sets }), []);
@@ -79,6 +79,6 @@ fn database_with_untrusted_certificate_is_refused() {
     let any_name =
         |file| PostgresConfig { url: format!("{}?sslmode=verify-ca", server.url), ..config(file, true) };
     assert_eq!(open(&any_name(directory.path().join("misnamed.pem"))), Ok(()));
-    assert!(open(&any_name(authority.clone())).is_err_and(|refused| refused.contains("certificate")));
-    assert_eq!(open(&config(authority, false)), Ok(()), "where TLS is off, nobody asks");
+    assert!(open(&any_name(ca_path.clone())).is_err_and(|refused| refused.contains("certificate")));
+    assert_eq!(open(&config(ca_path, false)), Ok(()), "where TLS is off, nobody asks");
 }

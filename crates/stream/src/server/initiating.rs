@@ -165,7 +165,7 @@ impl InitiatingStream {
                 context.id = header.id.unwrap_or_default();
                 match mem::replace(stage, InitiatingStage::Ended) {
                     InitiatingStage::Header(_) if !header.has_version => Err(PeerRejection::NoTls),
-                    InitiatingStage::Header(security) => Ok(Some(InitiatingStage::PeerFeatures(security))),
+                    InitiatingStage::Header(security) => Ok(Some(InitiatingStage::Features(security))),
                     _ => Err(PeerRejection::Unreadable(StreamCondition::InvalidXml.into())),
                 }
             }

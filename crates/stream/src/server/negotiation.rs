@@ -22,7 +22,7 @@ pub(super) enum InitiatingStage {
     /// This server's header is written. The other's has not arrived.
     Header(InitiatingSecurity),
     /// The other's header has arrived, but not its features.
-    PeerFeatures(InitiatingSecurity),
+    Features(InitiatingSecurity),
     /// `<starttls/>` is written.
     Starting,
     Handshake,
@@ -93,7 +93,7 @@ impl InitiatingContext {
         out: &mut Vec<u8>,
     ) -> InitiatingTransition {
         match stage {
-            InitiatingStage::PeerFeatures(security) if element.is("features", ns::STREAM) => {
+            InitiatingStage::Features(security) if element.is("features", ns::STREAM) => {
                 let security = *security;
                 self.on_features(security, element, out).map(Some)
             }

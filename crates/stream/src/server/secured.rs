@@ -224,7 +224,7 @@ impl SecuredStage {
     }
 
     fn authenticate(&mut self, element: &RawElement<'_>, out: &mut Vec<u8>) -> ReceivingTransition {
-        let failure = match self.external(element) {
+        let failure = match self.authenticate_external(element) {
             Ok(domain) => {
                 append(out, |out| {
                     let _ = write!(out, "<success xmlns='{}'/>", ns::SASL);
@@ -242,7 +242,7 @@ impl SecuredStage {
     }
 
     /// Authenticates the other server by EXTERNAL (XEP-0178 3). The certificate must cover the domain in its header.
-    fn external(&self, element: &RawElement<'_>) -> Result<Box<str>, SaslFailure> {
+    fn authenticate_external(&self, element: &RawElement<'_>) -> Result<Box<str>, SaslFailure> {
         if element.name() != "auth" || self.is_authenticated {
             return Err(SaslFailure::MalformedRequest);
         }

@@ -31,7 +31,7 @@ pub type ClientTlsStream = StreamOwned<ClientConnection, TcpStream>;
 #[derive(Debug)]
 enum ClientSocket {
     Plain(TcpStream),
-    ClientTlsStream(Box<ClientTlsStream>),
+    Tls(Box<ClientTlsStream>),
     Closed,
 }
 
@@ -83,7 +83,7 @@ impl TestClient {
         while connection.is_handshaking() {
             connection.complete_io(&mut socket)?;
         }
-        self.transport = ClientSocket::ClientTlsStream(Box::new(StreamOwned::new(connection, socket)));
+        self.transport = ClientSocket::Tls(Box::new(StreamOwned::new(connection, socket)));
         Ok(())
     }
 
@@ -148,7 +148,7 @@ impl TestClient {
     pub fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         match &mut self.transport {
             ClientSocket::Plain(socket) => socket.write_all(bytes),
-            ClientSocket::ClientTlsStream(stream) => stream.write_all(bytes).and_then(|()| stream.flush()),
+            ClientSocket::Tls(stream) => stream.write_all(bytes).and_then(|()| stream.flush()),
             ClientSocket::Closed => Err(io::ErrorKind::NotConnected.into()),
         }
     }
@@ -240,7 +240,7 @@ impl TestClient {
         let mut buffer = [0; 64 * 1024];
         let count = match &mut self.transport {
             ClientSocket::Plain(socket) => socket.read(&mut buffer),
-            ClientSocket::ClientTlsStream(stream) => stream.read(&mut buffer),
+            ClientSocket::Tls(stream) => stream.read(&mut buffer),
             ClientSocket::Closed => Ok(0),
         }?;
         self.input.extend_from_slice(&buffer[..count]);
@@ -250,7 +250,7 @@ impl TestClient {
     /// The connection, which must have TLS.
     pub fn tls(&mut self) -> &mut ClientTlsStream {
         match &mut self.transport {
-            ClientSocket::ClientTlsStream(stream) => stream,
+            ClientSocket::Tls(stream) => stream,
             ClientSocket::Plain(_) | ClientSocket::Closed => panic!("there is no TLS"),
         }
     }
@@ -258,7 +258,7 @@ impl TestClient {
     /// The socket, with or without TLS above it.
     pub fn socket(&self) -> &TcpStream {
         match &self.transport {
-            ClientSocket::ClientTlsStream(stream) => &stream.sock,
+            ClientSocket::Tls(stream) => &stream.sock,
             ClientSocket::Plain(socket) => socket,
             ClientSocket::Closed => panic!("there is no socket"),
         }

@@ -208,7 +208,7 @@ fn crates_depend_downwards() {
 }
 
 #[test]
-fn nothing_reaches_itself() {
+fn allowed_dependencies_have_no_cycle() {
     let broken: Vec<_> = ALLOWED_DEPENDENCIES
         .iter()
         .filter(|(name, _)| transitive_dependencies(name).contains(name))
@@ -241,7 +241,7 @@ fn dependency_paths(package: &str) -> Vec<Vec<String>> {
 
 #[test]
 #[ignore = "needs cargo"]
-fn the_pure_are_pure_in_all_they_need() {
+fn pure_crates_have_only_pure_dependencies() {
     let is_impure =
         |name: &str| IMPURE.iter().any(|impure| name == *impure || name.starts_with(&format!("{impure}-")));
     let is_exempt = |chain: &Vec<String>| matches!(chain.as_slice(), [.., by, needed] if NOT_IMPURE.contains(&(needed.as_str(), by.as_str())));
@@ -259,14 +259,14 @@ fn the_pure_are_pure_in_all_they_need() {
 
 #[test]
 #[ignore = "needs cargo"]
-fn impurity_is_seen() {
+fn indirect_impure_dependency_is_detected() {
     // The rule above assumes that the tree shows indirect dependencies of a crate that does I/O. This checks it.
     let chains = dependency_paths("stentor-runtime");
     assert!(chains.iter().any(|chain| chain.len() > 2 && chain.last().is_some_and(|last| last == "tokio")));
 }
 
 #[test]
-fn the_pure_name_nothing_impure() {
+fn pure_crates_use_no_impure_names() {
     let mut broken = Vec::new();
     for text in rust_files().filter(|text| text.crate_name().is_some_and(|owner| PURE.contains(&owner))) {
         // The simulator's program may read its seed. The simulator and its program may print.
@@ -286,7 +286,7 @@ fn the_pure_name_nothing_impure() {
 
 #[test]
 #[ignore = "needs cargo"]
-fn few_name_what_few_may() {
+fn restricted_packages_are_used_only_where_allowed() {
     let mut broken = Vec::new();
     for package in members() {
         for dependency in &package.dependencies {

@@ -21,7 +21,7 @@ fn has_heading(page: &str, wanted: &str) -> bool {
 }
 
 #[test]
-fn links_lead_somewhere() {
+fn link_targets_exist() {
     let mut broken = Vec::new();
     for text in texts().iter().filter(|text| text.path.ends_with(".md")) {
         let folder = root().join(Path::new(&text.path).parent().unwrap_or(Path::new("")));

@@ -61,7 +61,7 @@ fn has_path_to_other(file: &str, line: &str) -> bool {
 }
 
 #[test]
-fn lines_are_read() {
+fn type_names_and_listener_paths_are_detected() {
     for (line, expected) in [
         ("impl User {", true),
         ("impl Entity for super::User {", true),
@@ -115,19 +115,14 @@ fn listeners_name_no_other_listener() {
 }
 
 #[test]
-fn central_calls_stand_in_one_place() {
-    // Each call is listed with all its spellings: a `ReliableDelivery` field is named `delivery` or `mail`.
-    let calls: [&[&str]; 3] =
-        [&["effects.query("], &["delivery.send(", "mail.send("], &[".is_in_charge_of("]];
-    for spellings in calls {
+fn central_functions_have_one_call_site() {
+    for call in ["effects.query(", "delivery.send(", ".is_in_charge_of("] {
         let mut call_sites = Vec::new();
         for text in shipped("crates/") {
             // A call may be spread over lines.
             let code: String = code(text).lines().map(str::trim).collect();
-            for spelling in spellings {
-                call_sites.extend(code.matches(*spelling).map(|_| &text.path));
-            }
+            call_sites.extend(code.matches(call).map(|_| &text.path));
         }
-        assert_eq!(call_sites.len(), 1, "{spellings:?} is called in {call_sites:#?}");
+        assert_eq!(call_sites.len(), 1, "{call} is called in {call_sites:#?}");
     }
 }

@@ -22,7 +22,7 @@ fn is_inherited(value: Option<&Value>) -> bool {
 
 #[test]
 #[ignore = "needs cargo"]
-fn manifests_share_what_is_shared() {
+fn manifests_inherit_workspace_settings() {
     let mut broken = Vec::new();
     for package in members() {
         let name = package.name.as_str();

@@ -76,7 +76,7 @@ fn take(licence: &str, allowed: &BTreeSet<&str>, used: &mut BTreeSet<String>) ->
 }
 
 #[test]
-fn expressions_are_read() {
+fn spdx_expressions_are_evaluated() {
     let check = |expression: &str, expected: bool| {
         let allowed = BTreeSet::from(["MIT", "ISC", "Apache-2.0"]);
         assert_eq!(is_satisfied(expression, &allowed, &mut BTreeSet::new()), expected, "{expression}");
@@ -149,7 +149,7 @@ fn sources_are_known() {
 
 #[test]
 #[ignore = "needs cargo"]
-fn nothing_banned_is_needed() {
+fn no_banned_package_is_used() {
     let policy = policy();
     let mut broken = Vec::new();
     for ban in list(&policy, "bans", "deny") {

@@ -28,7 +28,7 @@ fn each_script_has_help_without_compiling() {
 }
 
 #[test]
-fn run_without_apt_says_what_to_install() {
+fn run_without_apt_lists_missing_tools() {
     let script = r#"bare=$CARGO_TARGET_DIR/without-apt
         mkdir -p "$bare"
         ln -sf $(type -P bash dirname grep sed) "$bare"

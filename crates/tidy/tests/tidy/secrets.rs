@@ -36,7 +36,7 @@ const SECRET_TYPES: &[&str] = &[
 ];
 
 /// Comparisons that look like those of secrets but are not: the file, a part of the line, and the reason.
-const NO_SECRETS: &[(&str, &str, &str)] = &[(
+const COMPARISON_EXCEPTIONS: &[(&str, &str, &str)] = &[(
     "crates/entities/src/room/timer.rs",
     "as u64 == token",
     "the token of a timer is a number, seen by the room alone",
@@ -77,8 +77,9 @@ fn secrets_are_not_compared_by_operators() {
     let mut broken = Vec::new();
     for text in shipped() {
         for (number, line) in text.code().production {
-            let is_excepted =
-                NO_SECRETS.iter().any(|(path, has, _)| text.path.starts_with(path) && line.contains(has));
+            let is_excepted = COMPARISON_EXCEPTIONS
+                .iter()
+                .any(|(path, has, _)| text.path.starts_with(path) && line.contains(has));
             if compares_a_secret(line) && !is_excepted {
                 broken.push(format!("{}:{number}: {}", text.path, line.trim()));
             }
@@ -88,7 +89,7 @@ fn secrets_are_not_compared_by_operators() {
 }
 
 #[test]
-fn comparisons_of_secrets_are_seen() {
+fn comparisons_of_secrets_are_detected() {
     for line in [
         "if self.proof == proof {",
         "    x && last.proof != expected",
@@ -160,7 +161,7 @@ fn holds_a_secret(body: &str) -> bool {
 }
 
 #[test]
-fn what_holds_secrets_is_not_compared() {
+fn types_with_secrets_are_not_comparable() {
     let mut broken = Vec::new();
     let mut seen = 0;
     for text in shipped().filter(|text| {
@@ -199,7 +200,7 @@ const GENERATOR_EXCEPTIONS: &[(&str, &str, &str)] = &[(
 /// S065: ids, salts, nonces and keys come from the system's generator. No other generator is available by mistake.
 #[test]
 #[ignore = "needs cargo"]
-fn chance_comes_from_the_system() {
+fn randomness_comes_from_the_system() {
     let mut broken = Vec::new();
     for package in members() {
         for needed in package.dependencies.iter().filter(|needed| needed.kind == DependencyKind::Normal) {

@@ -4,7 +4,7 @@ use crate::assert_none;
 use crate::repository::{CodeLines, rust_files, texts};
 
 #[test]
-fn nothing_is_left_over() {
+fn sources_have_no_debugging_leftovers() {
     // The words are split, so that this file does not break its own rule.
     let left_over = [concat!("to", "do!("), concat!("unimple", "mented!("), concat!("d", "bg!(")];
     let in_tests = [concat!("sle", "ep(")];
@@ -47,7 +47,7 @@ fn ignored_tests_name_the_tools_they_need() {
 }
 
 #[test]
-fn nothing_names_a_machine() {
+fn files_have_no_machine_specific_paths_or_hosts() {
     let folders =
         [concat!("/ho", "me/"), concat!("/ro", "ot/"), concat!("/wo", "rk/"), concat!("/Use", "rs/")];
     let hosts = [

@@ -72,7 +72,7 @@ fn table() -> String {
 
 /// Compares the table. With `TIDY_WRITE=1`, it writes the table instead.
 #[test]
-fn the_table_in_the_manual_is_in_step() {
+fn table_in_the_manual_is_up_to_date() {
     const START: &str = "<!-- specifications: made by TIDY_WRITE=1 cargo test --package stentor-tidy -->\n";
     const END: &str = "<!-- end of specifications -->";
     let path = root().join("docs/specifications.md");

@@ -15,7 +15,7 @@ const ENCAPSULATED_FOLDERS: &[&str] = &[
 
 /// The compiler does the rest: nobody outside a folder can name a private module in it.
 #[test]
-fn closed_folders_have_only_private_files() {
+fn encapsulated_folders_have_only_private_modules() {
     let mut broken = Vec::new();
     for text in
         rust_files().filter(|text| ENCAPSULATED_FOLDERS.iter().any(|folder| text.path.starts_with(folder)))
@@ -67,7 +67,7 @@ fn pages_for_developers_name_existing_files() {
 }
 
 #[test]
-fn the_map_has_every_folder() {
+fn architecture_page_lists_every_folder() {
     let named = quoted("ARCHITECTURE.md");
     let below = |path: &'static str| {
         ["crates/entities/src/", "crates/server/src/", "crates/admin/src/", "crates/jobs/src/"]

@@ -290,12 +290,12 @@ struct NamespaceScope {
     /// Prefixes and namespaces, as ranges in the text of the element.
     declarations: Vec<(TextRange, TextRange)>,
     /// For each open element, the number of declarations around it.
-    marks: Vec<usize>,
+    outer_declaration_counts: Vec<usize>,
 }
 
 impl NamespaceScope {
     fn open(&mut self, start: &BytesStart<'_>, builder: &mut TreeBuilder) {
-        self.marks.push(self.declarations.len());
+        self.outer_declaration_counts.push(self.declarations.len());
         let mut attributes = start.attributes();
         attributes.with_checks(false);
         for attribute in attributes.clone().flatten() {
@@ -319,7 +319,7 @@ impl NamespaceScope {
     }
 
     fn close(&mut self, builder: &mut TreeBuilder) {
-        self.declarations.truncate(self.marks.pop().unwrap_or_default());
+        self.declarations.truncate(self.outer_declaration_counts.pop().unwrap_or_default());
         builder.close();
     }
 

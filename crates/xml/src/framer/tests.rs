@@ -107,7 +107,7 @@ fn a_stream_ends() {
 }
 
 #[test]
-fn a_restart_forgets_the_stream() {
+fn restart_discards_the_stream_state() {
     let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input: &[u8] = b"<a xmlns:p='x'><p:b/><p:c";
     while framer.next(&mut input).expect("well-formed").is_some() {}
@@ -144,10 +144,7 @@ fn limits_change_with_the_next_frame() {
     framer.set_limits(small);
     assert!(matches!(framer.next(&mut &b"bbbbbbb/>"[..]), Ok(Some(XmlFrame::Element(_)))));
     assert!(matches!(framer.next(&mut &b" <bbbbb/>"[..]), Ok(Some(XmlFrame::Element(_)))));
-    assert_eq!(
-        framer.next(&mut &b"<bbbbbb/>"[..]).err(),
-        Some(XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes))
-    );
+    assert_eq!(framer.next(&mut &b"<bbbbbb/>"[..]).err(), Some(XmlError::Limit(XmlLimitKind::StanzaBytes)));
 }
 
 #[test]

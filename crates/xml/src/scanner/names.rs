@@ -46,7 +46,7 @@ impl XmlScanner {
         }
         let tag_attributes = self.outline.attributes.get(self.attributes..).unwrap_or_default();
         if tag_attributes.len() >= usize::from(self.limits.attributes_max) {
-            return Err(XmlError::XmlLimitKind(XmlLimitKind::Attributes));
+            return Err(XmlError::Limit(XmlLimitKind::Attributes));
         }
         // XML 1.0 3.1: attribute names are unique. Names that differ only in the prefix are compared at the end of
         // the tag.
@@ -88,7 +88,7 @@ impl XmlScanner {
             return Err(self.malformed());
         }
         if self.outline.bindings.len() - self.outline.inherited >= usize::from(self.limits.namespaces_max) {
-            return Err(XmlError::XmlLimitKind(XmlLimitKind::Namespaces));
+            return Err(XmlError::Limit(XmlLimitKind::Namespaces));
         }
         if prefix.is_empty() {
             self.default = index(self.outline.bindings.len());
@@ -123,7 +123,7 @@ impl XmlScanner {
 
     /// True if the current element has the name and namespace of the one around the target.
     #[inline]
-    pub(super) fn is_parent_again(&self, bytes: &[u8], namespace: OutlineSpan) -> bool {
+    pub(super) fn has_parent_name(&self, bytes: &[u8], namespace: OutlineSpan) -> bool {
         let text = &self.outline.text;
         !self.parent.is_empty()
             && self.element_name.local.slice(bytes, text) == self.parent_local.slice(bytes, text)

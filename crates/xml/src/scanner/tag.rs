@@ -56,7 +56,7 @@ impl XmlScanner {
             _ => {}
         }
         if self.open.len() >= usize::from(self.limits.depth_max) {
-            return Err(XmlError::XmlLimitKind(XmlLimitKind::Depth));
+            return Err(XmlError::Limit(XmlLimitKind::Depth));
         }
         let name = OutlineSpan::new(self.token_start, self.position);
         self.open.push(OpenElement {
@@ -180,7 +180,7 @@ impl XmlScanner {
     /// At the `>` of a start tag. All declarations are known, so prefixes can be resolved.
     fn start_tag_end(&mut self, bytes: &[u8], is_empty: bool) -> Result<ScanStep, XmlError> {
         let namespace = self.resolve_tag(bytes)?;
-        if self.is_parent_again(bytes, namespace) {
+        if self.has_parent_name(bytes, namespace) {
             return Err(XmlError::Nested(self.origin + self.tag as u64));
         }
         self.position += 1;
@@ -210,7 +210,7 @@ impl XmlScanner {
 
     fn begin_child(&mut self, namespace: OutlineSpan) -> Result<(), XmlError> {
         if self.outline.children.len() >= self.limits.children_max() {
-            return Err(XmlError::XmlLimitKind(XmlLimitKind::Elements));
+            return Err(XmlError::Limit(XmlLimitKind::Elements));
         }
         let bytes = OutlineSpan::new(self.tag, self.tag);
         self.outline.children.push(ChildSpans { name: self.element_name.local, namespace, bytes });

@@ -8,7 +8,7 @@ use crate::said::{ParserEvent, push_text, roxmltree};
 use crate::support::{HEADER, SeededRng, damage, stanza};
 use stentor_xml::{Element, ElementContent, ElementRef, Framer, XmlFrame, XmlLimits};
 
-fn ours(element_ref: ElementRef<'_>, events: &mut Vec<ParserEvent>) {
+fn push_element_events(element_ref: ElementRef<'_>, events: &mut Vec<ParserEvent>) {
     let attributes =
         element_ref.attributes().map(|a| (a.namespace.to_owned(), a.name.to_owned(), a.value.to_owned()));
     events.push(ParserEvent::Start(
@@ -18,7 +18,7 @@ fn ours(element_ref: ElementRef<'_>, events: &mut Vec<ParserEvent>) {
     ));
     for content in element_ref.content() {
         match content {
-            ElementContent::Element(child) => ours(child, events),
+            ElementContent::Element(child) => push_element_events(child, events),
             ElementContent::Text(text) => push_text(events, text),
         }
     }
@@ -31,7 +31,7 @@ const OTHER_PARSERS: [(&str, ParseFn); 2] = [("rxml", rxml), ("roxmltree", roxml
 type ParseFn = fn(&str) -> Option<Vec<ParserEvent>>;
 
 /// True if a parser can read the document. roxmltree accepts the prefix `xml` only for attributes.
-fn knows(name: &str, document: &str) -> bool {
+fn can_read(name: &str, document: &str) -> bool {
     name != "roxmltree" || !document.contains("<xml:")
 }
 
@@ -65,15 +65,15 @@ fn other_parsers_read_accepted_elements_alike() {
         };
         accepted += 1;
         let mut expected = Vec::new();
-        ours(element.root(), &mut expected);
-        for (name, read) in OTHER_PARSERS.into_iter().filter(|(name, _)| knows(name, &text)) {
+        push_element_events(element.root(), &mut expected);
+        for (name, read) in OTHER_PARSERS.into_iter().filter(|(name, _)| can_read(name, &text)) {
             let found = read(&in_stream).unwrap_or_else(|| panic!("{name} refuses {text:?} (seed {seed})"));
             // Compares the element without the stream around it.
             assert_eq!(found[1..found.len() - 1], expected, "{name} reads {text:?} (seed {seed})");
         }
         let mut written = String::new();
         element.write_to("", &mut written);
-        for (name, read) in OTHER_PARSERS.into_iter().filter(|(name, _)| knows(name, &written)) {
+        for (name, read) in OTHER_PARSERS.into_iter().filter(|(name, _)| can_read(name, &written)) {
             let found = read(&written).unwrap_or_else(|| panic!("{name} refuses {written:?} (seed {seed})"));
             assert_eq!(found, expected, "{name} reads {written:?}, written for {text:?} (seed {seed})");
         }
@@ -85,7 +85,7 @@ fn other_parsers_read_accepted_elements_alike() {
 /// The framer accepts everything that correct parsers accept. Otherwise some clients could not connect. The exception
 /// is a stream inside the stream (S011).
 #[test]
-fn elements_accepted_by_others_are_accepted() {
+fn elements_accepted_by_other_parsers_are_accepted() {
     for seed in 0..20_000 {
         let mut seeded_rng = SeededRng::new(seed);
         let fragment = stanza(&mut seeded_rng, seed % 2 == 0);

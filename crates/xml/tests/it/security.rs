@@ -27,7 +27,7 @@ fn read(framer: &mut Framer, mut input: &[u8]) -> FramingOutcome {
             Err(XmlError::Restricted(_)) => return Restricted,
             Err(XmlError::Nested(_)) => return Nested,
             Err(XmlError::UnsupportedEncoding) => return FramingOutcome::UnsupportedEncoding,
-            Err(XmlError::XmlLimitKind(limit)) => return OverLimit(limit),
+            Err(XmlError::Limit(limit)) => return OverLimit(limit),
         }
     }
 }

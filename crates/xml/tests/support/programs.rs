@@ -71,7 +71,7 @@ pub(crate) fn line_of(parser_events: &[ParserEvent]) -> String {
 
 /// True if a parser accepts this well-formed text. Namespaces in XML 1.0 requires URIs as names of namespaces.
 /// libxml2 is the only parser here that refuses others.
-pub(crate) fn takes(parser: &str, text: &str) -> bool {
+pub(crate) fn parser_accepts(parser: &str, text: &str) -> bool {
     parser != "libxml2" || declares_uris(text)
 }
 

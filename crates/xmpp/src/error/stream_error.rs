@@ -216,18 +216,16 @@ impl From<stentor_xml::XmlError> for StreamError {
             XmlError::UnsupportedEncoding => StreamCondition::UnsupportedEncoding.into(),
             // XEP-0205 4.1 defines this element for stanza errors. A stanza that was not read to its end cannot get
             // a stanza error, so the stream error carries the element.
-            XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes) => Self::new(StreamCondition::PolicyViolation)
+            XmlError::Limit(XmlLimitKind::StanzaBytes) => Self::new(StreamCondition::PolicyViolation)
                 .with_text("too many bytes in one stanza")
                 .with_application("<stanza-too-big xmlns='urn:xmpp:errors'/>"),
-            XmlError::XmlLimitKind(limit) => {
-                Self::new(StreamCondition::PolicyViolation).with_text(match limit {
-                    XmlLimitKind::StanzaBytes => "too many bytes in one stanza",
-                    XmlLimitKind::Depth => "elements nested too deeply",
-                    XmlLimitKind::Attributes => "too many attributes in one element",
-                    XmlLimitKind::Namespaces => "too many namespace declarations in one element",
-                    XmlLimitKind::Elements => "too many elements in one stanza",
-                })
-            }
+            XmlError::Limit(limit) => Self::new(StreamCondition::PolicyViolation).with_text(match limit {
+                XmlLimitKind::StanzaBytes => "too many bytes in one stanza",
+                XmlLimitKind::Depth => "elements nested too deeply",
+                XmlLimitKind::Attributes => "too many attributes in one element",
+                XmlLimitKind::Namespaces => "too many namespace declarations in one element",
+                XmlLimitKind::Elements => "too many elements in one stanza",
+            }),
         }
     }
 }

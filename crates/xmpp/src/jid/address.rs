@@ -147,7 +147,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     /// The fast scan may skip an address. If it does not, its result must equal that of the full preparation.
-    fn same(text: &str) {
+    fn assert_fast_scan_agrees(text: &str) {
         let full = JidRepr::parse_any(text).map(|a| (a.text, a.local_len, a.bare_len));
         if let Some(split) = ascii::scan(text) {
             let JidRepr { text: short, local_len, bare_len, is_plain } = JidRepr::from_ascii(text, &split);
@@ -162,7 +162,7 @@ mod tests {
     fn fast_scan_accepts_usual_addresses() {
         for text in ["romeo@montague.example", "a.example/b@c/d", "R@X-Y.Z/ a b", "x!#$%*+=?^_`{|}~@a"] {
             assert!(ascii::scan(text).is_some(), "{text}");
-            same(text);
+            assert_fast_scan_agrees(text);
         }
     }
 
@@ -171,14 +171,14 @@ mod tests {
 
         #[test]
         fn fast_scan_agrees_with_full_preparation(text in "[ -~]{0,24}") {
-            same(&text);
+            assert_fast_scan_agrees(&text);
         }
 
         #[test]
         fn fast_scan_agrees_on_address_like_text(
             text in "([a-zA-Z0-9!\"'._-]{0,6}@)?[a-zA-Z0-9xn.-]{0,12}(/[ -~]{0,6})?",
         ) {
-            same(&text);
+            assert_fast_scan_agrees(&text);
         }
     }
 }

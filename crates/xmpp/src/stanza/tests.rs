@@ -88,7 +88,7 @@ fn stream_namespaces_do_not_change_the_stanza() {
 }
 
 #[test]
-fn faults() {
+fn invalid_stanzas_get_the_right_error() {
     let check = |xml: &str, expected: &str| {
         let found = match read(xml) {
             Ok(_) => "stanza".to_owned(),
@@ -202,7 +202,7 @@ fn replies() {
 }
 
 #[test]
-fn condition_of_a_wrong_root_is_a_stream_error() {
+fn unknown_root_element_is_a_stream_error() {
     let invalid = read("<r xmlns='urn:xmpp:sm:3'/>").expect_err("no stanza");
     assert!(
         matches!(invalid, InvalidStanzaError::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType)

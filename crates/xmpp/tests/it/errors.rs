@@ -141,7 +141,7 @@ fn written_error_is_read_back() {
 }
 
 #[test]
-fn written() {
+fn errors_are_written_as_xml() {
     let check = |error: StanzaError, expected: &str| assert_eq!(stanza_xml(&error), expected);
     check(
         StanzaCondition::ItemNotFound.into(),
@@ -168,7 +168,7 @@ fn written() {
 }
 
 #[test]
-fn read() {
+fn errors_are_parsed_from_xml() {
     let check = |xml: &str, expected: Option<(StanzaCondition, StanzaErrorType)>| {
         assert_eq!(parse_stanza_error(xml).map(|e| (e.condition, e.kind)), expected, "{xml}");
     };
@@ -206,11 +206,11 @@ fn framer_errors_become_stream_errors() {
         (XmlError::Restricted(3), "restricted-xml"),
         (XmlError::UnsupportedEncoding, "unsupported-encoding"),
         (XmlError::Nested(1), "invalid-xml"),
-        (XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes), "policy-violation"),
-        (XmlError::XmlLimitKind(XmlLimitKind::Depth), "policy-violation"),
-        (XmlError::XmlLimitKind(XmlLimitKind::Attributes), "policy-violation"),
-        (XmlError::XmlLimitKind(XmlLimitKind::Namespaces), "policy-violation"),
-        (XmlError::XmlLimitKind(XmlLimitKind::Elements), "policy-violation"),
+        (XmlError::Limit(XmlLimitKind::StanzaBytes), "policy-violation"),
+        (XmlError::Limit(XmlLimitKind::Depth), "policy-violation"),
+        (XmlError::Limit(XmlLimitKind::Attributes), "policy-violation"),
+        (XmlError::Limit(XmlLimitKind::Namespaces), "policy-violation"),
+        (XmlError::Limit(XmlLimitKind::Elements), "policy-violation"),
     ] {
         let stream_error = StreamError::from(error);
         assert_eq!(stream_error.condition.name(), expected, "{error:?}");

@@ -45,7 +45,7 @@ fn golden_rows() -> impl Iterator<Item = &'static str> {
 }
 
 /// True if RFC 7622 refuses a part of this text, and another implementation of RFC 6122 agrees with our result.
-fn is_only_of_rfc_6122(given: &str, jid: &Jid) -> bool {
+fn is_valid_only_in_rfc_6122(given: &str, jid: &Jid) -> bool {
     let agrees = |given: &str,
                   ours: Option<&str>,
                   profile: fn(&str) -> Result<Cow<'_, str>, stringprep::Error>| {
@@ -103,7 +103,7 @@ fn golden_file() {
         };
         let found = Jid::parse(&given).map(|jid| jid.to_string());
         // The file has the results of RFC 7622. For the parts that it refuses, RFC 6122 decides.
-        let is_older = || Jid::parse(&given).is_ok_and(|jid| is_only_of_rfc_6122(&given, &jid));
+        let is_older = || Jid::parse(&given).is_ok_and(|jid| is_valid_only_in_rfc_6122(&given, &jid));
         if found != expected && !(expected.is_err() && is_older()) {
             wrong.push(format!("{line}, but {found:?}"));
         }

@@ -23,7 +23,7 @@ fn is_mark(c: char) -> bool {
 
 /// The result of the other implementation. If repeated preparation never settles on one text, the text is refused
 /// (RFC 8264 7).
-fn other(text: &str, enforce: EnforceFn) -> Result<Option<String>, NoOracleResult> {
+fn oracle_result(text: &str, enforce: EnforceFn) -> Result<Option<String>, NoOracleResult> {
     let is_unknown =
         |c| IdentifierClass::default().get_value_from_char(c) == DerivedPropertyValue::Unassigned;
     if text.contains(is_unknown) {
@@ -54,11 +54,11 @@ fn other(text: &str, enforce: EnforceFn) -> Result<Option<String>, NoOracleResul
 fn check(text: &str) -> bool {
     let excluded = ['"', '&', '\'', '/', ':', '<', '>', '@'];
     let localpart =
-        other(text, |t| UsernameCaseMapped::enforce(t)).map(|p| p.filter(|p| !p.contains(excluded)));
+        oracle_result(text, |t| UsernameCaseMapped::enforce(t)).map(|p| p.filter(|p| !p.contains(excluded)));
     if let Ok(expected) = &localpart {
         assert_eq!(prepare_localpart(text).ok().as_deref(), expected.as_deref(), "localpart {text:?}");
     }
-    let opaque = other(text, |t| OpaqueString::enforce(t));
+    let opaque = oracle_result(text, |t| OpaqueString::enforce(t));
     if let Ok(expected) = &opaque {
         assert_eq!(prepare_password(text).ok().as_deref(), expected.as_deref(), "opaque string {text:?}");
     }

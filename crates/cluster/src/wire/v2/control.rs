@@ -45,15 +45,15 @@ struct WireStatus {
 pub(in super::super) fn encode(control: &ControlFrame) -> Result<EncodedFrame, WireError> {
     let mut writer = FrameWriter::new(64);
     let kind = match control {
-        ControlFrame::LinkHello(hello) => {
+        ControlFrame::Hello(hello) => {
             put_hello(hello, &mut writer);
             kind::HELLO
         }
         ControlFrame::Refused(refusal) => {
-            writer.put(&refused(*refusal));
+            writer.put(&encode_refusal(*refusal));
             kind::REFUSED
         }
-        ControlFrame::LinkStatus(wire::LinkStatus { table, received, events_max, bytes_max }) => {
+        ControlFrame::Status(wire::LinkStatus { table, received, events_max, bytes_max }) => {
             let ReceivedCounts { events, responses } = *received;
             let table = *table;
             let events_max = *events_max;
@@ -68,12 +68,12 @@ pub(in super::super) fn encode(control: &ControlFrame) -> Result<EncodedFrame, W
 pub(in super::super) fn decode(kind: u8, body: &[u8]) -> Result<ControlFrame, WireError> {
     let mut reader = FrameReader::new(body);
     let control = match kind {
-        kind::HELLO => ControlFrame::LinkHello(get_hello(&mut reader)?),
+        kind::HELLO => ControlFrame::Hello(get_hello(&mut reader)?),
         kind::REFUSED => ControlFrame::Refused(refusal(&reader.get()?)?),
         kind::STATUS => {
             let WireStatus { table, events, responses, events_max, bytes_max } = reader.get()?;
             let received = ReceivedCounts { events, responses };
-            ControlFrame::LinkStatus(wire::LinkStatus { table, received, events_max, bytes_max })
+            ControlFrame::Status(wire::LinkStatus { table, received, events_max, bytes_max })
         }
         unknown => return Err(WireError::UnknownKind(unknown)),
     };
@@ -98,7 +98,7 @@ fn get_hello(reader: &mut FrameReader<'_>) -> Result<wire::LinkHello, WireError>
     Ok(wire::LinkHello { wire: (lowest, highest), cluster, from, to, name: name.into(), received })
 }
 
-fn refused(error: HandshakeError) -> WireRefusal {
+fn encode_refusal(error: HandshakeError) -> WireRefusal {
     let wire_refusal = |reason| WireRefusal { reason, member: 0, lowest: 0, highest: 0 };
     match error {
         HandshakeError::OtherCluster => wire_refusal(OTHER_CLUSTER),
@@ -132,7 +132,7 @@ mod tests {
     fn status_format_never_changes() {
         let received = ReceivedCounts { events: 70_000, responses: 3 };
         let status = wire::LinkStatus { table: 258, received, events_max: 256, bytes_max: 1 << 22 };
-        let encoded = encode(&ControlFrame::LinkStatus(status)).expect("it is short");
+        let encoded = encode(&ControlFrame::Status(status)).expect("it is short");
         let mut hex = String::new();
         for byte in encoded.bytes().iter() {
             _ = write!(hex, "{byte:02x}");

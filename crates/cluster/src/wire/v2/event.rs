@@ -21,7 +21,7 @@ struct WireForwardId<'a> {
 const ACCEPTED: u8 = 1;
 const REJECTED: u8 = 2;
 const GAP: u8 = 3;
-const WAITING: u8 = 4;
+const DEFERRED: u8 = 4;
 
 #[derive(Serialize, Deserialize)]
 struct WireConfirmation<'a> {
@@ -96,7 +96,7 @@ fn put_confirm(ForwardConfirmation { id, target, outcome }: &ForwardConfirmation
         ForwardOutcome::Accepted => ACCEPTED,
         ForwardOutcome::Rejected(_) => REJECTED,
         ForwardOutcome::Gap => GAP,
-        ForwardOutcome::Deferred => WAITING,
+        ForwardOutcome::Deferred => DEFERRED,
     };
     writer.put(&WireConfirmation { kind, target, id: id.0, outcome: code });
     if let ForwardOutcome::Rejected(error) = outcome {
@@ -110,7 +110,7 @@ fn get_confirm(reader: &mut FrameReader<'_>) -> Result<ForwardConfirmation, Wire
         ACCEPTED => ForwardOutcome::Accepted,
         REJECTED => ForwardOutcome::Rejected(get_stanza_error(reader)?),
         GAP => ForwardOutcome::Gap,
-        WAITING => ForwardOutcome::Deferred,
+        DEFERRED => ForwardOutcome::Deferred,
         _ => return Err(WireError::Malformed("no outcome")),
     };
     Ok(ForwardConfirmation { id: LogId(id), target: to_entity(kind, target, None)?, outcome })

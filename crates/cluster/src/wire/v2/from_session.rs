@@ -11,12 +11,12 @@ use stentor_xmpp::StanzaCounter;
 const BIND: u8 = 1;
 const RESUME: u8 = 2;
 const INBOUND: u8 = 3;
-const PASSED: u8 = 4;
+const HANDLED_LOCALLY: u8 = 4;
 const ENABLE_MANAGEMENT: u8 = 5;
-const REQUEST: u8 = 6;
+const ACK_REQUEST: u8 = 6;
 const ACKNOWLEDGED: u8 = 7;
 const FLUSHED: u8 = 8;
-const GONE: u8 = 9;
+const ABORTED: u8 = 9;
 const DETACHED: u8 = 10;
 const ATTACH: u8 = 11;
 
@@ -136,13 +136,13 @@ fn tag(message: &FromSession) -> u8 {
         FromSession::Bind { .. } => BIND,
         FromSession::Resume { .. } => RESUME,
         FromSession::Inbound { .. } => INBOUND,
-        FromSession::HandledLocally { .. } => PASSED,
+        FromSession::HandledLocally { .. } => HANDLED_LOCALLY,
         FromSession::EnableManagement { .. } => ENABLE_MANAGEMENT,
-        FromSession::AckRequest { .. } => REQUEST,
+        FromSession::AckRequest { .. } => ACK_REQUEST,
         FromSession::Acknowledged { .. } => ACKNOWLEDGED,
         FromSession::Flushed { .. } => FLUSHED,
         FromSession::Attach(_) => ATTACH,
-        FromSession::Aborted => GONE,
+        FromSession::Aborted => ABORTED,
         FromSession::Detached { .. } => DETACHED,
     }
 }
@@ -162,7 +162,7 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<(SessionKey, FromSessi
             let WireInbound { attachment, first } = reader.get()?;
             FromSession::Inbound { attachment, first, stanzas: reader.list(get_stanza)? }
         }
-        PASSED => {
+        HANDLED_LOCALLY => {
             let WirePassedStanza { attachment, number, is_answered } = reader.get()?;
             let response = is_answered.then(|| get_stanza(reader)).transpose()?;
             FromSession::HandledLocally { attachment, number, response }
@@ -171,7 +171,7 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<(SessionKey, FromSessi
             let WireEnableManagement { attachment, stream, resume, max } = reader.get()?;
             FromSession::EnableManagement { attachment, stream: StreamId(stream), resume, max }
         }
-        REQUEST => {
+        ACK_REQUEST => {
             let WireAckRequest { attachment } = reader.get()?;
             FromSession::AckRequest { attachment }
         }
@@ -184,7 +184,7 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<(SessionKey, FromSessi
             FromSession::Flushed { attachment, outbound }
         }
         ATTACH => FromSession::Attach(Box::new(handover::get_attach(reader)?)),
-        GONE => FromSession::Aborted,
+        ABORTED => FromSession::Aborted,
         DETACHED => {
             let WireDetach { attachment, resumable } = reader.get()?;
             FromSession::Detached { attachment, resumable }

@@ -3,7 +3,7 @@
 use super::super::WireError;
 use super::super::codec::{FrameReader, FrameWriter, RawBytes};
 use super::address::WireIpAddress;
-use super::to_session::full;
+use super::to_session::parse_full_jid;
 use super::{OVERHEAD_BYTES, get_stanza, put_stanza};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,8 @@ use stentor_engine::{
 use stentor_xmpp::{Jid, Stanza, StanzaCounter};
 
 const FOR_USER: u8 = 1;
-const PASSED: u8 = 2;
-const PASSED_AND_ANSWERED: u8 = 3;
+const HANDLED_LOCALLY: u8 = 2;
+const HANDLED_LOCALLY_WITH_RESPONSE: u8 = 3;
 
 #[derive(Serialize, Deserialize)]
 struct WireSnapshot {
@@ -158,9 +158,9 @@ pub(super) fn put_attach(handover: &SessionHandover, writer: &mut FrameWriter) {
             writer.put(&FOR_USER);
             put_stanza(stanza, writer);
         }
-        UnconfirmedStanza::HandledLocally(None) => writer.put(&PASSED),
+        UnconfirmedStanza::HandledLocally(None) => writer.put(&HANDLED_LOCALLY),
         UnconfirmedStanza::HandledLocally(Some(response)) => {
-            writer.put(&PASSED_AND_ANSWERED);
+            writer.put(&HANDLED_LOCALLY_WITH_RESPONSE);
             put_stanza(response, writer);
         }
     });
@@ -170,15 +170,15 @@ pub(super) fn put_attach(handover: &SessionHandover, writer: &mut FrameWriter) {
 
 pub(super) fn get_attach(reader: &mut FrameReader<'_>) -> Result<SessionHandover, WireError> {
     let WireAttach { attachment, jid, peer, confirmed, acknowledged } = reader.get()?;
-    let jid = full(jid)?;
+    let jid = parse_full_jid(jid)?;
     let peer = peer.into_address()?;
     let acknowledged = StanzaCounter(acknowledged);
     let snapshot = get_snapshot(reader)?;
     let unconfirmed = reader.list(|reader| {
         Ok(match reader.get::<u8>()? {
             FOR_USER => UnconfirmedStanza::Stanza(get_stanza(reader)?),
-            PASSED => UnconfirmedStanza::HandledLocally(None),
-            PASSED_AND_ANSWERED => UnconfirmedStanza::HandledLocally(Some(get_stanza(reader)?)),
+            HANDLED_LOCALLY => UnconfirmedStanza::HandledLocally(None),
+            HANDLED_LOCALLY_WITH_RESPONSE => UnconfirmedStanza::HandledLocally(Some(get_stanza(reader)?)),
             _ => return Err(WireError::Malformed("nothing that is handed over")),
         })
     })?;

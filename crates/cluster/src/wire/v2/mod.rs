@@ -61,9 +61,9 @@ pub(super) fn encode(frame_payload: &FramePayload) -> Result<EncodedFrame, WireE
             (writer, session_kind(message))
         }
         FramePayload::OutboundFanout(outbounds) => (fanout::put_outbounds(outbounds), kind::OUTBOUNDS),
-        FramePayload::Reply { ask, reply } => {
+        FramePayload::Reply { request_id, reply } => {
             let mut writer = FrameWriter::new(OVERHEAD_BYTES);
-            operator::put_reply(*ask, reply, &mut writer);
+            operator::put_reply(*request_id, reply, &mut writer);
             (writer, kind::REPLY)
         }
         FramePayload::Peer(message) => put_peer(message),
@@ -106,8 +106,8 @@ fn get(kind: u8, reader: &mut FrameReader<'_>) -> Result<FramePayload, WireError
         }
         kind::OUTBOUNDS => FramePayload::OutboundFanout(fanout::get_outbounds(reader)?),
         kind::REPLY => {
-            let (ask, reply) = operator::get_reply(reader)?;
-            FramePayload::Reply { ask, reply }
+            let (request_id, reply) = operator::get_reply(reader)?;
+            FramePayload::Reply { request_id, reply }
         }
         kind::TABLE => FramePayload::Peer(PeerMessage::Version(reader.get()?)),
         kind::HANDED_OVER => FramePayload::Peer(PeerMessage::HandedOver { version: reader.get()? }),

@@ -16,9 +16,9 @@ const ADD_CONTACT: u8 = 4;
 const SESSIONS: u8 = 5;
 const DESCRIBE: u8 = 6;
 const KICK: u8 = 7;
-const SETTLE: u8 = 8;
+const FLUSH: u8 = 8;
 const DELIVER: u8 = 9;
-const CALLED: u8 = 10;
+const PEER_CONNECTED: u8 = 10;
 const REQUEST: u8 = 11;
 const REMOVE_ARCHIVED: u8 = 12;
 const EXPIRE: u8 = 13;
@@ -92,9 +92,9 @@ pub(super) fn put_command(
         EntityCommand::ListSessions => SESSIONS,
         EntityCommand::Describe => DESCRIBE,
         EntityCommand::Kick(..) => KICK,
-        EntityCommand::Flush => SETTLE,
+        EntityCommand::Flush => FLUSH,
         EntityCommand::Deliver(_) => DELIVER,
-        EntityCommand::PeerConnected => CALLED,
+        EntityCommand::PeerConnected => PEER_CONNECTED,
         EntityCommand::Request(_) => REQUEST,
         EntityCommand::RemoveArchived(_) => REMOVE_ARCHIVED,
         EntityCommand::Expire => EXPIRE,
@@ -148,9 +148,9 @@ pub(super) fn get_command(reader: &mut FrameReader<'_>) -> Result<(RequestId, En
             let WireKick { resource, text } = reader.get()?;
             EntityCommand::Kick(resource.map(Box::from), text.to_owned())
         }
-        SETTLE => EntityCommand::Flush,
+        FLUSH => EntityCommand::Flush,
         EXPIRE => EntityCommand::Expire,
-        CALLED => EntityCommand::PeerConnected,
+        PEER_CONNECTED => EntityCommand::PeerConnected,
         DELIVER => {
             let WireStreamPosition { stream, number, previous } = reader.get()?;
             EntityCommand::Deliver(InboundDelivery { stream, number, previous, stanza: get_stanza(reader)? })

@@ -15,7 +15,7 @@ const RESUMED: u8 = 3;
 const RESUME_FAILED: u8 = 4;
 const MANAGEMENT_ENABLED: u8 = 5;
 const CONFIRMED: u8 = 6;
-const ANSWER: u8 = 7;
+const ACK_RESPONSE: u8 = 7;
 const OUTBOUND: u8 = 8;
 const REATTACH: u8 = 9;
 const END: u8 = 10;
@@ -110,7 +110,7 @@ pub(super) fn put(message: &ToSession, writer: &mut FrameWriter) {
             writer.put(&WireInboundAck { attachment: *attachment, inbound: *inbound });
         }
         ToSession::AckResponse { attachment, inbound } => {
-            writer.put(&ANSWER);
+            writer.put(&ACK_RESPONSE);
             writer.put(&WireInboundAck { attachment: *attachment, inbound: *inbound });
         }
         ToSession::Outbound { attachment, stanza, entry, waiting } => {
@@ -141,12 +141,12 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<ToSession, WireError> 
     Ok(match reader.get::<u8>()? {
         BOUND => {
             let WireBindResult { attachment, jid } = reader.get()?;
-            ToSession::Bound { attachment, jid: full(jid)? }
+            ToSession::Bound { attachment, jid: parse_full_jid(jid)? }
         }
         BIND_REJECTED => ToSession::BindRejected(get_stanza_error(reader)?),
         RESUMED => {
             let WireResumeResult { attachment, jid, handled, acknowledged } = reader.get()?;
-            let jid = full(jid)?;
+            let jid = parse_full_jid(jid)?;
             let acknowledged = StanzaCounter(acknowledged);
             let snapshot = Box::new(handover::get_snapshot(reader)?);
             if snapshot.management.is_none() {
@@ -170,7 +170,7 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<ToSession, WireError> 
             let WireInboundAck { attachment, inbound } = reader.get()?;
             ToSession::Confirmed { attachment, inbound }
         }
-        ANSWER => {
+        ACK_RESPONSE => {
             let WireInboundAck { attachment, inbound } = reader.get()?;
             ToSession::AckResponse { attachment, inbound }
         }
@@ -196,6 +196,6 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<ToSession, WireError> 
     })
 }
 
-pub(super) fn full(jid: &str) -> Result<FullJid, WireError> {
+pub(super) fn parse_full_jid(jid: &str) -> Result<FullJid, WireError> {
     FullJid::parse(jid).map_err(|_| WireError::Malformed("no full address"))
 }

@@ -37,7 +37,7 @@ fn check(harness: &mut CoordinatorHarness, event: &str) {
 }
 
 #[test]
-fn one_member_of_many_comes_and_goes_cheaply() {
+fn join_and_death_in_a_large_cluster_cost_few_table_changes() {
     let members = if std::env::var_os("STENTOR_FULL").is_some() { 100 } else { 30 };
     let mut harness = CoordinatorHarness::new(1);
     harness.is_reliable = true;

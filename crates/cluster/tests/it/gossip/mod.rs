@@ -142,7 +142,7 @@ fn newer_table_version_is_reported() {
 }
 
 #[test]
-fn foreign_and_replayed_datagrams_change_nothing() {
+fn replayed_datagrams_and_those_of_another_cluster_change_nothing() {
     let mut network = GossipNetwork::with_members(1, 3);
     network.captured = Some(Vec::new());
     network.run_until(seconds(20), GossipNetwork::has_converged);

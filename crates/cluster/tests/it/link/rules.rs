@@ -51,7 +51,7 @@ fn busy_receiver_does_not_drop_its_peer() {
 }
 
 #[test]
-fn slow_receiver_delays_events_but_not_answers() {
+fn slow_receiver_delays_events_but_not_responses() {
     let mut pair = LinkPair::new();
     pair.run(100);
     let all = CREDIT_EVENTS as usize + 10;
@@ -209,7 +209,7 @@ fn invalid_greeting_is_refused() {
 }
 
 #[test]
-fn refused_link_is_tried_again_later() {
+fn refused_connection_is_retried_later() {
     let mut link = Link::new(0, settings(1, 2), 0);
     link.handle_timeout(0);
     assert_eq!(link.poll_event(), Some(LinkEvent::Connect));

@@ -487,7 +487,7 @@ mod tests {
     use stentor_xmpp::{BareJid, MessageType};
 
     #[test]
-    fn call_right_after_a_repeat_is_not_lost() {
+    fn gap_reported_right_after_a_retry_is_retried_soon() {
         let jid = |text| BareJid::parse(text).unwrap();
         let target = EntityKey::Domain(jid("b.example"));
         let at = |monotonic| Now { monotonic, unix: 1 };

@@ -113,12 +113,12 @@ impl AccountListener for PepListener {
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
         use IqTarget::{Account, Operator, OwnAccount};
-        let is_of_commands = |node: &str| {
+        let is_command_node = |node: &str| {
             [ns::COMMANDS, STANDARD_NODES, OPERATION_NODES].iter().any(|prefix| node.starts_with(prefix))
         };
         Some(match (iq_target, request.payload.namespace()) {
             (OwnAccount, ns::DISCO_INFO | ns::DISCO_ITEMS)
-                if request.payload.attribute("node").is_some_and(is_of_commands) =>
+                if request.payload.attribute("node").is_some_and(is_command_node) =>
             {
                 return None;
             }

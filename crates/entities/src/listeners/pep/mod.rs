@@ -134,11 +134,11 @@ const PRIVATE_LIST: &[(&str, &str)] =
 
 /// The default configuration of a node with this name.
 fn default_config(name: &str) -> NodeConfig {
-    let is_it = |pattern: &str| match pattern.strip_suffix('*') {
+    let matches_name = |pattern: &str| match pattern.strip_suffix('*') {
         Some(start) => name.starts_with(start),
         None => name == pattern,
     };
-    let row = DEFAULTS.iter().find(|(pattern, _)| is_it(pattern));
+    let row = DEFAULTS.iter().find(|(pattern, _)| matches_name(pattern));
     row.map(|(_, options)| NodeConfig::with_options(options)).unwrap_or_default()
 }
 

@@ -35,17 +35,17 @@ impl PepView<'_> {
     /// are interested.
     pub(super) fn notify(&mut self, name: &str, node: &NodeRecord, event: &Element) {
         let subscribed: Vec<Jid> = node.subscribers().filter_map(|jid| Jid::parse(jid).ok()).collect();
-        let mut by_person = HashMap::<&str, Vec<Jid>>::new();
+        let mut by_user = HashMap::<&str, Vec<Jid>>::new();
         for jid in subscribed.iter() {
-            by_person.entry(jid.bare()).or_default().push(jid.clone());
+            by_user.entry(jid.bare()).or_default().push(jid.clone());
         }
-        let of = |who: &BareJid| by_person.get(who.as_str()).map_or(&[][..], Vec::as_slice);
+        let subscribed_of = |who: &BareJid| by_user.get(who.as_str()).map_or(&[][..], Vec::as_slice);
         let stanza = self.notification(event);
-        let own = of(self.jid());
+        let own = subscribed_of(self.jid());
         self.dispatch_to_clients(name, &stanza, EventRecipients { subscribed: own, is_last: false });
         let admitted = self.roster().subscribers().filter(|who| self.check_reader(node, who).is_ok());
         for contact in &admitted.cloned().collect::<Vec<_>>() {
-            let own = of(contact);
+            let own = subscribed_of(contact);
             match self.contact_clients.interested(contact, name) {
                 Some(clients) => {
                     // 4.3.2, 3 and 4.
@@ -71,8 +71,8 @@ impl PepView<'_> {
     /// Sends a notification to the bare JID of a contact. If the contact is on this server, it names the contact's
     /// addresses that have subscribed.
     fn send_to_contact(&mut self, stanza: &Stanza, contact: &BareJid, subscribed: &[Jid], is_last: bool) {
-        let is_here = || matches!(self.hosts().entity_of(&contact.to_jid()), Some(EntityKey::User(_)));
-        if subscribed.is_empty() || !is_here() {
+        let is_local = || matches!(self.hosts().entity_of(&contact.to_jid()), Some(EntityKey::User(_)));
+        if subscribed.is_empty() || !is_local() {
             self.send_copy(stanza, contact.to_jid());
             return;
         }
@@ -140,10 +140,8 @@ impl PepView<'_> {
 
     /// Passes a notification from a contact's node to the clients that want it.
     pub(crate) fn forward_contact_event(&mut self, stanza: &Stanza) -> FilterStep {
-        let is_of_bare = |jid: Option<&Jid>| jid.is_some_and(Jid::is_bare);
-        if stanza.message_type() != MessageType::Headline
-            || !is_of_bare(stanza.to())
-            || !is_of_bare(stanza.from())
+        let is_bare = |jid: Option<&Jid>| jid.is_some_and(Jid::is_bare);
+        if stanza.message_type() != MessageType::Headline || !is_bare(stanza.to()) || !is_bare(stanza.from())
         {
             return FilterStep::Continue;
         }

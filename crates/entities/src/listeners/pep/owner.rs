@@ -103,9 +103,9 @@ pub(crate) fn delete_or_purge(verb: Xml<'_>) -> HandlerResult {
                 } else {
                     account.put_node(&name, Some(before), &node);
                 }
-                let is_said =
+                let must_notify =
                     if is_deleted { node.config.notifies_delete() } else { node.config.notifies_retract() };
-                if is_said {
+                if must_notify {
                     let event = match is_deleted {
                         true => event::deleted(&name, redirect.as_deref()),
                         false => event::node_event(&name, "purge"),
@@ -123,7 +123,7 @@ pub(crate) fn delete_or_purge(verb: Xml<'_>) -> HandlerResult {
 pub(crate) fn affiliations(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult {
     let name: Box<str> = node_name(verb)?.into();
     let is_get = request.kind == stentor_xmpp::IqType::Get;
-    let asked = changes::parse_affiliations(verb)?;
+    let requested = changes::parse_affiliations(verb)?;
     with_node(&name.clone(), move |account, request, mut node| {
         if is_get {
             let named = node.affiliations().map(|(who, what)| (who, what.name()));
@@ -133,7 +133,7 @@ pub(crate) fn affiliations(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerRes
         let mut new = BTreeSet::new();
         let mut refused = Vec::new();
         let mut limit = None;
-        for (who, affiliation) in asked {
+        for (who, affiliation) in requested {
             let is_new = affiliation.is_some() && node.affiliation(who.as_str()).is_none();
             match affiliation {
                 Some(NodeAffiliation::Owner) if who == *account.jid() => continue,

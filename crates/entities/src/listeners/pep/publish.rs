@@ -131,10 +131,10 @@ impl PepView<'_> {
         let bytes = node.bytes;
         let last = node.last.clone();
         let id = id.unwrap_or_else(|| node.next_id(request.now.unix));
-        let place = node.publish(&id, xml.len(), replaced)?;
-        let item = ItemRecord::new(place.position, request.now.unix, xml);
+        let placement = node.publish(&id, xml.len(), replaced)?;
+        let item = ItemRecord::new(placement.position, request.now.unix, xml);
         let item_insertion = ItemInsertion { name, before, node, id, item, then: callback };
-        match (place.evictions, last) {
+        match (placement.evictions, last) {
             (0, _) => self.put_item(request, item_insertion, &[]),
             // It is the only item of the node.
             (1, Some(last)) if count == 1 => self.put_item(request, item_insertion, &[(last, bytes)]),
@@ -209,8 +209,8 @@ impl PepView<'_> {
             let item = match xml {
                 Some(xml) => {
                     check_id(&id)?;
-                    let place = node.publish(&id, xml.len(), old)?;
-                    Some(ItemRecord::new(place.position, request.now.unix, xml))
+                    let placement = node.publish(&id, xml.len(), old)?;
+                    Some(ItemRecord::new(placement.position, request.now.unix, xml))
                 }
                 None => {
                     node.on_item_removed(&id, old.unwrap_or(0));

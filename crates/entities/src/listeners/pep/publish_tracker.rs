@@ -171,12 +171,12 @@ impl PublishTracker {
 
     /// Records the response to a request with this id, for the resource with this name. Returns whether it was awaited.
     fn record_response(&mut self, id: DedupKey, name: DedupKey) -> bool {
-        let is_it = |publication: &&mut PendingPublication| {
+        let is_awaited = |publication: &&mut PendingPublication| {
             publication.id == id
                 && publication.ticks.is_none()
                 && publication.client.is_none_or(|(client, _)| client == name)
         };
-        let Some(publication) = self.pending.iter_mut().find(is_it) else { return false };
+        let Some(publication) = self.pending.iter_mut().find(is_awaited) else { return false };
         publication.ticks = Some(RESPONSE_TTL_TICKS);
         let mut responded = self
             .pending
@@ -306,9 +306,9 @@ impl PepView<'_> {
 
     /// Records the response to a publication.
     pub(super) fn record_node_response(&mut self, stanza: &Stanza) {
-        let is_answer =
+        let is_response =
             stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
-        if is_answer && stanza.from().is_some_and(|from| self.hosts().is_pubsub_service(from.domain())) {
+        if is_response && stanza.from().is_some_and(|from| self.hosts().is_pubsub_service(from.domain())) {
             let now = self.now;
             let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
             self.with_publish_tracker(|tracker, _, out| {

@@ -56,8 +56,8 @@ impl PepView<'_> {
     /// Handles a message in which a node asks about all its subscribers, or says that it needs no more reports. Returns
     /// whether it was such a message.
     pub(super) fn handle_relations_request(&mut self, node: &Jid, stanza: &Stanza) -> bool {
-        let Some(asked) = WatchRosterRelations::from_stanza(stanza) else { return false };
-        if asked.is_over {
+        let Some(request) = WatchRosterRelations::from_stanza(stanza) else { return false };
+        if request.is_over {
             let readers = self.followed.readers.as_mut();
             if readers.is_some_and(|readers| readers.nodes.remove(node.as_str())) {
                 self.put_followed();
@@ -65,7 +65,7 @@ impl PepView<'_> {
             return true;
         }
         self.track_dependent_node(node);
-        let users = asked.people.into_iter().map(|user| user.jid);
+        let users = request.people.into_iter().map(|user| user.jid);
         self.report_relations(&node.to_bare(), &users.collect::<Vec<_>>());
         true
     }

@@ -88,8 +88,8 @@ pub(super) fn import(xml: &str, effects: &mut ListenerEffects<'_>) -> ImportResu
 
 /// 2.3, example 2: the requested element. It is empty if it was never stored.
 fn handle_get(request: &IqRequest<'_>) -> HandlerResult {
-    let mut asked = request.payload.children();
-    let (Some(element), None) = (asked.next(), asked.next()) else {
+    let mut requested = request.payload.children();
+    let (Some(element), None) = (requested.next(), requested.next()) else {
         // 2.3: one at a time.
         return Err(StanzaCondition::BadRequest.into());
     };
@@ -103,8 +103,8 @@ fn handle_get(request: &IqRequest<'_>) -> HandlerResult {
     let next = |_: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
         let stored = parse_element(query_result.first());
         let query = ElementBuilder::new("query", ns::PRIVATE);
-        let asked = request.payload.children().next().map(ElementRef::to_element);
-        let payload = stored.or(asked).map(|element| query.child(element.root()).build());
+        let requested = request.payload.children().next().map(ElementRef::to_element);
+        let payload = stored.or(requested).map(|element| query.child(element.root()).build());
         payload.map(HandlerResponse::Payload).ok_or_else(|| StanzaCondition::BadRequest.into())
     };
     query_then(vec![query], next)

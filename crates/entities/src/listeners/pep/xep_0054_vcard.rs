@@ -61,8 +61,8 @@ pub(crate) fn parse_vcard(query_result: Option<&QueryResult>) -> Option<Element>
 }
 
 /// Records that the vCard4 has changed, or that there is none any more.
-pub(crate) fn set_replaced(is_there: bool, effects: &mut ListenerEffects<'_>) {
-    if is_there {
+pub(crate) fn set_replaced(has_vcard4: bool, effects: &mut ListenerEffects<'_>) {
+    if has_vcard4 {
         effects.put(VCARDS, REPLACED_RECORD, "{}");
     } else {
         effects.delete(VCARDS, VCARD_RECORD);

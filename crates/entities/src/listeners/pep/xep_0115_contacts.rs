@@ -109,8 +109,8 @@ impl ContactClients {
     /// The clients of a contact that `predicate` selects.
     fn matching(&self, contact: &BareJid, predicate: impl Fn(&ContactClient) -> bool) -> Vec<Jid> {
         let clients = self.contacts.as_ref().and_then(|contacts| contacts.get(contact));
-        let meant = clients.into_iter().flatten().filter(|client| predicate(client));
-        meant.map(|client| client.jid.clone()).collect()
+        let selected = clients.into_iter().flatten().filter(|client| predicate(client));
+        selected.map(|client| client.jid.clone()).collect()
     }
 
     /// Remembers the hash in a client's presence. Returns false if there is nothing to find out.
@@ -283,10 +283,10 @@ impl PepView<'_> {
     /// because the other server cannot be reached, the client's interests stay unknown.
     pub(crate) fn on_contact_caps_response(&mut self, response: &Stanza) {
         let requests = &mut self.contact_clients.requests;
-        let is_it = |request: &ContactCapsRequest| {
+        let is_matching = |request: &ContactCapsRequest| {
             response.id() == Some(&*request.id) && response.from() == Some(&request.client)
         };
-        let Some(at) = requests.iter().position(is_it) else { return };
+        let Some(at) = requests.iter().position(is_matching) else { return };
         let jid = requests.swap_remove(at).client;
         let is_result = response.iq_type() == IqType::Result;
         let info = if is_result { response.child("query", ns::DISCO_INFO) } else { None };

@@ -123,20 +123,20 @@ impl PepView<'_> {
             *capabilities.request.take().unwrap_or_default();
         let client = self.clients().get(index).filter(|resource| resource.presence.is_some())?.jid.to_jid();
         let needs_all = !std::mem::replace(&mut self.client_data(index)?.is_greeted, true) || has_overflowed;
-        let mut had = Vec::new();
+        let mut delivered = Vec::new();
         for (node, mut stanza) in held.into_iter().filter(|(node, _)| wants(&interests, node)) {
             stanza.set_to(Some(client.clone()));
             self.deliver(index, &stanza);
             let has_item =
                 stanza.child("event", ns::PUBSUB_EVENT).is_some_and(|event| event::has_item(&event));
             if has_item && !has_overflowed {
-                had.extend(stanza.from().map(|from| (from.to_bare(), node)));
+                delivered.extend(stanza.from().map(|from| (from.to_bare(), node)));
             }
         }
         // Without earlier interests, the client has got its last items from the previous user.
         let is_new = |node: &&str| needs_all || before.as_ref().is_some_and(|before| !wants(before, node));
         let added: Vec<&str> = interests.iter().map(AsRef::as_ref).filter(is_new).collect();
-        self.request_all_last_items(index, &added, &had);
+        self.request_all_last_items(index, &added, &delivered);
         Some(())
     }
 
@@ -148,8 +148,9 @@ impl PepView<'_> {
         })?;
         let is_result = response.iq_type() == IqType::Result;
         let info = if is_result { response.child("query", ns::DISCO_INFO) } else { None };
-        let (interests, is_whole) = info.as_ref().map_or((NotifyInterests::default(), true), parse_interests);
-        if !is_whole {
+        let (interests, is_complete) =
+            info.as_ref().map_or((NotifyInterests::default(), true), parse_interests);
+        if !is_complete {
             let text = format!(
                 "The client {} asks for notifications of too many nodes. Only {INTERESTS_BYTES_MAX} bytes of names count.",
                 resource.jid

@@ -75,13 +75,13 @@ pub(super) fn handle_other_request(account: &mut PepView<'_>, request: &IqReques
         return Err(StanzaCondition::ServiceUnavailable.into());
     }
     account.start_maintenance();
-    let is_owners = request.payload.namespace() == ns::PUBSUB_OWNER;
+    let is_owner_namespace = request.payload.namespace() == ns::PUBSUB_OWNER;
     match (request.kind, action_element(&request.payload).map_or("", ElementRef::name)) {
-        (IqType::Get, "items") if !is_owners => handle_request(account, request),
-        (IqType::Set, "subscribe" | "unsubscribe") if !is_owners => exclusive(handle_request),
+        (IqType::Get, "items") if !is_owner_namespace => handle_request(account, request),
+        (IqType::Set, "subscribe" | "unsubscribe") if !is_owner_namespace => exclusive(handle_request),
         _ if !account.sees_presence(request.from) => Err(StanzaCondition::ServiceUnavailable.into()),
         // Nobody can use these: an account's nodes do not have them.
-        (_, "options" | "default" | "subscriptions" | "affiliations") if !is_owners => {
+        (_, "options" | "default" | "subscriptions" | "affiliations") if !is_owner_namespace => {
             handle_request(account, request)
         }
         _ => Err(PubSubError::Forbidden.into()),
@@ -102,8 +102,8 @@ fn publish_legacy_bookmarks(verb: ElementRef<'_>) -> HandlerResult {
 fn handle_request(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     let verb = action_element(&request.payload).ok_or(StanzaCondition::BadRequest)?;
     let is_own = request.from.to_bare() == *account.jid();
-    let is_owners = request.payload.namespace() == ns::PUBSUB_OWNER;
-    match (request.kind, is_owners, verb.name()) {
+    let is_owner_namespace = request.payload.namespace() == ns::PUBSUB_OWNER;
+    match (request.kind, is_owner_namespace, verb.name()) {
         (IqType::Get, false, "items") if is_legacy_bookmarks(verb) && is_own => {
             xep_0402_bookmarks::as_items()
         }

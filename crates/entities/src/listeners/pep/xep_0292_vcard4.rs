@@ -161,8 +161,8 @@ fn merge_elements(
         };
         match shown.as_ref().map(|_| written.iter().position(same)) {
             None => all.push(old.to_element()),
-            Some(Some(place)) => {
-                written.remove(place);
+            Some(Some(index)) => {
+                written.remove(index);
                 all.push(old.to_element());
             }
             Some(None) => {}
@@ -252,7 +252,7 @@ mod tests {
 
     /// Section 6, with the elements of the specification's example in section 3.1.
     #[test]
-    fn both_forms_say_the_same() {
+    fn vcard_temp_and_vcard4_convert_both_ways() {
         let check = |old: &str, new: &str| {
             let old = Element::parse(&format!("<vCard xmlns='{VCARD}'><FN>P</FN>{old}</vCard>"), "").unwrap();
             let new = format!("<vcard xmlns='{VCARD4}'><fn><text>P</text></fn>{new}</vcard>");

@@ -72,8 +72,12 @@ impl PushView<'_> {
     }
 
     /// Handles a reliable message about a device.
-    pub(super) fn handle_device_message(&mut self, about: PushDeviceMessage, sender: BareJid) -> FilterStep {
-        match about {
+    pub(super) fn handle_device_message(
+        &mut self,
+        device_message: PushDeviceMessage,
+        sender: BareJid,
+    ) -> FilterStep {
+        match device_message {
             PushDeviceMessage::ClaimPushDevice(ClaimPushDevice { device, since }) => {
                 self.change_owner(device, sender, Some(since))
             }

@@ -71,13 +71,13 @@ impl PushRegistration {
         let is_url = |url: &str| {
             url.len() <= URL_BYTES_MAX && (url.starts_with("https://") || url.starts_with("http://"))
         };
-        let is_whole =
+        let is_complete =
             device.id().is_some_and(is_url) && device.get("p256dh").and(device.get("auth")).is_some();
         let (condition, text) = match self.app(hosts, account) {
             None if device.get("app").is_some() => {
                 (StanzaCondition::ItemNotFound, "The server has no such app.")
             }
-            Some(app) if app.service == "webpush" && !is_whole => (
+            Some(app) if app.service == "webpush" && !is_complete => (
                 StanzaCondition::BadRequest,
                 "Web Push needs endpoint, a URL of at most 1000 bytes, and p256dh and auth.",
             ),
@@ -99,9 +99,9 @@ impl PushRegistration {
 
 /// The id that the account's archive, or the room's, has given a message.
 fn archive_id(own: &BareJid, message: &Stanza) -> Option<String> {
-    let is_of_room = message.message_type() == MessageType::Groupchat;
+    let is_from_room = message.message_type() == MessageType::Groupchat;
     let archive = match message.from() {
-        Some(room) if is_of_room => room.bare(),
+        Some(room) if is_from_room => room.bare(),
         _ => own.as_str(),
     };
     let ids = message.children().filter(|child| child.is("stanza-id", ns::STANZA_IDS));
@@ -127,10 +127,10 @@ impl PushView<'_> {
     pub(super) fn notify_app(&mut self, at: u64, number: u8, reason: NotificationKind, stanza: &Stanza) {
         let id = archive_id(self.jid(), stanza);
         let has_content = self.app_for(number).is_some_and(|app| app.has_content);
-        let is_of_room =
+        let is_from_room =
             stanza.message_type() == MessageType::Groupchat || stanza.has_child("x", ns::MUC_USER);
         let from = if has_content { stanza.from() } else { None };
-        let sender = from.map(|from| if is_of_room { from.as_str() } else { from.bare() });
+        let sender = from.map(|from| if is_from_room { from.as_str() } else { from.bare() });
         let mut text = if has_content { readable_text(stanza) } else { None };
         if let Some(text) = &mut text {
             text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
@@ -212,12 +212,12 @@ impl PushView<'_> {
                 }
             }
             PushVerdict::Later(_) | PushVerdict::Misconfigured => {
-                let asked = if let PushVerdict::Later(pause) = verdict { pause } else { 0 };
+                let requested_delay = if let PushVerdict::Later(pause) = verdict { pause } else { 0 };
                 client.answer = Some((at, Some(answer.into())));
                 client.woken = None;
-                client.busy_until = at + asked;
+                client.busy_until = at + requested_delay;
                 if let Some(pending) = pending {
-                    self.schedule_retry(number, pending.retry_delay().max(asked));
+                    self.schedule_retry(number, pending.retry_delay().max(requested_delay));
                 }
             }
         }

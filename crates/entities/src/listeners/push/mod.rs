@@ -100,9 +100,10 @@ impl AccountListener for PushListener {
     fn filter_incoming(account: &mut PushView<'_>, filter_stage: FilterStage, stanza: &Stanza) -> FilterStep {
         let child =
             (filter_stage == FilterStage::First).then(|| stanza.child_in(PushResponse::NAMESPACE)).flatten();
-        let about = child.and_then(|(_, child)| PushDeviceMessage::decode(Some(&stanza.element(child))));
-        about.zip(stanza.from()).map_or(FilterStep::Continue, |(about, from)| {
-            account.handle_device_message(about, from.to_bare())
+        let device_message =
+            child.and_then(|(_, child)| PushDeviceMessage::decode(Some(&stanza.element(child))));
+        device_message.zip(stanza.from()).map_or(FilterStep::Continue, |(device_message, from)| {
+            account.handle_device_message(device_message, from.to_bare())
         })
     }
 

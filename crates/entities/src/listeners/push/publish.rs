@@ -142,7 +142,7 @@ fn is_permanent(error: &StanzaError) -> bool {
         InternalServerError, RecipientUnavailable, RemoteServerNotFound, RemoteServerTimeout,
         ResourceConstraint, ServiceUnavailable, UndefinedCondition,
     };
-    let is_passing = matches!(
+    let is_transient = matches!(
         error.condition,
         InternalServerError
             | RecipientUnavailable
@@ -152,7 +152,7 @@ fn is_permanent(error: &StanzaError) -> bool {
             | ServiceUnavailable
             | UndefinedCondition
     );
-    error.kind != StanzaErrorType::Wait && !is_passing
+    error.kind != StanzaErrorType::Wait && !is_transient
 }
 
 impl PushRegistration {
@@ -162,7 +162,7 @@ impl PushRegistration {
             || self
                 .answer
                 .as_ref()
-                .is_none_or(|(answered, _)| answered.abs_diff(at) >= DISABLED_RETRY_INTERVAL)
+                .is_none_or(|(responded_at, _)| responded_at.abs_diff(at) >= DISABLED_RETRY_INTERVAL)
     }
 
     pub(super) fn record_success(&mut self, at: u64) {

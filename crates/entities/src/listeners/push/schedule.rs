@@ -82,8 +82,8 @@ impl PushView<'_> {
         let own = self.jid().clone();
         let (push, resources, out) = self.split();
         for client in &mut push.clients {
-            let predicate = named.is_none_or(|name| name == &*client.resource);
-            if !predicate || !client.should_wake(kind, at, client.app(&hosts, &own)) {
+            let is_addressed = named.is_none_or(|name| name == &*client.resource);
+            if !is_addressed || !client.should_wake(kind, at, client.app(&hosts, &own)) {
                 continue;
             }
             let resource = resources.iter().find(|resource| resource.name() == &*client.resource);
@@ -133,7 +133,7 @@ impl PushView<'_> {
         }
         let chat = |stanza: &Stanza| stanza.from().map(|from| from.to_bare());
         let queries = stanzas.iter().filter_map(chat).map(|chat| item::query(ns::BOOKMARKS, chat.as_str()));
-        let asked = clients.clone();
+        let candidates = clients.clone();
         let mut unmuted = stanzas.clone();
         let then = move |account: &mut PushView<'_>, query_result: Vec<QueryResult>| {
             let mut bookmarks =
@@ -141,7 +141,7 @@ impl PushView<'_> {
             unmuted.retain(|stanza| {
                 bookmarks.next().flatten().is_none_or(|bookmark| !is_muted(account.jid(), &bookmark, stanza))
             });
-            account.wake(account.now.unix, &asked, &unmuted);
+            account.wake(account.now.unix, &candidates, &unmuted);
         };
         // Without bookmarks nothing is muted. If too many queries are pending, clients are woken without the check.
         if !self.all_listeners().has_records_in(item::NODES) || !self.query(queries.collect(), then) {

@@ -106,13 +106,14 @@ impl PushRegistration {
 pub(crate) fn exported(record: &StoredRecord) -> Vec<TransferRecord> {
     let clients =
         if &*record.key == PUSH_RECORD { PushListener::recover(&record.value).clients } else { Vec::new() };
-    let piece = |PushRegistration { service, node, resource, options, .. }| TransferRecord::Push {
-        service: service.into(),
-        node: node.into(),
-        resource: Some(resource.into()),
-        options: options.map(Into::into),
-    };
-    clients.into_iter().map(piece).collect()
+    let to_transfer_record =
+        |PushRegistration { service, node, resource, options, .. }| TransferRecord::Push {
+            service: service.into(),
+            node: node.into(),
+            resource: Some(resource.into()),
+            options: options.map(Into::into),
+        };
+    clients.into_iter().map(to_transfer_record).collect()
 }
 
 #[derive(Serialize, Deserialize)]

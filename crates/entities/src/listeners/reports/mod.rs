@@ -68,18 +68,16 @@ impl AccountListener for AbuseReportListener {
         iq_target: IqTarget,
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
-        let predicate = iq_target == IqTarget::Operator && host.jid().local().is_none();
-        if !predicate {
+        let is_operator_request = iq_target == IqTarget::Operator && host.jid().local().is_none();
+        if !is_operator_request {
             return None;
         }
         let AdminCommand::Dismiss(ids) = request.decode().ok()? else { return None };
-        let remove_reports = |host: &mut AbuseReportView<'_>,
-                              _: &IqRequest<'_>,
-                              query_result: Vec<QueryResult>| {
+        let remove = |host: &mut AbuseReportView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
             Ok(HandlerResponse::Payload(admin_tasks::response_payload(&host.remove_reports(&query_result))))
         };
         Some(exclusive(move |_: &mut AbuseReportView<'_>, _| {
-            query_then(vec![reports::query_by_ids(&ids)], remove_reports)
+            query_then(vec![reports::query_by_ids(&ids)], remove)
         }))
     }
 }

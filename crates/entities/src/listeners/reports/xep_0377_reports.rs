@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_contacts() {
+    fn only_xmpp_message_uris_are_parsed() {
         let check = |uri: &str, expected: Option<&str>| {
             assert_eq!(parse_xmpp_uri(uri).as_ref().map(Jid::as_str), expected, "{uri}");
         };

@@ -38,8 +38,8 @@ impl RoomListener for RoomScripts {
                 }
             }
             RoomFact::EventHandled if room.0.needs_alarm() => {
-                let (runs, writer) = room.runner_and_writer();
-                runs.set_alarm(writer);
+                let (runner, writer) = room.runner_and_writer();
+                runner.set_alarm(writer);
             }
             _ => {}
         }
@@ -61,7 +61,7 @@ impl RoomListener for RoomScripts {
         let Some(from) = request.from() else {
             return FilterVerdict::Pass;
         };
-        let about = json!({
+        let context = json!({
             "room": room.jid().as_str(),
             "person": from.bare(),
             "nickname": request.to().and_then(Jid::resource),
@@ -69,7 +69,7 @@ impl RoomListener for RoomScripts {
             "occupants": room.occupants().len(),
             "claims": LoginClaims::from_stanza(request).and_then(|claims| stored::decode::<Value>(claims.json.as_bytes())),
         });
-        let decision = room.run(HookInvocation::new(hooks, Some(request), about));
+        let decision = room.run(HookInvocation::new(hooks, Some(request), context));
         *join_terms = JoinTerms::from_hook_result(&decision.returned).unwrap_or_default();
         decision.verdict
     }
@@ -80,14 +80,14 @@ impl RoomListener for RoomScripts {
         }
         let Some(from) = message.from() else { return FilterVerdict::Pass };
         let Some(speaker) = room.sending_occupant(message) else { return FilterVerdict::Pass };
-        let about = json!({
+        let context = json!({
             "room": room.jid().as_str(),
             "person": from.bare(),
             "nickname": speaker.nick(),
             "affiliation": room.affiliation_of(from).name(),
             "role": speaker.role.name(),
         });
-        let decision = room.run(HookInvocation::new(&[ScriptHook::RoomMessage], Some(message), about));
+        let decision = room.run(HookInvocation::new(&[ScriptHook::RoomMessage], Some(message), context));
         if let Some(changed) = decision.changed {
             *message = changed;
         }
@@ -102,8 +102,8 @@ impl RoomListener for RoomScripts {
 
     fn on_timer(room: &mut RoomScriptsView<'_>, number: u64) {
         let hosts = Arc::clone(room.hosts());
-        let (runs, writer) = room.runner_and_writer();
-        for timer in runs.on_timer(&hosts, number, writer).0 {
+        let (runner, writer) = room.runner_and_writer();
+        for timer in runner.on_timer(&hosts, number, writer).0 {
             let event = json!({ "type": "timer", "name": timer.name, "data": timer.value, "room": room.jid().as_str() });
             room.run(HookInvocation {
                 predicate: &|script| script.name == timer.script,
@@ -136,12 +136,12 @@ impl<'a> RoomScriptsView<'a> {
         let hosts = Arc::clone(self.hosts());
         let jid = self.jid().clone();
         let is_request = invocation.stanza.is_some();
-        let (runs, writer) = self.runner_and_writer();
-        let mut decision = runs.run(&hosts, &jid, invocation, writer);
+        let (runner, writer) = self.runner_and_writer();
+        let mut decision = runner.run(&hosts, &jid, invocation, writer);
         // A room that is not about to be created keeps nothing.
         if self.lifecycle().exists() || is_request && matches!(decision.verdict, FilterVerdict::Pass) {
-            let (runs, writer) = self.runner_and_writer();
-            runs.store(std::mem::take(&mut decision.changes), writer);
+            let (runner, writer) = self.runner_and_writer();
+            runner.store(std::mem::take(&mut decision.changes), writer);
         }
         for action in std::mem::take(&mut decision.actions) {
             self.emit_event(action);

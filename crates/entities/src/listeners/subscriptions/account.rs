@@ -104,10 +104,10 @@ impl AccountListener for AccountMucSub {
         let Some(service) = stanza.to().filter(|to| account.hosts().is_room_service(to.as_str())) else {
             return;
         };
-        let is_there = |subscription: &&RoomSubscription| {
+        let is_at_service = |subscription: &&RoomSubscription| {
             subscription.room.split_once('@').is_some_and(|(_, at)| at == service.as_str())
         };
-        let current = account.all.values().filter(|subscription| !subscription.is_over).filter(is_there);
+        let current = account.all.values().filter(|subscription| !subscription.is_over).filter(is_at_service);
         let list =
             mucsub::subscriptions_element(current.map(|subscription| {
                 (Some(&*subscription.room), &*subscription.nick, subscription.log.nodes)

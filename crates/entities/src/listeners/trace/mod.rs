@@ -38,8 +38,8 @@ impl AccountListener for TraceListener {
         iq_target: IqTarget,
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
-        let predicate = iq_target == IqTarget::Operator && account.jid().local().is_some();
-        if !predicate {
+        let is_operator_request = iq_target == IqTarget::Operator && account.jid().local().is_some();
+        if !is_operator_request {
             return None;
         }
         let AdminCommand::Trace(command) = request.decode().ok()? else { return None };
@@ -61,7 +61,7 @@ fn handle_trace(account: &mut AccountTraceView<'_>, command: TraceCommand) -> Ha
             let [QueryResult::Log(archived), QueryResult::Log(open)] = &query_result[..] else {
                 return Err(StanzaCondition::InternalServerError.into());
             };
-            let is_cut = archived.len() >= command.events_max() as usize;
+            let is_truncated = archived.len() >= command.events_max() as usize;
             let logged = archived.iter().chain(open).filter_map(|row| {
                 let LogEntry { at, direction, stanza, .. } = LogEntry::parse(&row.value).ok()?;
                 account.trace_event(&peer, row.id, (at, &direction, &stanza))
@@ -73,7 +73,7 @@ fn handle_trace(account: &mut AccountTraceView<'_>, command: TraceCommand) -> Ha
             Ok(HandlerResponse::Payload(admin_tasks::response_payload(&TraceView {
                 obstacle,
                 notes,
-                ..TraceView::from_events(&command, events, is_cut)
+                ..TraceView::from_events(&command, events, is_truncated)
             })))
         };
     query_then(queries, next)
@@ -85,9 +85,9 @@ impl AccountTraceView<'_> {
         &self,
         peer: &BareJid,
         id: LogId,
-        (at, way, stanza): (u64, &EntryDirection, &Stanza),
+        (at, entry_direction, stanza): (u64, &EntryDirection, &Stanza),
     ) -> Option<TraceEvent> {
-        let (direction, other) = match way {
+        let (direction, other) = match entry_direction {
             EntryDirection::Out(_) if !stanza.is_error() => (TraceDirection::Sent, stanza.to()),
             EntryDirection::In(_) if stanza.is_error() => (TraceDirection::Bounced, stanza.from()),
             EntryDirection::In(_) => (TraceDirection::Received, stanza.from()),

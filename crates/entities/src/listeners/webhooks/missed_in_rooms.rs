@@ -11,9 +11,9 @@ use stentor_xmpp::{Jid, MessageType, Stanza, ns};
 impl AccountWebhooksView<'_> {
     /// A room's message was passed to the stream in its address.
     pub(super) fn emit_missed_in_room(&mut self, message: &Stanza) {
-        let is_of_room = message.kind() == stentor_xmpp::StanzaKind::Message
+        let is_from_room = message.kind() == stentor_xmpp::StanzaKind::Message
             && message.message_type() == MessageType::Groupchat;
-        if !is_of_room {
+        if !is_from_room {
             return;
         }
         let Some(room) = message.from().map(Jid::bare) else { return };

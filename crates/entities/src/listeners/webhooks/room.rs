@@ -37,26 +37,29 @@ impl RoomListener for RoomWebhooks {
 
 impl RoomView<'_, RoomWebhooks> {
     /// Emits the events for a message of this person that the room has stored.
-    pub(super) fn emit_message_event(&mut self, by: &BareJid, said: &Stanza, archive_id: Option<&str>) {
+    pub(super) fn emit_message_event(&mut self, by: &BareJid, message: &Stanza, archive_id: Option<&str>) {
         // A backend may show the event to members, so an anonymous room keeps the author secret.
         let author = if self.config().is_non_anonymous { Some(by.as_str()) } else { None };
         let room = self.jid().to_string();
         if self.hosts().has_webhook(WebhookEventKind::RoomMessage, self.jid().domain()) {
-            let data = message_data(said, archive_id, json!({ "room": room, "author": author }));
+            let data = message_data(message, archive_id, json!({ "room": room, "author": author }));
             self.emit_event(
-                EventDraft::new(WebhookEventKind::RoomMessage, data).with_text(EventText::Message(said)),
+                EventDraft::new(WebhookEventKind::RoomMessage, data).with_text(EventText::Message(message)),
             );
         }
         if !self.hosts().has_webhook(WebhookEventKind::RoomMessageOffline, self.jid().domain())
-            || message_notification_kind(said).is_none()
+            || message_notification_kind(message).is_none()
         {
             return;
         }
         for absent in self.absent_members(by) {
-            let data =
-                message_data(said, archive_id, json!({ "room": room, "author": author, "absent": absent }));
+            let data = message_data(
+                message,
+                archive_id,
+                json!({ "room": room, "author": author, "absent": absent }),
+            );
             let event_draft = EventDraft::new(WebhookEventKind::RoomMessageOffline, data)
-                .with_text(EventText::Message(said));
+                .with_text(EventText::Message(message));
             self.emit_event(event_draft);
         }
     }
@@ -71,8 +74,8 @@ impl RoomView<'_, RoomWebhooks> {
         let mut batches = Vec::<Vec<String>>::new();
         let mut bytes = 0;
         for user in members.chain(self.subscribers().all().keys()) {
-            let is_there = self.occupants().clients().of_user(user).next().is_some();
-            if user.local().is_none() || user == author || is_there || !seen.insert(user) {
+            let is_present = self.occupants().clients().of_user(user).next().is_some();
+            if user.local().is_none() || user == author || is_present || !seen.insert(user) {
                 continue;
             }
             bytes += user.as_str().len();

@@ -88,9 +88,9 @@ mod tests {
         let service = BareJid::parse("pubsub.example").unwrap();
         let names = ["princely_musings", "Princely Musings", "http://a.example/x?y=1&z", "grüße", "=41", "A"];
         let addresses: Vec<_> = names.iter().map(|name| node_address(&service, name).unwrap()).collect();
-        for (place, (name, address)) in names.iter().zip(&addresses).enumerate() {
+        for (index, (name, address)) in names.iter().zip(&addresses).enumerate() {
             assert_eq!(node_name(address).as_deref(), Some(*name), "{address}");
-            assert!(!addresses[..place].contains(address), "{address} is there twice");
+            assert!(!addresses[..index].contains(address), "{address} is there twice");
             assert_eq!(BareJid::parse(address.as_str()).as_ref(), Ok(address));
         }
         assert_eq!(addresses[0].as_str(), "princely_musings@pubsub.example");

@@ -344,10 +344,10 @@ mod tests {
             (&[], &[("pubsub#tempsub", "false"), ("pubsub#node_type", "leaf")], true),
             (&[], &[("pubsub#itemreply", "none")], true),
         ];
-        for (has, asked, is_same) in cases {
+        for (has, requested, is_same) in cases {
             let config = NodeConfig::with_options(has);
-            let changed = config.with_publish_options(NodeHost::Account, &submitted(asked)).unwrap();
-            assert_eq!(changed == config, *is_same, "{has:?} {asked:?}");
+            let changed = config.with_publish_options(NodeHost::Account, &submitted(requested)).unwrap();
+            assert_eq!(changed == config, *is_same, "{has:?} {requested:?}");
         }
     }
 
@@ -375,7 +375,7 @@ mod tests {
 
     /// The stored configuration also has an option of another version.
     #[test]
-    fn stored_configuration_stays_the_same() {
+    fn stored_configuration_round_trips() {
         let stored = r#"{"access_model":["open"],"contact":["a@b","c@d"],"max_items":["10"],"other":["x"]}"#;
         let config: NodeConfig = serde_json::from_str(stored).unwrap();
         assert_eq!((config.access_model(), config.items_max()), (AccessModel::Open, 10));

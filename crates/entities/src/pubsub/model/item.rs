@@ -136,10 +136,10 @@ pub(crate) fn parse_item(query_result: Option<&QueryResult>) -> Option<ItemRecor
 /// Parses the result of [`query_all`]: ids and items, the oldest first.
 pub(crate) fn parse_items(node: &str, query_result: Option<QueryResult>) -> Vec<(Box<str>, ItemRecord)> {
     let Some(QueryResult::Records(records)) = query_result else { return Vec::new() };
-    let parse_item = |record: StoredRecord| {
+    let parsed = |record: StoredRecord| {
         Some((id_from_key(node, &record.key)?.into(), ItemRecord::parse(&record.value)?))
     };
-    let mut items: Vec<(Box<str>, ItemRecord)> = records.into_iter().filter_map(parse_item).collect();
+    let mut items: Vec<(Box<str>, ItemRecord)> = records.into_iter().filter_map(parsed).collect();
     items.sort_by_key(|(_, item)| item.position);
     items
 }

@@ -248,8 +248,8 @@ impl NodeRecord {
 
     /// Ends the subscription of an address (6.2).
     pub(crate) fn unsubscribe(&mut self, who: &str) -> Result<(), PubSubError> {
-        let place = self.subscribers.iter().position(|subscriber| **subscriber == *who);
-        self.subscribers.remove(place.ok_or(PubSubError::NotSubscribed)?);
+        let index = self.subscribers.iter().position(|subscriber| **subscriber == *who);
+        self.subscribers.remove(index.ok_or(PubSubError::NotSubscribed)?);
         Ok(())
     }
 
@@ -323,14 +323,14 @@ mod tests {
         ];
         let friends = ["Friends".into()];
         let servants = ["Servants".into()];
-        for (model, friend, servant, stranger) in cases {
+        for (model, friend, servant, non_contact) in cases {
             let mut node = NodeRecord::new(NodeConfig::with_options(&[
                 ("access_model", model),
                 ("roster_groups_allowed", "Friends"),
             ]));
             assert_eq!(node.check_access("a@b", &OwnerRelation::Contact(&friends)), friend, "{model}");
             assert_eq!(node.check_access("a@b", &OwnerRelation::Contact(&servants)), servant, "{model}");
-            assert_eq!(node.check_access("a@b", &OwnerRelation::NonContact), stranger, "{model}");
+            assert_eq!(node.check_access("a@b", &OwnerRelation::NonContact), non_contact, "{model}");
             assert_eq!(node.check_access("a@b", &OwnerRelation::Owner), Ok(()), "{model}");
             node.set_affiliation("a@b", Some(NodeAffiliation::Member)).unwrap();
             node.set_affiliation("c@d", Some(NodeAffiliation::Outcast)).unwrap();

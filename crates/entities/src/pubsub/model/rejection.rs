@@ -84,7 +84,7 @@ impl PubSubError {
             Self::Busy(max) => format!("{max} requests are waiting already. Try again in a few seconds."),
             Self::TooManyIds(max) => format!("A request can name at most {max} items."),
             Self::SeveralItems => "A request can publish only one item.".to_owned(),
-            Self::BadOption(name, home) => options::describe_allowed_values(name, home)?,
+            Self::BadOption(name, node_host) => options::describe_allowed_values(name, node_host)?,
             Self::TooManySubscriptions(who, max) => format!("{who} can have at most {max} subscriptions."),
             Self::TooManyNodes(max) => format!("An account can have {max} nodes here. Delete one first."),
             Self::RateLimited(max, unit, seconds) => {
@@ -154,7 +154,7 @@ impl From<NodeOptionError> for PubSubError {
             NodeOptionError::Collection => Self::Unsupported("collections"),
             // Only publishing options are refused for this reason (7.1.5).
             NodeOptionError::Unknown => Self::PreconditionNotMet,
-            NodeOptionError::Value(name, home) => Self::BadOption(name, home),
+            NodeOptionError::Value(name, node_host) => Self::BadOption(name, node_host),
         }
     }
 }

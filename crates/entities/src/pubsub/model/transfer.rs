@@ -10,8 +10,8 @@ use stentor_xml::Element;
 use stentor_xmpp::{BareJid, StanzaError};
 
 /// Describes a rejection as text.
-pub(crate) fn describe_error(sub_error: PubSubError) -> String {
-    let error = StanzaError::from(sub_error);
+pub(crate) fn describe_error(rejection: PubSubError) -> String {
+    let error = StanzaError::from(rejection);
     error.text.map_or_else(|| error.condition.name().to_owned(), Into::into)
 }
 
@@ -60,9 +60,9 @@ impl NodeRecord {
         if self.count >= ITEMS_MAX || self.bytes + xml.len() as u64 > BYTES_MAX {
             return Err(format!("a node can have {ITEMS_MAX} items, with {BYTES_MAX} bytes"));
         }
-        let place = self.publish(&given.id, xml.len(), None).map_err(describe_error)?;
+        let placement = self.publish(&given.id, xml.len(), None).map_err(describe_error)?;
         Ok(ItemRecord::new(
-            place.position,
+            placement.position,
             if given.at == 0 { now.unix } else { given.at.min(now.unix) },
             xml,
         ))

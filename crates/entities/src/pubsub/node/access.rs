@@ -49,9 +49,10 @@ impl ServiceNode {
 
     /// Subscribers without an affiliation.
     fn unaffiliated_subscribers(&self, matches_approval: fn(bool) -> bool) -> Vec<Jid> {
-        let meant =
+        let selected =
             self.subscribers.iter().filter(|(_, subscription)| matches_approval(subscription.is_approved));
-        let unaffiliated_subscribers = meant.filter(|(jid, _)| self.node.affiliation(jid.bare()).is_none());
+        let unaffiliated_subscribers =
+            selected.filter(|(jid, _)| self.node.affiliation(jid.bare()).is_none());
         unaffiliated_subscribers.map(|(jid, _)| jid.clone()).collect()
     }
 

@@ -48,7 +48,7 @@ impl ServiceNode {
     pub(super) fn set_affiliations(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
         let mut rejected = Vec::new();
         let mut limit = None;
-        let deciding = self.roster_owner();
+        let roster_owner = self.roster_owner();
         for (who, affiliation) in changes::parse_affiliations(request.action()?)? {
             let before = self.node.affiliation(who.as_str());
             // 8.9.2.4: a node needs an owner.
@@ -66,7 +66,7 @@ impl ServiceNode {
             }
         }
         self.put_node(effects);
-        self.check_roster_owner(request.now, deciding, effects);
+        self.check_roster_owner(request.now, roster_owner, effects);
         self.respond_to_changes(request, "affiliation", &rejected, limit, effects)
     }
 
@@ -107,7 +107,7 @@ impl ServiceNode {
             node.affiliations().any(|(_, affiliation)| affiliation == NodeAffiliation::Owner)
         };
         let had_owner = has_owner(&self.node);
-        let deciding = self.roster_owner();
+        let roster_owner = self.roster_owner();
         if self.node.affiliation(who.as_str()).is_some()
             && self.node.set_affiliation(who.as_str(), None).is_ok()
         {
@@ -115,7 +115,7 @@ impl ServiceNode {
         }
         if had_owner && !has_owner(&self.node) {
             self.delete(now, None, effects);
-        } else if deciding.as_ref() == Some(who) {
+        } else if roster_owner.as_ref() == Some(who) {
             self.check_roster_owner(now, None, effects);
         }
         self.report_users(now, [who.clone()], effects);

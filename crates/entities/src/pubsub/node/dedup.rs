@@ -36,10 +36,11 @@ impl ServiceNode {
         dedup_key: DedupKey,
         publish_round: PublishRound,
     ) -> Option<Option<&str>> {
-        let is_it = |(known, round): &(DedupKey, u64)| *known == dedup_key && *round >= publish_round.since;
+        let is_duplicate =
+            |(known, round): &(DedupKey, u64)| *known == dedup_key && *round >= publish_round.since;
         match self.items.published_by(dedup_key) {
-            Some(head) => head.request.as_ref().is_some_and(is_it).then_some(Some(&*head.id)),
-            None => self.itemless_publications.0.iter().any(is_it).then_some(None),
+            Some(header) => header.request.as_ref().is_some_and(is_duplicate).then_some(Some(&*header.id)),
+            None => self.itemless_publications.0.iter().any(is_duplicate).then_some(None),
         }
     }
 }

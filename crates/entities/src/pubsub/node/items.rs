@@ -42,8 +42,8 @@ impl ItemIndex {
     pub(super) fn insert(&mut self, position: u64, item_header: ItemHeader) {
         self.bytes += item_header.size as u64;
         self.positions.insert(item_header.id.clone(), position);
-        if let Some((mark, _)) = item_header.request {
-            let last = self.requests.entry(mark).or_default();
+        if let Some((dedup_key, _)) = item_header.request {
+            let last = self.requests.entry(dedup_key).or_default();
             *last = position.max(*last);
         }
         self.headers.insert(position, Box::new(item_header));
@@ -53,10 +53,10 @@ impl ItemIndex {
     pub(super) fn remove(&mut self, id: &str) -> Option<ItemHeader> {
         let position = self.positions.remove(id)?;
         let item_header = self.headers.remove(&position)?;
-        if let Some((mark, _)) =
-            item_header.request.filter(|(mark, _)| self.requests.get(mark) == Some(&position))
+        if let Some((dedup_key, _)) =
+            item_header.request.filter(|(dedup_key, _)| self.requests.get(dedup_key) == Some(&position))
         {
-            self.requests.remove(&mark);
+            self.requests.remove(&dedup_key);
         }
         self.bytes = self.bytes.saturating_sub(item_header.size as u64);
         Some(*item_header)

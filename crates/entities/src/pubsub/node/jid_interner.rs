@@ -33,14 +33,14 @@ mod tests {
 
     #[test]
     fn equal_addresses_share_memory() {
-        let users = JidInterner::default();
-        let place = |text: &str| users.intern(&Jid::parse(text).unwrap()).as_str().as_ptr();
-        let first = place("sensor@a.example");
-        assert_eq!(place("sensor@a.example"), first);
-        assert_ne!(place("sensor@a.example/1"), first);
+        let interner = JidInterner::default();
+        let pointer = |text: &str| interner.intern(&Jid::parse(text).unwrap()).as_str().as_ptr();
+        let first = pointer("sensor@a.example");
+        assert_eq!(pointer("sensor@a.example"), first);
+        assert_ne!(pointer("sensor@a.example/1"), first);
         for number in 0..2 * ADDRESSES_MAX {
-            place(&format!("{number}@a.example"));
+            pointer(&format!("{number}@a.example"));
         }
-        assert!(users.0.lock().unwrap().len() <= ADDRESSES_MAX);
+        assert!(interner.0.lock().unwrap().len() <= ADDRESSES_MAX);
     }
 }

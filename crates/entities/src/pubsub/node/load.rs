@@ -84,7 +84,7 @@ impl ServiceNode {
         self.delivery.recover_tail(tail);
         let record = |name| node.iter().find(|record| &*record.key == name);
         self.creation = record("founded").and_then(|record| stored::decode(&record.value));
-        self.has_parts = self.creation.as_ref().is_none_or(|creation| creation.has_parts);
+        self.has_shards = self.creation.as_ref().is_none_or(|creation| creation.has_parts);
         self.imported = record(IMPORT_RECORD).and_then(|record| ImportState::recover(&record.value));
         if let Some(due) = record(DUE_RECORD) {
             self.expiry.recover(&due.value);
@@ -92,8 +92,8 @@ impl ServiceNode {
         if let Some(node) = record("node").and_then(|record| NodeRecord::parse(&record.value)) {
             self.node = node;
         }
-        for (head, position) in items.iter().filter_map(|record| parse_header(&self.name, record)) {
-            self.items.insert(position, head);
+        for (header, position) in items.iter().filter_map(|record| parse_header(&self.name, record)) {
+            self.items.insert(position, header);
         }
         self.node.recount(self.items.len(), self.items.bytes(), self.items.last_position());
         self.subscribers.recover(&subscribers, &self.hosts);
@@ -139,7 +139,7 @@ impl ServiceNode {
     pub(super) fn finish_creation(&mut self, now: Now, by: &str, effects: &mut Effects) {
         self.delivery.begin_at(now.unix);
         let record = NodeCreationRecord { v: 1, at: now.unix, by: by.into(), has_parts: true };
-        self.has_parts = true;
+        self.has_shards = true;
         effects.put(NODE, "founded", serde_json::json!(record).to_string());
         self.creation = Some(record);
         self.put_node(effects);
@@ -184,8 +184,8 @@ impl ServiceNode {
 
     /// Removes all items.
     pub(super) fn purge_items(&mut self, effects: &mut Effects) {
-        for (_, head) in std::mem::take::<ItemIndex>(&mut self.items).into_headers() {
-            effects.delete(ITEMS, item::key(&self.name, &head.id));
+        for (_, header) in std::mem::take::<ItemIndex>(&mut self.items).into_headers() {
+            effects.delete(ITEMS, item::key(&self.name, &header.id));
         }
         self.node.purge();
     }

@@ -101,7 +101,7 @@ pub struct ServiceNode {
     is_settle_due: bool,
     expiry: NodeExpiry,
     /// True if the node reports people to the shards of its service, and not to the service itself.
-    has_parts: bool,
+    has_shards: bool,
     /// The store could not be read, so the node decides nothing.
     is_unreadable: bool,
 }
@@ -128,7 +128,7 @@ impl Entity for ServiceNode {
             event_count: 0,
             is_settle_due: false,
             expiry: NodeExpiry::default(),
-            has_parts: true,
+            has_shards: true,
             is_unreadable: false,
             key,
         };
@@ -159,15 +159,17 @@ impl Entity for ServiceNode {
                 self.on_expiry_timer(now, effects);
                 return;
             }
-            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+            EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
                 let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
                     self.handle_stanza(now, &delivery.stanza, effects);
                     self.delivery.record_inbound(&delivery, effects)
                 });
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
-            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
-            EntityEvent::Command(ask, EntityCommand::Request(request)) => {
+            EntityEvent::Command(request_id, EntityCommand::Flush) => {
+                effects.reply(request_id, CommandReply::Done)
+            }
+            EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
                 let reply = match DirectRequest::decode(request.payload().as_ref()) {
                     Some(DirectRequest::EraseEntity(_)) => self.erase(now, &request, effects),
                     Some(DirectRequest::StanzaSubmission(submission)) => {
@@ -176,14 +178,14 @@ impl Entity for ServiceNode {
                     Some(DirectRequest::ImportBatch(batch)) => {
                         let reply = handle_request(self, now, &request, &batch, effects);
                         self.sync_relays(now, effects);
-                        effects.reply(ask, reply);
+                        effects.reply(request_id, reply);
                         return;
                     }
                     _ => CommandReply::NotFound,
                 };
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
-            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
+            EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             _ => {}
         }
         self.sync_relays(now, effects);
@@ -285,10 +287,10 @@ impl ServiceNode {
         let Some(NodeUserRemoval { jid: Some(who) }) = NodeUserRemoval::from_stanza(stanza) else { return };
         self.on_account_removed(now, &who, effects);
         // An earlier node of this name may have reported elsewhere.
-        let asker = shards::from_stanza(stanza);
-        if asker != self.shard_for(&who) {
+        let requesting_shard = shards::from_stanza(stanza);
+        if requesting_shard != self.shard_for(&who) {
             let users = nodes::NodeUserUpdates { all: vec![self.user_relations(who)] };
-            self.send_to_service(now, asker, users.to_element(), effects);
+            self.send_to_service(now, requesting_shard, users.to_element(), effects);
         }
     }
 

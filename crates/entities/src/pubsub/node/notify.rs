@@ -35,8 +35,8 @@ fn outbox_limits() -> UserLimits {
 impl ServiceNode {
     /// Checks that there is room for the notifications of one more item.
     pub(super) fn check_outbox(&self) -> Result<(), PubSubError> {
-        let has_mail = self.node.config.is_durable() || self.subscribers.has_relays();
-        let is_behind = has_mail && self.delivery.is_full(&outbox_limits(), &self.key);
+        let uses_outbox = self.node.config.is_durable() || self.subscribers.has_relays();
+        let is_behind = uses_outbox && self.delivery.is_full(&outbox_limits(), &self.key);
         if is_behind { Err(PubSubError::Backlogged(OUTBOX_MAX, OUTBOX_BYTES_MAX)) } else { Ok(()) }
     }
 
@@ -241,15 +241,15 @@ impl ServiceNode {
         if self.node.config.sends_last_on_presence() {
             self.notify_presence_interest(now, users.clone(), effects);
         }
-        let mut by_part: BTreeMap<Option<u16>, Vec<NodeUserRights>> = BTreeMap::new();
+        let mut by_shard: BTreeMap<Option<u16>, Vec<NodeUserRights>> = BTreeMap::new();
         for who in users {
-            by_part.entry(self.shard_for(&who)).or_default().push(self.user_relations(who));
+            by_shard.entry(self.shard_for(&who)).or_default().push(self.user_relations(who));
         }
-        for (part, users) in by_part {
+        for (shard, users) in by_shard {
             for users in users.chunks(USERS_PER_REPORT_MAX) {
                 self.send_to_service(
                     now,
-                    part,
+                    shard,
                     NodeUserUpdates { all: users.to_vec() }.to_element(),
                     effects,
                 );
@@ -259,7 +259,7 @@ impl ServiceNode {
 
     /// The shard of the service to which the node reports this person.
     pub(super) fn shard_for(&self, who: &BareJid) -> Option<u16> {
-        self.has_parts.then(|| shards::for_user(who))
+        self.has_shards.then(|| shards::for_user(who))
     }
 
     /// A person's affiliation and subscriptions.
@@ -283,15 +283,15 @@ impl ServiceNode {
     pub(super) fn send_to_service(
         &mut self,
         now: Now,
-        tag: Option<u16>,
-        what: Element,
+        shard: Option<u16>,
+        content: Element,
         effects: &mut Effects,
     ) {
         let stanza = Stanza::message(MessageType::Normal).with_from(self.key.jid());
-        let mut stanza = stanza.with_to(self.address()).with(&what);
-        if let Some(tag) = tag {
-            stanza.push(&ServiceShardTag { number: tag }.to_element());
+        let mut stanza = stanza.with_to(self.address()).with(&content);
+        if let Some(shard) = shard {
+            stanza.push(&ServiceShardTag { number: shard }.to_element());
         }
-        self.delivery.post(now, shards::key(&self.service, tag), stanza, effects);
+        self.delivery.post(now, shards::key(&self.service, shard), stanza, effects);
     }
 }

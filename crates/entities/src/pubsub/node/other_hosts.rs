@@ -10,7 +10,7 @@ use stentor_xmpp::{BareJid, is_guest};
 impl ServiceNode {
     /// Notifies each of these people who has a relation with the node, and an account at another host.
     pub(super) fn notify_other_hosts(&mut self, now: Now, users: &[BareJid], effects: &mut Effects) {
-        let is_told = |who: &&BareJid| {
+        let needs_notice = |who: &&BareJid| {
             self.hosts.pubsub_domain(who.domain()) != Some(self.service.as_str())
                 && !is_guest(who)
                 && (self.node.affiliation(who.as_str()).is_some()
@@ -21,7 +21,7 @@ impl ServiceNode {
                 self.hosts.entity_of(&who.to_jid()).filter(|key| matches!(key, EntityKey::User(_)))?;
             Some((account, GrantNotice {}.to_message(self.key.jid(), who)))
         };
-        let grants: Vec<_> = users.iter().filter(is_told).filter_map(grant).collect();
+        let grants: Vec<_> = users.iter().filter(needs_notice).filter_map(grant).collect();
         if !grants.is_empty() {
             self.delivery.post_all(now, grants, effects);
         }

@@ -30,9 +30,11 @@ impl ServiceNode {
         let Some(from) = stanza.from() else {
             return;
         };
-        let takes =
+        let is_notified =
             |jid: &Jid| self.subscribers.get(jid).is_some_and(|subscription| subscription.is_notified());
-        if self.node.config.sends_last_on_presence() && (takes(from) || takes(&from.to_bare().to_jid())) {
+        if self.node.config.sends_last_on_presence()
+            && (is_notified(from) || is_notified(&from.to_bare().to_jid()))
+        {
             self.send_last(from, effects);
         }
     }

@@ -28,9 +28,11 @@ impl ServiceNode {
         let verb = request.action()?;
         self.node.check_publisher(requester.as_str(), || self.is_subscribed(requester))?;
         let given = self.parse_item(verb)?;
-        let mark = publication_dedup_key(request, given.as_ref());
+        let dedup_key = publication_dedup_key(request, given.as_ref());
         let publish_round = PublishRound::from_stanza(request.stanza);
-        if let Some(item) = publish_round.and_then(|publish_round| self.find_duplicate(mark, publish_round)) {
+        if let Some(item) =
+            publish_round.and_then(|publish_round| self.find_duplicate(dedup_key, publish_round))
+        {
             return Ok(self.publish_response(item));
         }
         if !self.hosts.unlimited_publishers.contains(requester) {
@@ -40,7 +42,7 @@ impl ServiceNode {
         self.check_outbox()?;
         let Some((id, xml)) = given else {
             if let Some(publish_round) = publish_round {
-                self.itemless_publications.push(mark, publish_round.round);
+                self.itemless_publications.push(dedup_key, publish_round.round);
             }
             self.emit_webhook_event(now, None, Some(requester.as_str()), effects);
             if self.node.config.notifies() {
@@ -52,7 +54,7 @@ impl ServiceNode {
         let mut item = ItemRecord::new(0, now.unix, xml);
         item.by = Some(requester.as_str().into());
         if let Some(publish_round) = publish_round {
-            item.request = Some(mark.to_string().into());
+            item.request = Some(dedup_key.to_string().into());
             item.round = Some(publish_round.round);
         }
         self.store_item(now, &id, item, effects)?;
@@ -77,8 +79,8 @@ impl ServiceNode {
             return Err(PubSubError::BadForm);
         }
         let config = &self.node.config;
-        let is_so = config.with_publish_options(NodeHost::Service, &options).as_ref() == Ok(config);
-        if is_so { Ok(()) } else { Err(PubSubError::PreconditionNotMet) }
+        let is_matching = config.with_publish_options(NodeHost::Service, &options).as_ref() == Ok(config);
+        if is_matching { Ok(()) } else { Err(PubSubError::PreconditionNotMet) }
     }
 
     /// The id and the payload of the item. The id may be missing. `None` for a node without items (4.3, 7.1.3.6).
@@ -132,14 +134,14 @@ impl ServiceNode {
                 dropped.extend(self.drop_oldest(effects));
             }
         }
-        let place = self.node.publish(id, size, replaced)?;
+        let placement = self.node.publish(id, size, replaced)?;
         self.items.remove(id);
-        for _ in 0..place.evictions {
+        for _ in 0..placement.evictions {
             dropped.extend(self.drop_oldest(effects));
         }
-        item.position = place.position;
+        item.position = placement.position;
         effects.put(ITEMS, item::key(&self.name, id), item.to_json());
-        self.items.insert(place.position, ItemHeader::from_item(id, &item));
+        self.items.insert(placement.position, ItemHeader::from_item(id, &item));
         self.settle(now, effects);
         self.emit_webhook_event(now, Some((id, &item.xml)), item.by.as_deref(), effects);
         if self.node.config.notifies() {
@@ -179,8 +181,8 @@ impl ServiceNode {
     }
 
     fn drop_item(&mut self, id: &str, effects: &mut Effects) {
-        if let Some(head) = self.items.remove(id) {
-            self.node.on_item_removed(id, head.size as u64);
+        if let Some(header) = self.items.remove(id) {
+            self.node.on_item_removed(id, header.size as u64);
             effects.delete(ITEMS, item::key(&self.name, id));
         }
     }
@@ -199,8 +201,8 @@ impl ServiceNode {
         }
         // 12.14: either all of them are removed, or none.
         for id in &ids {
-            let head = self.items.get(id).ok_or(PubSubError::NodeNotFound)?;
-            if affiliation != Some(NodeAffiliation::Owner) && *head.by != *request.requester.as_str() {
+            let header = self.items.get(id).ok_or(PubSubError::NodeNotFound)?;
+            if affiliation != Some(NodeAffiliation::Owner) && *header.by != *request.requester.as_str() {
                 return Err(PubSubError::Forbidden.into());
             }
         }

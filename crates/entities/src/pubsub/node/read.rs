@@ -45,7 +45,7 @@ impl ServiceNode {
         let mut named = page::requested_ids(verb)?;
         let (ids, set) = if named.is_empty() {
             let newest = verb.attribute("max_items").and_then(|max| max.parse().ok());
-            self.select_page(newest, request.payload.child("set", ns::RESULT_SETS), |head| head.size)?
+            self.select_page(newest, request.payload.child("set", ns::RESULT_SETS), |header| header.size)?
         } else {
             named.retain(|id| self.items.get(id).is_some());
             (named, None)

@@ -97,8 +97,8 @@ impl ServiceNode {
     /// roster.
     pub(super) fn on_relation_response(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u64>().ok());
-        let place = self.relations.waiting.iter().position(|(waiting, _)| Some(*waiting) == number);
-        let Some((_, request)) = place.and_then(|place| self.relations.waiting.remove(place)) else { return };
+        let index = self.relations.waiting.iter().position(|(waiting, _)| Some(*waiting) == number);
+        let Some((_, request)) = index.and_then(|index| self.relations.waiting.remove(index)) else { return };
         let relation =
             nodes::RosterRelationInfo::from_stanza(stanza).map(|info| (info.is_contact, info.groups));
         let (is_contact, groups) = relation.unwrap_or_default();

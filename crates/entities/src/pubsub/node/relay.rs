@@ -104,12 +104,14 @@ impl Entity for NodeRelay {
             EntityEvent::Relay(stanza) => {
                 self.hosts.reject(&stanza, StanzaCondition::ServiceUnavailable, effects)
             }
-            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+            EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
                 self.hosts.reject(&delivery.stanza, StanzaCondition::ServiceUnavailable, effects);
-                effects.reply(ask, CommandReply::Done);
+                effects.reply(request_id, CommandReply::Done);
             }
-            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
-            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
+            EntityEvent::Command(request_id, EntityCommand::Flush) => {
+                effects.reply(request_id, CommandReply::Done)
+            }
+            EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             _ => {}
         }
         self.advance(effects);
@@ -190,9 +192,9 @@ impl NodeRelay {
     fn begin_round(&mut self, mut stanza: ForwardedStanza, effects: &mut Effects) {
         if let Some(RelayFanout { is_for_all, window }) = RelayFanout::from_stanza(&stanza.stanza) {
             RelayFanout::remove_from(&mut stanza.stanza);
-            let meant =
+            let recipients =
                 self.subscribers.iter().filter(|(_, subscription)| is_for_all || subscription.is_notified());
-            let remaining: Vec<Jid> = meant.map(|(jid, _)| jid.clone()).collect();
+            let remaining: Vec<Jid> = recipients.map(|(jid, _)| jid.clone()).collect();
             if stanza.stanza.message_type() != MessageType::Headline {
                 let window = usize::from(window.max(1));
                 let in_flight = BTreeMap::new();

@@ -162,7 +162,7 @@ impl ServiceNode {
             return Ok(IqResponse::Deferred);
         }
         let (ids, set) =
-            self.select_page(None, request.payload.child("set", ns::RESULT_SETS), |head| head.id.len())?;
+            self.select_page(None, request.payload.child("set", ns::RESULT_SETS), |header| header.id.len())?;
         let list = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", &*self.name);
         let list = ids.iter().fold(list, |list, id| {
             let item = list.open("item", ns::DISCO_ITEMS).attr("jid", self.service.as_str());

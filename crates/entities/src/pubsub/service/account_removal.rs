@@ -100,8 +100,8 @@ impl NodeService {
             None => {}
         }
         let who = stanza.name.sender.jid().clone();
-        let is_repeat = |request: &NodeServiceRequest| matches!(request, NodeServiceRequest::Notice(FanOutNotice { who: other, content: FanOutContent::Removal(_), .. }) if *other == who);
-        if !self.requests.iter().any(is_repeat) {
+        let is_duplicate = |request: &NodeServiceRequest| matches!(request, NodeServiceRequest::Notice(FanOutNotice { who: other, content: FanOutContent::Removal(_), .. }) if *other == who);
+        if !self.requests.iter().any(is_duplicate) {
             self.enqueue_notice(who, FanOutContent::Removal(stanza));
         }
     }
@@ -169,8 +169,8 @@ impl NodeService {
 
     /// Sends an error to the node in `key`, if it responds to a notification of that node.
     fn forward_error(&self, error: &Stanza, key: &str, effects: &mut Effects) {
-        let is_meant = |node: &&str| error.id().is_some_and(|id| id.starts_with(&event::id_prefix(node)));
-        if let Some(node) = split(key).map(|(_, node)| node).filter(is_meant) {
+        let is_sender = |node: &&str| error.id().is_some_and(|id| id.starts_with(&event::id_prefix(node)));
+        if let Some(node) = split(key).map(|(_, node)| node).filter(is_sender) {
             self.forward_to_node(node, error.clone(), effects);
         }
     }

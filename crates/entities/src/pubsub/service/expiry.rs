@@ -130,8 +130,8 @@ impl NodeService {
 
     /// Wakes the nodes of a batch, or ends the run.
     pub(super) fn on_due_result(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
-        let answers = directory::records(query_result);
-        let (due, later) = match answers.as_deref() {
+        let results = directory::records(query_result);
+        let (due, later) = match results.as_deref() {
             Some([due, later]) => {
                 (&due[..], later.first().and_then(|record| split(&record.key)).map(|(at, _)| at))
             }

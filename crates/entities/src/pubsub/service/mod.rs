@@ -151,19 +151,23 @@ impl Entity for NodeService {
             EntityEvent::Timer(BUILD_TIMER) => self.index.resume(),
             EntityEvent::Timer(timer::REMOVALS) => self.continue_removals(effects),
             EntityEvent::Timer(token) => self.on_expiry_timer(now, token, effects),
-            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+            EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
                 let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
                     self.handle_stanza(now, &delivery.stanza, effects);
                     self.delivery.record_inbound(&delivery, effects)
                 });
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
-            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
-            EntityEvent::Command(ask, EntityCommand::Request(request)) if EraseEntity::is_in(&request) => {
+            EntityEvent::Command(request_id, EntityCommand::Flush) => {
+                effects.reply(request_id, CommandReply::Done)
+            }
+            EntityEvent::Command(request_id, EntityCommand::Request(request))
+                if EraseEntity::is_in(&request) =>
+            {
                 let reply = self.erase(&request, effects);
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
-            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
+            EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             _ => {}
         }
         self.advance(effects);

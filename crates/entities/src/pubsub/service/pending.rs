@@ -25,18 +25,18 @@ pub(crate) fn is_command(name: &str) -> bool {
 /// The response to service discovery about the service's commands (XEP-0050 2.2, 2.3).
 pub(super) fn command_disco(payload: &Element, service: &str) -> Option<Element> {
     let name = payload.attribute("node").filter(|name| is_command(name))?;
-    let about = ElementBuilder::new("query", payload.namespace()).attr("node", name);
+    let query = ElementBuilder::new("query", payload.namespace()).attr("node", name);
     if payload.namespace() == ns::DISCO_ITEMS {
-        let item = about.open("item", ns::DISCO_ITEMS).attr("jid", service).attr("node", GET_PENDING);
+        let item = query.open("item", ns::DISCO_ITEMS).attr("jid", service).attr("node", GET_PENDING);
         let item = item.attr("name", "Subscriptions that wait for your approval").close();
         return Some(
             if name == ns::COMMANDS { item } else { ElementBuilder::new("query", ns::DISCO_ITEMS) }.build(),
         );
     }
     let kind = if name == ns::COMMANDS { "command-list" } else { "command-node" };
-    let about =
-        about.open("identity", ns::DISCO_INFO).attr("category", "automation").attr("type", kind).close();
-    Some(with_features(about, [ns::COMMANDS, ns::DATA_FORMS]).build())
+    let query =
+        query.open("identity", ns::DISCO_INFO).attr("category", "automation").attr("type", kind).close();
+    Some(with_features(query, [ns::COMMANDS, ns::DATA_FORMS]).build())
 }
 
 /// One stage of the command, with a form to fill in or a note, if there is one.

@@ -41,7 +41,7 @@ impl Room {
             return reply;
         }
         self.evict_if_closed(now, effects);
-        if !self.mail.is_idle() {
+        if !self.delivery.is_idle() {
             return CommandReply::Exists;
         }
         if self.lifecycle.exists() {
@@ -50,8 +50,8 @@ impl Room {
         }
         effects.write(StoreWrite::Erase);
         self.lifecycle = RoomLifecycle::Vacant;
-        self.mail = self.mail.reset();
-        self.mail.preserve_tail(effects);
+        self.delivery = self.delivery.reset();
+        self.delivery.preserve_tail(effects);
         CommandReply::Done
     }
 }

@@ -303,7 +303,7 @@ impl FieldAccessor {
         match self {
             Self::Text(_) | Self::Secret(_) => format!("at most {TEXT_MAX} characters"),
             Self::Flag(_) => "0 or 1".to_owned(),
-            Self::Number(_, most) => format!("a number from 0 to {most}"),
+            Self::Number(_, max) => format!("a number from 0 to {max}"),
             Self::Limit(_) => "a number above 0, or none".to_owned(),
             Self::Roles(_) | Self::Senders | Self::Whois => self.options().join(", "),
         }
@@ -318,8 +318,8 @@ impl FieldAccessor {
             }
             Self::Text(_) | Self::Secret(_) => return None,
             Self::Flag(of) => *of(config) = parse_bool(first)?,
-            Self::Number(of, most) => {
-                *of(config) = first.trim().parse().ok().filter(|number| number <= most)?
+            Self::Number(of, max) => {
+                *of(config) = first.trim().parse().ok().filter(|number| number <= max)?
             }
             Self::Limit(of) if matches!(first, "none" | "") => *of(config) = None,
             Self::Limit(of) => *of(config) = Some(first.trim().parse().ok().filter(|limit| *limit > 0)?),
@@ -382,7 +382,7 @@ impl RoomConfig {
     /// # Errors
     /// `not-acceptable`: a value is invalid, or the required password is empty (10.1.3).
     pub(crate) fn with_form(&self, form: &SubmittedForm) -> Result<Self, StanzaError> {
-        let refused = |text: String| StanzaError::new(StanzaCondition::NotAcceptable).with_text(text);
+        let not_acceptable = |text: String| StanzaError::new(StanzaCondition::NotAcceptable).with_text(text);
         let mut config = self.clone();
         // The password turns the protection on or off, unless the same form decides that. Other servers have no such field.
         if let Some(password) = form.values("muc#roomconfig_roomsecret") {
@@ -391,13 +391,17 @@ impl RoomConfig {
         for (var, label, value) in FIELDS {
             let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));
             if let Some(values) = earlier.and_then(|name| form.values(&name)).or_else(|| form.values(var)) {
-                let invalid =
-                    || refused(format!("The field \"{label}\" accepts {}.", value.describe_allowed_values()));
+                let invalid = || {
+                    not_acceptable(format!(
+                        "The field \"{label}\" accepts {}.",
+                        value.describe_allowed_values()
+                    ))
+                };
                 value.set(&mut config, values).ok_or_else(invalid)?;
             }
         }
         if config.is_password_protected && config.password.is_empty() {
-            return Err(refused("The room needs a password, and it is empty.".to_owned()));
+            return Err(not_acceptable("The room needs a password, and it is empty.".to_owned()));
         }
         Ok(config)
     }

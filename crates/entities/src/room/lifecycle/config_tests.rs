@@ -35,7 +35,7 @@ fn every_field_is_stored() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused() {
+fn invalid_values_are_rejected() {
     let check = |var: &str, values: &[&str]| {
         let outcome = RoomConfig::default().with_form(&submitted(&[(var, values)]));
         let error = outcome.expect_err(var);
@@ -74,7 +74,7 @@ fn password_alone_protects_the_room() {
 }
 
 #[test]
-fn own_fields_accept_their_earlier_names() {
+fn custom_fields_accept_their_legacy_names() {
     for name in ["{urn:stentor:room-config:0}presencemax", "muc#roomconfig_presencemax"] {
         assert_eq!(RoomConfig::default().with_form(&submitted(&[(name, &["7"])])).unwrap().shown_max, 7);
     }

@@ -27,7 +27,7 @@ pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
         }),
     ];
     each!(L => all.extend(L::EXPORTED));
-    all.push(ExportStage::LogExporter(ROOM, "revealed"));
+    all.push(ExportStage::Log(ROOM, "revealed"));
     all
 });
 

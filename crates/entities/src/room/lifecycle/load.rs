@@ -79,20 +79,20 @@ impl Room {
             self.is_unreadable = true;
             return;
         };
-        self.mail.recover_tail(tail);
-        self.mail.recover_unsettled(&about_log, !log.is_empty());
+        self.delivery.recover_tail(tail);
+        self.delivery.recover_unsettled(&about_log, !log.is_empty());
         self.load_room(&room, effects);
         self.relayed_messages.recover(&relayed_messages);
         self.affiliations = AffiliationTable::recover(&table);
         self.voices = VoiceTable::recover(&voice_table);
-        self.mail.recover_history(&seen, &self.hosts);
+        self.delivery.recover_history(&seen, &self.hosts);
         for row in open.iter() {
             self.load_unsettled(row);
         }
         self.load_log(&log, effects);
         self.recover_domains(&readers, effects);
         self.expire(now, effects);
-        self.mail.retry(now, None, effects);
+        self.delivery.retry(now, None, effects);
         let restored = occupants.iter().filter_map(|record| {
             let user = Jid::parse(&record.key).ok()?.to_bare();
             self.occupants.recover(&self.jid, record, self.occupant_id_key.occupant_id(&user))
@@ -106,7 +106,7 @@ impl Room {
         self.invalidate_visibility();
         self.probe_occupants(restored, effects);
         self.retry_joins(now, &entering, effects);
-        if self.mail.first_rejected().is_some() {
+        if self.delivery.first_rejected().is_some() {
             self.clear_settled_relays(now, effects);
         }
     }
@@ -116,12 +116,12 @@ impl Room {
             self.lifecycle = if room_record.is_locked { RoomLifecycle::Locked } else { RoomLifecycle::Open };
             self.occupant_id_key = OccupantIdKey::from_stored(&room_record.secret);
             self.created_at = room_record.at;
-            self.mail.begin_at(room_record.at);
+            self.delivery.begin_at(room_record.at);
             if room_record.is_locked {
                 RoomTimer::Unlock.set(LOCK_TIMEOUT, effects);
             }
         } else if let Some(tombstone) = read::<RoomTombstone>(records, "destroyed") {
-            self.mail.begin_at(tombstone.at);
+            self.delivery.begin_at(tombstone.at);
             self.lifecycle = RoomLifecycle::Destroyed(tombstone);
         }
         self.config = read(records, "config").unwrap_or_default();
@@ -144,7 +144,7 @@ impl Room {
             EntryDirection::Groupchat(_) => self.unreported.push(row.id),
             EntryDirection::Out(_) => {
                 let message = OutgoingMessage::internal(stanza);
-                self.mail.recover_sent(row.id, at, message, &self.hosts);
+                self.delivery.recover_sent(row.id, at, message, &self.hosts);
             }
             EntryDirection::In(_) | EntryDirection::ToSelf(..) => {}
         }
@@ -157,7 +157,7 @@ impl Room {
         self.subject = None;
         self.history = RoomHistory::default();
         self.affiliations = AffiliationTable::default();
-        self.mail.begin_at(now.unix);
+        self.delivery.begin_at(now.unix);
         self.occupant_id_key = OccupantIdKey::new(&self.hosts.seed, &self.jid, now.unix);
         self.lifecycle = RoomLifecycle::Locked;
         self.created_at = now.unix;
@@ -193,7 +193,7 @@ impl Room {
 
     /// The room begins to show addresses to everybody. The authors of earlier messages stay hidden in the archive.
     pub(crate) fn mark_non_anonymous(&mut self, effects: &mut Effects) {
-        self.non_anonymous_since = self.mail.tail();
+        self.non_anonymous_since = self.delivery.tail();
         put("revealed", &NonAnonymousSince { v: 1, after: self.non_anonymous_since.0 }, effects);
     }
 
@@ -239,7 +239,7 @@ impl Room {
         let owners =
             self.affiliations.list(RoomAffiliation::Owner).map(|(owner, _)| owner.to_string()).collect();
         self.erase(now, effects);
-        let tombstone = RoomTombstone { v: 1, at: now.unix, alternate, reason: reason, owners };
+        let tombstone = RoomTombstone { v: 1, at: now.unix, alternate, reason, owners };
         put("destroyed", &tombstone, effects);
         self.enter_final_state(now, RoomLifecycle::Destroyed(tombstone), effects);
     }
@@ -256,8 +256,8 @@ impl Room {
         self.remote_readers = RemoteReaders::default();
         self.last_message = LogId::default();
         self.non_anonymous_since = LogId::default();
-        self.mail.rewrite_after_erase(effects);
-        self.mail.begin_at(now.unix);
+        self.delivery.rewrite_after_erase(effects);
+        self.delivery.begin_at(now.unix);
         self.relayed_messages.store_all(effects);
         self.unreported = UnreportedEntries::default();
         self.unconfirmed = LazyBox::default();

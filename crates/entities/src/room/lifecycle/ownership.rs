@@ -121,7 +121,7 @@ impl Room {
         }
         self.put_config(effects);
         if (before.is_archived, before.archive_days) != (self.config.is_archived, self.config.archive_days) {
-            self.mail.reset_retention_check(effects);
+            self.delivery.reset_retention_check(effects);
             self.expire(now, effects);
         }
         if matches!(self.lifecycle, RoomLifecycle::Open) {
@@ -149,9 +149,9 @@ impl Room {
 
     /// 10.2: the room becomes members-only, so occupants who are not members are removed.
     fn remove_non_members(&mut self, now: Now, effects: &mut Effects) {
-        let is_stranger = |user: &BareJid| self.affiliations.effective(user) < RoomAffiliation::Member;
+        let is_non_member = |user: &BareJid| self.affiliations.effective(user) < RoomAffiliation::Member;
         let details = PresenceDetails { is_unavailable: true, codes: &[322], ..PresenceDetails::default() };
-        for nick in self.occupants.nicks(is_stranger) {
+        for nick in self.occupants.nicks(is_non_member) {
             self.remove_occupant(&nick, &details, effects);
         }
         self.shut_down_if_abandoned(now, effects);
@@ -172,8 +172,8 @@ impl Room {
 
     /// 10.9: each occupant gets one notice of their own removal with the reason, and none about the others.
     fn remove_all_occupants(&mut self, destroy: &Element, effects: &mut Effects) {
-        let told = destroy.clone().with_namespace(ns::MUC_OWNER, ns::MUC_USER);
-        let x = with_codes(absent().child(told.root()), &[110]).build();
+        let notice = destroy.clone().with_namespace(ns::MUC_OWNER, ns::MUC_USER);
+        let x = with_codes(absent().child(notice.root()), &[110]).build();
         let stanza = Stanza::presence(PresenceType::Unavailable).with(&x);
         for nick in self.occupants.nicks(|_| true) {
             let Some(occupant) = self.occupants.remove_all(&nick, effects) else { continue };

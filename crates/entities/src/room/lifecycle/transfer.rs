@@ -32,7 +32,7 @@ impl Importer for Room {
         self.ids = ArchiveIdCipher::default();
         if self.imported.as_ref().is_some_and(|imported| !imported.is_finished) {
             self.erase(now, effects);
-            self.mail.preserve_tail(effects);
+            self.delivery.preserve_tail(effects);
         }
     }
 
@@ -76,9 +76,9 @@ impl Importer for Room {
 
     fn end_batch(&mut self, _: Now, effects: &mut Effects) {
         self.put_config(effects);
-        self.mail.record_unsettled(effects);
-        if self.mail.is_idle() {
-            self.mail.record_idle(true, effects);
+        self.delivery.record_unsettled(effects);
+        if self.delivery.is_idle() {
+            self.delivery.record_idle(true, effects);
         }
     }
 
@@ -95,7 +95,7 @@ impl Importer for Room {
             _ => OccupantIdKey::new(&self.hosts.seed, &self.jid, now.unix),
         };
         self.make_ids(now, effects);
-        self.mail.begin_at(now.unix);
+        self.delivery.begin_at(now.unix);
         self.lifecycle = super::RoomLifecycle::Locked;
         self.created_at = now.unix;
         effects.delete(ROOM, "destroyed");

@@ -20,7 +20,7 @@ const KICKED: u16 = 307;
 /// An admin task that waits for the store.
 #[derive(Debug)]
 pub(crate) struct RoomAdminTask {
-    ask: RequestId,
+    request_id: RequestId,
     request: Stanza,
     user: BareJid,
     action: RoomAdminAction,
@@ -52,9 +52,9 @@ impl Room {
             return;
         }
         let planned = AdminCommand::from_stanza(&request).and_then(|command| self.plan_admin_task(command));
-        let has_room =
+        let has_capacity =
             self.queries.count(|room_query| matches!(room_query, RoomQuery::AdminTask(_))) < PENDING_MAX;
-        if !has_room {
+        if !has_capacity {
             effects.reply(request_id, CommandReply::Failed);
             return;
         }
@@ -63,7 +63,7 @@ impl Room {
             return;
         };
         self.queries.query(
-            RoomQuery::AdminTask(Box::new(RoomAdminTask { ask: request_id, request, user, action })),
+            RoomQuery::AdminTask(Box::new(RoomAdminTask { request_id, request, user, action })),
             queries,
             effects,
         );
@@ -100,10 +100,10 @@ impl Room {
         query_result: &[QueryResult],
         effects: &mut Effects,
     ) {
-        let RoomAdminTask { ask, request, user, action } = task;
+        let RoomAdminTask { request_id, request, user, action } = task;
         let payload = match (action, query_result) {
             _ if !self.lifecycle.exists() => {
-                effects.reply(ask, CommandReply::NotFound);
+                effects.reply(request_id, CommandReply::NotFound);
                 return;
             }
             (RoomAdminAction::Trace(trace), [QueryResult::Log(archived), QueryResult::Log(end)]) => {
@@ -118,11 +118,11 @@ impl Room {
                 })
             }
             _ => {
-                effects.reply(ask, CommandReply::Failed);
+                effects.reply(request_id, CommandReply::Failed);
                 return;
             }
         };
-        effects.reply(ask, CommandReply::Response(request.result_reply(Some(&payload))));
+        effects.reply(request_id, CommandReply::Response(request.result_reply(Some(&payload))));
     }
 
     fn trace_view(
@@ -165,8 +165,8 @@ impl Room {
         rows: &[LogRow],
         effects: &mut Effects,
     ) -> PurgeResult {
-        let predicate = |(_, said): &(LogId, LogEntry)| {
-            said.at >= command.since && !said.stanza.has_child("retracted", ns::RETRACT)
+        let predicate = |(_, entry): &(LogId, LogEntry)| {
+            entry.at >= command.since && !entry.stanza.has_child("retracted", ns::RETRACT)
         };
         let spam: Vec<_> =
             rows.iter().filter_map(|row| entry_by_author(user, row)).filter(predicate).collect();
@@ -176,14 +176,14 @@ impl Room {
         if command.is_dry {
             return purge_result;
         }
-        for (number, (id, said)) in (0..).zip(spam) {
+        for (number, (id, entry)) in (0..).zip(spam) {
             if number < command.retractions {
                 let message_id = self.ids.encode(id);
                 let user = self.jid.clone();
                 self.apply_moderation(
                     now,
                     id,
-                    said,
+                    entry,
                     &ModerationRequest { message_id, user, by: None, reason: None },
                     effects,
                 );
@@ -192,7 +192,7 @@ impl Room {
                 let retracted = ElementBuilder::new("retracted", ns::RETRACT).attr("stamp", stamp);
                 self.replace_with_tombstone(
                     id,
-                    said,
+                    entry,
                     &retracted.open("moderated", ns::MODERATE).build(),
                     effects,
                 );

@@ -17,12 +17,12 @@ fn replaced_id(stanza: &Stanza) -> Option<String> {
 
 /// The queries for the later messages, and for the earlier ones if this is a correction. Only archived messages can
 /// be found by their author.
-pub(super) fn queries(id: LogId, said: &LogEntry) -> impl Iterator<Item = StoreQuery> {
-    let contact = match &said.direction {
-        EntryDirection::Groupchat(author) if said.is_archived => Some(contact(&author.to_jid())),
+pub(super) fn queries(id: LogId, message: &LogEntry) -> impl Iterator<Item = StoreQuery> {
+    let contact = match &message.direction {
+        EntryDirection::Groupchat(author) if message.is_archived => Some(contact(&author.to_jid())),
         _ => None,
     };
-    let earlier = replaced_id(&said.stanza).map(|_| (LogId(0), id, true));
+    let earlier = replaced_id(&message.stanza).map(|_| (LogId(0), id, true));
     [(id, LogId::END, false)].into_iter().chain(earlier).map(move |(after, before, is_backward)| {
         StoreQuery::LogBetween { contact: contact.clone(), after, before, is_backward, limit: SEARCH_WINDOW }
     })
@@ -30,7 +30,7 @@ pub(super) fn queries(id: LogId, said: &LogEntry) -> impl Iterator<Item = StoreQ
 
 /// The other versions, in the results of [`queries`]. Some clients name the last correction instead of the original,
 /// and some use an id again for a new message.
-pub(super) fn versions(said: &LogEntry, results: &[QueryResult]) -> Vec<(LogId, LogEntry)> {
+pub(super) fn versions(message: &LogEntry, results: &[QueryResult]) -> Vec<(LogId, LogEntry)> {
     let of_author = |side| {
         let query_result = if let Some(QueryResult::Log(query_result)) = results.get(side) {
             &query_result[..]
@@ -38,10 +38,10 @@ pub(super) fn versions(said: &LogEntry, results: &[QueryResult]) -> Vec<(LogId, 
             &[]
         };
         let entries = query_result.iter().filter_map(|row| Some((row.id, LogEntry::parse(&row.value).ok()?)));
-        entries.filter(|(_, entry)| entry.direction == said.direction)
+        entries.filter(|(_, entry)| entry.direction == message.direction)
     };
     let ids = |entry: &LogEntry| [entry.stanza.id().map(String::from), replaced_id(&entry.stanza)];
-    let mut names: BTreeSet<String> = ids(said).into_iter().flatten().collect();
+    let mut names: BTreeSet<String> = ids(message).into_iter().flatten().collect();
     let mut found = Vec::new();
     for side in [1, 0] {
         for (id, entry) in of_author(side) {

@@ -86,12 +86,12 @@ impl Room {
     ) -> Result<(), StanzaError> {
         let speaker = self.sending_occupant(&stanza)?;
         let sets_subject = is_subject(&stanza);
-        let least = if sets_subject && !self.config.is_subject_open {
+        let min_role = if sets_subject && !self.config.is_subject_open {
             OccupantRole::Moderator
         } else {
             OccupantRole::Participant
         };
-        if speaker.role < least {
+        if speaker.role < min_role {
             return Err(StanzaCondition::Forbidden.into());
         }
         if stanza.has_child("retract", ns::RETRACT) {
@@ -115,7 +115,7 @@ impl Room {
             self.emit_fact(now, RoomFact::TransientSent(&stanza), effects);
             return Ok(());
         }
-        let id = self.mail.next_id(now.unix);
+        let id = self.delivery.next_id(now.unix);
         let stanza = self.publish(now, id, &user, stanza, effects);
         self.handle_self_retraction(&user, &stanza, effects);
         self.emit_fact(now, RoomFact::MessageHandled(&stanza), effects);
@@ -149,17 +149,17 @@ impl Room {
                 vec![self.subscribers().find_by_nick(nick).ok_or(StanzaCondition::ItemNotFound)?.to_jid()]
             }
         };
-        let least = match self.config.private_messages {
+        let min_role = match self.config.private_messages {
             PrivateMessagePolicy::Anyone => OccupantRole::Visitor,
             PrivateMessagePolicy::Participants => OccupantRole::Participant,
             PrivateMessagePolicy::Moderators => OccupantRole::Moderator,
             PrivateMessagePolicy::None => return Err(StanzaCondition::Forbidden.into()),
         };
-        if speaker.role < least {
+        if speaker.role < min_role {
             return Err(StanzaCondition::Forbidden.into());
         }
-        let is_lasting = xep_0334_hints::is_storable(&stanza);
-        if is_lasting && let Some(other) = clients.first() {
+        let is_storable = xep_0334_hints::is_storable(&stanza);
+        if is_storable && let Some(other) = clients.first() {
             self.check_outbox(other)?;
         }
         let Some(stanza) = self.filter_message(now, stanza, effects)? else { return Ok(()) };
@@ -180,7 +180,7 @@ impl Room {
                 protocol::rooms::add_author(&mut stanza, from, &self.hosts);
             }
             match &original {
-                Some((from, to)) if is_lasting => {
+                Some((from, to)) if is_storable => {
                     self.relay_message(now, (from, to, reflected.id()), stanza, effects);
                 }
                 _ => self.hosts.send(stanza, effects),

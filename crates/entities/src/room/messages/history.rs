@@ -127,14 +127,14 @@ impl RoomHistory {
     pub(crate) fn push(&mut self, room_message: RoomMessage) -> Vec<LogId> {
         self.bytes += room_message.stanza.size();
         self.messages.push_back(room_message);
-        let mut gone = Vec::new();
+        let mut evicted = Vec::new();
         while self.messages.len() > HISTORY_MAX || !self.has_capacity_for(0) {
             let Some(oldest) = self.messages.pop_front() else { break };
             self.bytes -= oldest.stanza.size();
             self.is_full = true;
-            gone.push(oldest.id);
+            evicted.push(oldest.id);
         }
-        gone
+        evicted
     }
 
     /// True if the messages stay within [`BYTES_MAX`] together with a further one of this size.

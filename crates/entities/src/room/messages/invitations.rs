@@ -67,11 +67,14 @@ impl Room {
         let invited = Jid::parse(invited).map_err(|_| StanzaCondition::JidMalformed)?;
         let user = invited.to_bare();
         let affiliation = self.affiliations.effective(&occupant.bare_jid());
-        let theirs = self.affiliations.effective(&user);
-        let makes_member = self.config.is_members_only && theirs == RoomAffiliation::None;
+        let invitee_affiliation = self.affiliations.effective(&user);
+        let makes_member = self.config.is_members_only && invitee_affiliation == RoomAffiliation::None;
         // 9.5: admins may invite people to a members-only room. Members may if the configuration allows it.
-        let least = if self.config.members_invite { RoomAffiliation::Member } else { RoomAffiliation::Admin };
-        if theirs == RoomAffiliation::Outcast || (self.config.is_members_only && affiliation < least) {
+        let min_affiliation =
+            if self.config.members_invite { RoomAffiliation::Member } else { RoomAffiliation::Admin };
+        if invitee_affiliation == RoomAffiliation::Outcast
+            || (self.config.is_members_only && affiliation < min_affiliation)
+        {
             return Err(StanzaCondition::Forbidden.into());
         }
         // XEP-0175 2: a guest cannot reach other servers, also not by way of a room.
@@ -187,9 +190,9 @@ impl Room {
         let mut x = ElementBuilder::new("x", ns::MUC_USER).open("decline", ns::MUC_USER);
         x = x.attr("from", from.bare());
         x = decline.children().fold(x, ElementBuilder::child);
-        let mut told = Stanza::message(MessageType::Normal).with_from(&self.jid).with_to(inviter);
-        told.push(&x.close().build());
-        let is_sent = self.relay_message(now, (from, &self.jid.to_jid(), stanza.id()), told, effects);
+        let mut notice = Stanza::message(MessageType::Normal).with_from(&self.jid).with_to(inviter);
+        notice.push(&x.close().build());
+        let is_sent = self.relay_message(now, (from, &self.jid.to_jid(), stanza.id()), notice, effects);
         if is_sent { Ok(()) } else { Err(StanzaCondition::ItemNotFound.into()) }
     }
 }

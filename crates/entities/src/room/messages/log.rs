@@ -46,11 +46,11 @@ impl Room {
         message: &TransferMessage,
         effects: &mut Effects,
     ) {
-        let id = self.mail.next_id(entry.at);
+        let id = self.delivery.next_id(entry.at);
         let after = std::mem::replace(&mut self.last_message, id);
         entry.stanza.push(&PreviousMessageId { id: after }.to_element());
         append_entry(id, &mut entry, message, effects);
-        self.mail.mark_settled(id, |_| false);
+        self.delivery.mark_settled(id, |_| false);
         let name = entry.alias.map_or_else(|| self.ids.encode(id), Into::into);
         self.add_to_history(
             RoomMessage { id, after, at: entry.at, stanza: with_stanza_id(&self.jid, &name, &entry.stanza) },
@@ -112,12 +112,12 @@ impl Room {
     /// Adds a new message to the history. Without an archive, messages that nobody can get any more leave the log.
     fn add_to_history(&mut self, room_message: RoomMessage, effects: &mut Effects) {
         self.log.retained.push_back(room_message.id);
-        let passed =
+        let unretained =
             if self.log.retained.len() > RETAINED_MAX { self.log.retained.pop_front() } else { None };
-        let shown = if room_message.is_history() { self.history.push(room_message) } else { Vec::new() };
+        let evicted = if room_message.is_history() { self.history.push(room_message) } else { Vec::new() };
         if self.archive_retention() == ArchiveRetention::Off {
             let is_kept = |id: &LogId| self.log.retained.front().is_some_and(|oldest| oldest <= id);
-            let mut gone: Vec<LogId> = shown.into_iter().chain(passed).collect();
+            let mut gone: Vec<LogId> = evicted.into_iter().chain(unretained).collect();
             gone.dedup();
             gone.retain(|id| !is_kept(id) && !self.history.contains(*id));
             for id in gone {
@@ -145,13 +145,13 @@ impl Room {
     /// Restores the end of the log from its entries, newest first. Queries older ones as long as they are needed.
     pub(crate) fn load_log(&mut self, rows: &[LogRow], effects: &mut Effects) {
         for row in rows {
-            let Some(said) = self.parse_message(row) else { continue };
-            self.last_message = self.last_message.max(said.id);
+            let Some(message) = self.parse_message(row) else { continue };
+            self.last_message = self.last_message.max(message.id);
             if self.log.retained.len() < RETAINED_MAX {
-                self.log.retained.push_front(said.id);
+                self.log.retained.push_front(message.id);
             }
-            if said.is_history() {
-                self.history.push_older(said);
+            if message.is_history() {
+                self.history.push_older(message);
             }
         }
         let read = self.log.loading.take().unwrap_or_default() + LOAD_BATCH_SIZE;

@@ -56,7 +56,7 @@ impl Room {
     /// with messages for an unreachable server.
     pub(crate) fn check_outbox(&self, to: &Jid) -> Result<(), StanzaError> {
         let limits = &self.hosts.limits;
-        if self.hosts.entity_of(to).is_some_and(|target| self.mail.is_full(limits, &target)) {
+        if self.hosts.entity_of(to).is_some_and(|target| self.delivery.is_full(limits, &target)) {
             let messages = limits.outbox_max;
             let bytes = limits.outbox_bytes_max;
             let text = format!(
@@ -80,27 +80,27 @@ impl Room {
         let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) else { return false };
         let (from, to, id) = original;
         stanza.set_id(id);
-        self.mail.post(now, target, stanza, effects);
+        self.delivery.post(now, target, stanza, effects);
         let relayed = RelayedMessage {
             v: 1,
             from: from.to_string(),
             to: to.to_string(),
             id: id.map(ToOwned::to_owned),
         };
-        let place = self.mail.tail();
-        effects.put(RELAYED_MESSAGES, name(place), stored::encode_sorted(&relayed));
-        self.relayed_messages.0.insert(place, relayed);
+        let log_id = self.delivery.tail();
+        effects.put(RELAYED_MESSAGES, name(log_id), stored::encode_sorted(&relayed));
+        self.relayed_messages.0.insert(log_id, relayed);
         true
     }
 
     /// Removes delivered and rejected messages from the log. The original sender of a rejected one gets the error.
     pub(crate) fn clear_settled_relays(&mut self, now: Now, effects: &mut Effects) {
-        while let Some((id, refused, error)) = self.mail.first_rejected() {
+        while let Some((id, refused, error)) = self.delivery.first_rejected() {
             let mut error = error.clone();
             let is_invitation =
                 refused.child("x", ns::MUC_USER).is_some_and(|x| x.child("invite", ns::MUC_USER).is_some());
             let invited = if is_invitation { refused.to().map(Jid::to_bare) } else { None };
-            self.mail.remove_rejected(id);
+            self.delivery.remove_rejected(id);
             effects.remove(id);
             let Some(relayed) = self.relayed_messages.take(id, effects) else { continue };
             if let Some(user) = invited {
@@ -118,10 +118,10 @@ impl Room {
             original.set_id(relayed.id.as_deref());
             let target = original.from().and_then(|from| self.hosts.entity_of(from));
             if let Some((target, reply)) = target.zip(original.error_reply(error)) {
-                self.mail.post(now, target, reply, effects);
+                self.delivery.post(now, target, reply, effects);
             }
         }
-        for settled in self.mail.take_settled(now, effects) {
+        for settled in self.delivery.take_settled(now, effects) {
             self.relayed_messages.take(settled.id, effects);
             effects.remove(settled.id);
         }

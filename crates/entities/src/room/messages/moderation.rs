@@ -105,15 +105,15 @@ impl Room {
     fn respond_to_moderator(
         &self,
         actor: &RetractionActor,
-        done: Result<(), StanzaCondition>,
+        result: Result<(), StanzaCondition>,
         effects: &mut Effects,
     ) {
         match actor {
-            RetractionActor::Moderator(_, Some(ask)) => {
-                effects.reply(*ask, done.map_or(CommandReply::NotFound, |()| CommandReply::Done))
+            RetractionActor::Moderator(_, Some(request_id)) => {
+                effects.reply(*request_id, result.map_or(CommandReply::NotFound, |()| CommandReply::Done))
             }
             RetractionActor::Moderator(request, None) => {
-                self.hosts.respond(request, done.map(|()| IqResponse::Empty).map_err(Into::into), effects);
+                self.hosts.respond(request, result.map(|()| IqResponse::Empty).map_err(Into::into), effects);
             }
             RetractionActor::Author(..) => {}
         }
@@ -192,49 +192,53 @@ impl Room {
             _ => None,
         };
         let entry = row.and_then(|row| LogEntry::parse(&row.value).ok());
-        let said = entry.filter(|entry| matches!(entry.direction, EntryDirection::Groupchat(_)));
-        if said.as_ref().is_some_and(|said| is_late || said.stanza.has_child("retracted", ns::RETRACT)) {
+        let message = entry.filter(|entry| matches!(entry.direction, EntryDirection::Groupchat(_)));
+        if message
+            .as_ref()
+            .is_some_and(|message| is_late || message.stanza.has_child("retracted", ns::RETRACT))
+        {
             // The tombstone keeps the first retraction, with its reason.
             self.respond_to_moderator(&actor, Ok(()), effects);
             return;
         }
         // XEP-0424 5: people can only retract their own messages.
-        let said = said
-            .filter(|said| !matches!(&actor, RetractionActor::Author(user, _) if said.direction != EntryDirection::Groupchat(user.clone())));
-        let versions = match (&said, query_result) {
-            (Some(said), [_]) => {
-                let queries = [query(id)].into_iter().chain(corrections::queries(id, said));
+        let message = message
+            .filter(|message| !matches!(&actor, RetractionActor::Author(user, _) if message.direction != EntryDirection::Groupchat(user.clone())));
+        let versions = match (&message, query_result) {
+            (Some(message), [_]) => {
+                let queries = [query(id)].into_iter().chain(corrections::queries(id, message));
                 self.query_for_retraction(queries.collect(), id, actor, effects);
                 return;
             }
-            (Some(said), [_, around @ ..]) => corrections::versions(said, around),
+            (Some(message), [_, around @ ..]) => corrections::versions(message, around),
             _ => Vec::new(),
         };
         match actor {
             RetractionActor::Author(_, retraction) => {
-                if let Some(said) = said {
+                if let Some(message) = message {
                     let retracted = ElementBuilder::new("retracted", ns::RETRACT);
                     let retracted = retracted.attr("stamp", timestamp(now.unix));
                     let retracted = retracted.attr("id", retraction.unwrap_or_default()).build();
-                    for (id, said) in [(id, said)].into_iter().chain(versions) {
-                        self.replace_with_tombstone(id, said, &retracted, effects);
+                    for (id, message) in [(id, message)].into_iter().chain(versions) {
+                        self.replace_with_tombstone(id, message, &retracted, effects);
                     }
                 }
             }
-            RetractionActor::Moderator(ref request, ask) => {
-                let done = said.ok_or(StanzaCondition::ItemNotFound);
-                let done = done.and_then(|said| Ok((said, self.parse_moderation(request, ask.is_some())?)));
-                let done = match done {
-                    Ok((said, moderation)) => {
-                        let retracted = self.apply_moderation(now, id, said, &moderation, effects);
-                        for (id, said) in versions {
-                            self.replace_with_tombstone(id, said, &retracted, effects);
+            RetractionActor::Moderator(ref request, request_id) => {
+                let result = message.ok_or(StanzaCondition::ItemNotFound);
+                let result = result
+                    .and_then(|message| Ok((message, self.parse_moderation(request, request_id.is_some())?)));
+                let result = match result {
+                    Ok((message, moderation)) => {
+                        let retracted = self.apply_moderation(now, id, message, &moderation, effects);
+                        for (id, message) in versions {
+                            self.replace_with_tombstone(id, message, &retracted, effects);
                         }
                         Ok(())
                     }
                     Err(condition) => Err(condition),
                 };
-                self.respond_to_moderator(&actor, done, effects);
+                self.respond_to_moderator(&actor, result, effects);
             }
         }
     }
@@ -265,7 +269,7 @@ impl Room {
         &mut self,
         now: Now,
         id: LogId,
-        said: LogEntry,
+        message: LogEntry,
         moderation: &ModerationRequest,
         effects: &mut Effects,
     ) -> Element {
@@ -283,7 +287,7 @@ impl Room {
                 None => element.build(),
             }
         };
-        let own_id = self.mail.next_id(now.unix);
+        let own_id = self.delivery.next_id(now.unix);
         let message_id = format!("retraction-{}", self.ids.encode(own_id));
         let retract = ElementBuilder::new("retract", ns::RETRACT);
         let retract = about(retract.attr("id", retracted_id));
@@ -292,15 +296,15 @@ impl Room {
         let mut stanza = self.empty_message();
         stanza.set_id(Some(&message_id));
         stanza.push(&retract);
-        let before = ElementBuilder::new("apply-to", FASTEN_NS).attr("id", retracted_id);
-        let before = before.open("moderated", LEGACY_MODERATE_NS).attr("by", &address);
-        let before = before.open("retract", LEGACY_RETRACT_NS).close();
-        let before = match reason {
-            Some(reason) => before.open("reason", LEGACY_MODERATE_NS).text(reason).close(),
-            None => before,
+        let legacy = ElementBuilder::new("apply-to", FASTEN_NS).attr("id", retracted_id);
+        let legacy = legacy.open("moderated", LEGACY_MODERATE_NS).attr("by", &address);
+        let legacy = legacy.open("retract", LEGACY_RETRACT_NS).close();
+        let legacy = match reason {
+            Some(reason) => legacy.open("reason", LEGACY_MODERATE_NS).text(reason).close(),
+            None => legacy,
         };
-        stanza.push(&before.close().build());
-        self.replace_with_tombstone(id, said, &retracted, effects);
+        stanza.push(&legacy.close().build());
+        self.replace_with_tombstone(id, message, &retracted, effects);
         self.publish(now, own_id, user, stanza, effects);
         retracted
     }
@@ -309,23 +313,25 @@ impl Room {
     pub(crate) fn replace_with_tombstone(
         &mut self,
         id: LogId,
-        said: LogEntry,
+        message: LogEntry,
         retracted: &Element,
         effects: &mut Effects,
     ) {
         let mut stanza = Stanza::message(MessageType::Groupchat);
-        stanza.set_from(said.stanza.from().cloned());
-        stanza.set_id(said.stanza.id());
-        if let Some(author) = said.stanza.child("occupant-id", ns::OCCUPANT_ID) {
+        stanza.set_from(message.stanza.from().cloned());
+        stanza.set_id(message.stanza.id());
+        if let Some(author) = message.stanza.child("occupant-id", ns::OCCUPANT_ID) {
             stanza.push(&author);
         }
         stanza.push(retracted);
-        let own = said.stanza.children().filter(|child| is_internal(child.namespace));
+        let own = message.stanza.children().filter(|child| is_internal(child.namespace));
         for child in own {
-            stanza.push(&said.stanza.element(child));
+            stanza.push(&message.stanza.element(child));
         }
         self.history.remove(id);
-        if is_subject(&said.stanza) && self.subject.as_ref().is_some_and(|subject| subject.at == said.at) {
+        if is_subject(&message.stanza)
+            && self.subject.as_ref().is_some_and(|subject| subject.at == message.at)
+        {
             self.subject = None;
             self.put_subject(effects);
         }
@@ -334,7 +340,7 @@ impl Room {
                 other.is_late |= other.id == id;
             }
         }
-        let value = LogEntry { stanza, ..said }.to_bytes();
+        let value = LogEntry { stanza, ..message }.to_bytes();
         effects.write(StoreWrite::Amend { id, value: Some(value) });
     }
 }

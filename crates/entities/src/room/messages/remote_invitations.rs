@@ -27,11 +27,11 @@ impl RemoteInvitations {
             return None;
         }
         let from = error.from()?;
-        let place = self
+        let index = self
             .0
             .iter()
             .position(|(user, header)| user.as_str() == from.bare() && header.id() == error.id())?;
         let why = StanzaError::parse(error.child("error", ns::CLIENT)?.root())?;
-        Some((self.0.remove(place)?, why))
+        Some((self.0.remove(index)?, why))
     }
 }

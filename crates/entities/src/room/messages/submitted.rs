@@ -35,7 +35,7 @@ impl Room {
             message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
             user::strip_own(&mut message, &room);
             stamp(&mut message, &this.occupant_id_key.occupant_id(&room));
-            let id = this.mail.next_id(now.unix);
+            let id = this.delivery.next_id(now.unix);
             let message = this.publish(now, id, &room, message, effects);
             this.emit_fact(now, RoomFact::MessageHandled(&message), effects);
             Ok(this.ids.encode(id).to_string())

@@ -37,7 +37,7 @@ impl ArchiveSource for RoomArchiveView<'_> {
     }
 
     fn max_id_skew(&self) -> u64 {
-        self.room.mail.max_id_skew()
+        self.room.delivery.max_id_skew()
     }
 
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
@@ -114,7 +114,7 @@ impl Room {
 
     fn begin_archive_query(&mut self, stanza: &Stanza, effects: &mut Effects) {
         let step = match (self.archive_view(stanza), stanza.payload()) {
-            (Ok(seen), Some(payload)) => ArchiveQuery::start(stanza.iq_type(), &payload, &seen),
+            (Ok(view), Some(payload)) => ArchiveQuery::start(stanza.iq_type(), &payload, &view),
             (Err(condition), _) => Err(condition.into()),
             (_, None) => Err(StanzaCondition::BadRequest.into()),
         };
@@ -130,7 +130,7 @@ impl Room {
     ) {
         // The sender may have been removed in the meantime.
         let step = self.archive_view(&stanza).map_err(StanzaError::from);
-        let step = step.and_then(|seen| query.resume(&seen, query_result));
+        let step = step.and_then(|view| query.resume(&view, query_result));
         self.advance_archive_query(stanza, step, effects);
         while self.can_search()
             && let Some(stanza) = self.archive_requests.pop_front()
@@ -207,14 +207,14 @@ impl Room {
         if self.lifecycle.exists()
             && let Some(oldest) = self.archive_retention().oldest_retained(now)
         {
-            self.mail.begin_retention_check(oldest);
+            self.delivery.begin_retention_check(oldest);
             self.expiry.begin(oldest, Some(request_id), (&mut self.queries, RoomQuery::Expired), effects);
             return;
         }
         if self.lifecycle.exists() && !self.config.is_archived {
             // The age of the history does not matter. Loading the room has begun to remove all else.
-            self.mail.begin_retention_check(LogId::END);
-            self.mail.end_retention_check(effects);
+            self.delivery.begin_retention_check(LogId::END);
+            self.delivery.end_retention_check(effects);
         }
         effects.reply(request_id, CommandReply::Done);
     }
@@ -223,8 +223,8 @@ impl Room {
     pub(crate) fn remove_expired(&mut self, query_result: &[QueryResult], effects: &mut Effects) {
         let removed = self.expiry.remove(
             query_result,
-            |id| self.mail.is_unsettled(id),
-            &self.mail,
+            |id| self.delivery.is_unsettled(id),
+            &self.delivery,
             RoomTimer::Expire as u64,
             effects,
         );

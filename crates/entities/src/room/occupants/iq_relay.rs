@@ -82,20 +82,20 @@ impl Room {
             Some(relayed_iq.number) == number
                 && stanza.from().is_some_and(|from| from.as_str() == relayed_iq.target.as_str())
         };
-        let Some(place) = self.relayed_iqs.pending.iter().position(predicate) else { return };
-        let Some(relayed_iq) = self.relayed_iqs.pending.remove(place) else { return };
-        let mut answer = stanza.clone();
-        answer.set_from(relayed_iq.request.to().cloned());
-        answer.set_to(relayed_iq.request.from().cloned());
-        answer.set_id(relayed_iq.request.id());
-        self.hosts.send(answer, effects);
+        let Some(index) = self.relayed_iqs.pending.iter().position(predicate) else { return };
+        let Some(relayed_iq) = self.relayed_iqs.pending.remove(index) else { return };
+        let mut response = stanza.clone();
+        response.set_from(relayed_iq.request.to().cloned());
+        response.set_to(relayed_iq.request.from().cloned());
+        response.set_id(relayed_iq.request.id());
+        self.hosts.send(response, effects);
     }
 
     /// A client has left. The senders of its open requests get an error.
     pub(crate) fn fail_requests_to(&mut self, client: &FullJid, effects: &mut Effects) {
-        let is_his = |relayed_iq: &RelayedIq| relayed_iq.target.as_str() == client.as_str();
-        while let Some(place) = self.relayed_iqs.pending.iter().position(is_his) {
-            let Some(RelayedIq { request, .. }) = self.relayed_iqs.pending.remove(place) else { break };
+        let is_to_client = |relayed_iq: &RelayedIq| relayed_iq.target.as_str() == client.as_str();
+        while let Some(index) = self.relayed_iqs.pending.iter().position(is_to_client) {
+            let Some(RelayedIq { request, .. }) = self.relayed_iqs.pending.remove(index) else { break };
             self.hosts.reject(&request, StanzaCondition::RecipientUnavailable, effects);
         }
     }

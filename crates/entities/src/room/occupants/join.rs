@@ -120,16 +120,16 @@ impl Room {
     ) -> Result<bool, StanzaError> {
         let user = from.to_bare();
         let exists = self.lifecycle.exists();
-        let had = self.affiliations.effective(&user);
-        if !matches!(self.lifecycle, RoomLifecycle::Open) || had == RoomAffiliation::Outcast {
+        let current_affiliation = self.affiliations.effective(&user);
+        if !matches!(self.lifecycle, RoomLifecycle::Open) || current_affiliation == RoomAffiliation::Outcast {
             self.check_join(now, from, address, join)?;
         }
         let Some(JoinTerms { affiliation, settings }) = self.filter_join(now, request, effects)? else {
             return Ok(false);
         };
-        if let Some(given) =
-            affiliation.filter(|given| exists && *given != had && had != RoomAffiliation::Owner)
-        {
+        if let Some(given) = affiliation.filter(|given| {
+            exists && *given != current_affiliation && current_affiliation != RoomAffiliation::Owner
+        }) {
             self.affiliations.check_capacity_for(&user)?;
             self.affiliate(now, &user, self.affiliations.with_affiliation(&user, given), None, effects);
         }
@@ -285,8 +285,8 @@ impl Room {
         if !self.config.finds_nicknames || !is_taken(wanted) {
             return wanted.clone();
         }
-        let like = |number| self.jid.with_resource(&format!("{} {number}", wanted.resource())).ok();
-        let free = (2..=NICK_SUFFIX_MAX).filter_map(like).find(|address| !is_taken(address));
+        let with_suffix = |number| self.jid.with_resource(&format!("{} {number}", wanted.resource())).ok();
+        let free = (2..=NICK_SUFFIX_MAX).filter_map(with_suffix).find(|address| !is_taken(address));
         free.unwrap_or_else(|| wanted.clone())
     }
 
@@ -348,7 +348,7 @@ impl Room {
     fn check_can_enter(&self, from: &FullJid, address: &FullJid, join: &Element) -> Result<(), StanzaError> {
         let affiliation = self.affiliations.effective(&from.to_bare());
         let password = join.child("password", ns::MUC).map(|password| password.text());
-        let most = self.config.occupants_max()
+        let max_occupants = self.config.occupants_max()
             + if affiliation >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
         if affiliation == RoomAffiliation::Outcast {
             Err(StanzaCondition::Forbidden.into())
@@ -358,7 +358,7 @@ impl Room {
             Err(StanzaCondition::RegistrationRequired.into())
         } else if !self.config.accepts_password(password.as_deref()) {
             Err(StanzaCondition::NotAuthorized.into())
-        } else if self.occupants.len() >= most && self.occupants.get(address.resource()).is_none() {
+        } else if self.occupants.len() >= max_occupants && self.occupants.get(address.resource()).is_none() {
             // A further client of a person who is in the room already does not count for the limit.
             Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_type(StanzaErrorType::Wait))
         } else {
@@ -390,16 +390,16 @@ impl Room {
     /// Shows a client the history and the subject. Live messages follow (7.2.13, 7.2.15).
     fn send_history(&mut self, now: Now, client: &FullJid, request: &Stanza, effects: &mut Effects) {
         let wanted = request.child("x", ns::MUC).map(|join| HistoryRequest::parse(join.root(), now.unix));
-        let has_stay = self.occupants.session_of(client).is_some_and(|session| session.id != 0);
-        let start = has_stay.then(|| self.ids.encode(self.last_message));
-        for (id, mut said) in
+        let has_session = self.occupants.session_of(client).is_some_and(|session| session.id != 0);
+        let start = has_session.then(|| self.ids.encode(self.last_message));
+        for (id, mut message) in
             self.history.select(wanted.unwrap_or_default(), self.config.history_max, &self.jid)
         {
             if let Some(after) = &start {
-                OccupantSignal::Message { after, id: None }.add_to(&mut said);
+                OccupantSignal::Message { after, id: None }.add_to(&mut message);
             }
-            self.mark_if_in_flight(client, id, &mut said);
-            self.send_to(&said, client, effects);
+            self.mark_if_in_flight(client, id, &mut message);
+            self.send_to(&message, client, effects);
         }
         let set = self.subject.as_ref().and_then(|subject| {
             let mut stanza = Stanza::parse(&subject.stanza).ok()?;

@@ -93,8 +93,9 @@ impl Room {
         let Some((client, error)) = stanza.from().and_then(Jid::to_full).zip(stanza.error()) else { return };
         // A client of another server has missed a message that has no position, or that its server refused. It is
         // removed, and gets the history when it enters again.
-        let has_no_room = error.condition == StanzaCondition::ResourceConstraint;
-        let is_behind = has_no_room && self.is_remote(&client) && stanza.kind() == StanzaKind::Message;
+        let is_resource_constraint = error.condition == StanzaCondition::ResourceConstraint;
+        let is_behind =
+            is_resource_constraint && self.is_remote(&client) && stanza.kind() == StanzaKind::Message;
         // This server itself reports that the client's server cannot be reached, so that error is never late.
         let is_unreachable = matches!(
             error.condition,
@@ -105,9 +106,9 @@ impl Room {
         if is_gone || is_behind {
             self.cancel_list(&client, effects);
             self.drop_client(now, &client, &[333], effects);
-        } else if has_no_room && stanza.kind() == StanzaKind::Presence {
+        } else if is_resource_constraint && stanza.kind() == StanzaKind::Presence {
             self.queue_presence_resend(client, stanza.to(), effects);
-        } else if has_no_room {
+        } else if is_resource_constraint {
             self.record_missed(client, effects);
         }
     }

@@ -71,15 +71,17 @@ impl OccupantProbes {
 
     /// True if a stanza of this client is waiting.
     pub(crate) fn has_deferred(&self, client: &FullJid) -> bool {
-        let is_its = |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
-        self.deferred.iter().flatten().any(is_its)
+        let is_from_client =
+            |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
+        self.deferred.iter().flatten().any(is_from_client)
     }
 
     /// Drops the stanzas of a client that no longer wants to enter.
     pub(crate) fn drop_deferred(&mut self, client: &FullJid) {
-        let is_its = |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
+        let is_from_client =
+            |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
         if let Some(deferred) = &mut self.deferred {
-            deferred.retain(|stanza| !is_its(stanza));
+            deferred.retain(|stanza| !is_from_client(stanza));
         }
     }
 
@@ -92,12 +94,12 @@ impl OccupantProbes {
 impl Room {
     /// Probes the occupants that were stored.
     pub(crate) fn probe_occupants(&mut self, restored: Vec<FullJid>, effects: &mut Effects) {
-        let (foreign, restored): (Vec<_>, Vec<_>) =
+        let (remote, restored): (Vec<_>, Vec<_>) =
             restored.into_iter().partition(|client| self.is_remote(client));
-        if !foreign.is_empty() {
+        if !remote.is_empty() {
             // Other servers do not respond to a room's probe. They only report that a client does not exist, so the
             // clients get a message instead.
-            for client in foreign.iter() {
+            for client in remote.iter() {
                 self.probe_remote_client(client, effects);
             }
             self.schedule_remote_check(effects);
@@ -140,8 +142,8 @@ impl Room {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u32>().ok());
         let Some(number) = number else { return false };
         let client = self.probes.clients.get(&number);
-        let is_his = |client: &&FullJid| stanza.from().is_some_and(|from| from.bare() == client.bare());
-        let Some(client) = client.filter(is_his).cloned() else { return true };
+        let is_sender = |client: &&FullJid| stanza.from().is_some_and(|from| from.bare() == client.bare());
+        let Some(client) = client.filter(is_sender).cloned() else { return true };
         self.probe_next(effects);
         // After an error, the client is probed again later.
         if stanza.presence_type() == PresenceType::Error {

@@ -419,7 +419,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn clients_are_found_while_others_come_and_go() {
+    fn clients_are_found_while_others_join_and_leave() {
         let mut occupant_table = OccupantTable::default();
         let mut nicks = BTreeMap::<String, String>::new();
         let jid = |text: &str| FullJid::parse(text).unwrap();

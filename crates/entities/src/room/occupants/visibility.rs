@@ -36,8 +36,8 @@ impl Room {
 
     /// True if the room can show one more occupant who is not a moderator.
     fn has_visible_capacity(&self) -> bool {
-        let most = if self.config.shown_max == 0 { VISIBLE_LIMIT } else { self.config.shown_max };
-        self.occupants.len() < most || self.occupants.visible_count() < most
+        let max = if self.config.shown_max == 0 { VISIBLE_LIMIT } else { self.config.shown_max };
+        self.occupants.len() < max || self.occupants.visible_count() < max
     }
 
     /// The configuration has changed who is shown, or who has voice.

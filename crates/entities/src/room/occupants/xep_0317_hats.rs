@@ -242,8 +242,8 @@ impl Room {
                 self.hats = hats;
                 self.hats.v = 1;
                 effects.put(ROOM, HATS_RECORD, stored::encode_sorted(&*self.hats));
-                for (did_belong, user) in users {
-                    self.notify_membership(now, &user, did_belong, effects);
+                for (had_data, user) in users {
+                    self.notify_membership(now, &user, had_data, effects);
                 }
                 self.broadcast_hats(&changed, effects);
                 ("completed", None)

@@ -45,8 +45,8 @@ impl CatchUpReads {
 
     /// Adds a newly published message to the reads in flight.
     pub(crate) fn record_message(&mut self, room_message: &RoomMessage) {
-        let has_room = |since: &&mut Vec<RoomMessage>| since.len() < PAGE_SIZE;
-        for since in self.in_flight.values_mut().filter(has_room) {
+        let has_capacity = |since: &&mut Vec<RoomMessage>| since.len() < PAGE_SIZE;
+        for since in self.in_flight.values_mut().filter(has_capacity) {
             since.push(room_message.clone());
         }
     }

@@ -23,20 +23,21 @@ impl UnreportedEntries {
 impl Room {
     /// Runs after each event, and reports to the store what is due.
     pub(crate) fn report_settled(&mut self, effects: &mut Effects) {
-        let is_telling = !self.subscribers().all().is_empty() && !self.are_listeners_idle();
-        if is_telling {
-            self.mail.record_idle(false, effects);
+        let is_notifying_subscribers = !self.subscribers().all().is_empty() && !self.are_listeners_idle();
+        if is_notifying_subscribers {
+            self.delivery.record_idle(false, effects);
         }
-        let is_over =
-            self.occupants.is_empty() && !is_telling && !matches!(self.lifecycle, RoomLifecycle::Vacant);
-        if self.unreported.0.len() >= REPORT_BATCH_SIZE || is_over {
+        let is_inactive = self.occupants.is_empty()
+            && !is_notifying_subscribers
+            && !matches!(self.lifecycle, RoomLifecycle::Vacant);
+        if self.unreported.0.len() >= REPORT_BATCH_SIZE || is_inactive {
             for id in std::mem::take(&mut self.unreported.0) {
-                self.mail.mark_settled(id, |_| false);
+                self.delivery.mark_settled(id, |_| false);
             }
-            self.mail.record_unsettled(effects);
+            self.delivery.record_unsettled(effects);
         }
-        if is_over && self.mail.is_idle() {
-            self.mail.record_idle(true, effects);
+        if is_inactive && self.delivery.is_idle() {
+            self.delivery.record_idle(true, effects);
         }
     }
 }

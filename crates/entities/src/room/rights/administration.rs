@@ -42,14 +42,14 @@ impl Room {
     /// The people with a role or an affiliation (8.5, 9.2, 9.5, 9.8, 10.5, 10.8).
     pub(crate) fn handle_admin_get(&self, from: &Jid, payload: &Element) -> Result<IqResponse, StanzaError> {
         let items = payload.children().filter(|item| item.is("item", ns::MUC_ADMIN));
-        let asked: BTreeSet<_> =
+        let requested: BTreeSet<_> =
             items.map(|item| (item.attribute("role"), item.attribute("affiliation"))).collect();
-        if asked.is_empty() {
+        if requested.is_empty() {
             return Err(StanzaCondition::BadRequest.into());
         }
         let query = ElementBuilder::new("query", ns::MUC_ADMIN);
         let query =
-            asked.into_iter().try_fold(query, |query, list| self.append_admin_list(from, list, query))?;
+            requested.into_iter().try_fold(query, |query, list| self.append_admin_list(from, list, query))?;
         Ok(IqResponse::Payload(query.build()))
     }
 
@@ -364,12 +364,12 @@ impl Room {
                 continue;
             }
             let Some(role) = self.occupants.get(&nick).map(|occupant| occupant.role) else { continue };
-            let first = affiliation.default_role(self.config.is_moderated);
+            let default_role = affiliation.default_role(self.config.is_moderated);
             // 5.1.3: a higher affiliation can raise the role at once. A former admin gets the default role of the other
             // affiliation.
             let role = match affiliation.cmp(&before) {
-                Ordering::Greater => role.max(first),
-                Ordering::Less if before >= RoomAffiliation::Admin => first,
+                Ordering::Greater => role.max(default_role),
+                Ordering::Less if before >= RoomAffiliation::Admin => default_role,
                 _ => role,
             };
             self.set_role(&nick, role, &details, effects);
@@ -393,7 +393,7 @@ impl Room {
         {
             // 9.5: a person who may enter a members-only room for the first time is invited.
             let invitation = self.invitation(&self.jid.to_jid(), None).with_to(user.to_jid());
-            self.mail.post(now, target, invitation, effects);
+            self.delivery.post(now, target, invitation, effects);
             return;
         }
         let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
@@ -412,10 +412,10 @@ impl Room {
         let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         let item =
             item.attr("affiliation", affiliation.name()).attr("jid", user.as_str()).attr("role", "none");
-        let told = self.room_message(&item.close().build());
+        let notice = self.room_message(&item.close().build());
         for occupant in self.occupants.iter().filter(|occupant| self.sees_addresses(occupant.role)) {
             for client in occupant.clients.iter() {
-                self.send_to(&told, &client.jid, effects);
+                self.send_to(&notice, &client.jid, effects);
             }
         }
     }

@@ -16,10 +16,10 @@ impl Room {
         to: AffiliationRecord,
         effects: &mut Effects,
     ) {
-        let did_belong = self.has_data_about(user);
+        let had_data = self.has_data_about(user);
         let before = self.affiliations.accepted(user);
         self.affiliations.set(user, to, effects);
-        self.notify_membership(now, user, did_belong, effects);
+        self.notify_membership(now, user, had_data, effects);
         self.emit_fact(now, RoomFact::Affiliated { user, before }, effects);
     }
 
@@ -34,18 +34,18 @@ impl Room {
         &mut self,
         now: Now,
         user: &BareJid,
-        did_belong: bool,
+        had_data: bool,
         effects: &mut Effects,
     ) {
-        let notice = self.has_data_about(user);
+        let has_data = self.has_data_about(user);
         let account = self.hosts.entity_of(&user.to_jid());
-        if did_belong != notice
+        if had_data != has_data
             && let Some(account @ EntityKey::User(_)) = account
         {
-            self.mail.post(
+            self.delivery.post(
                 now,
                 account,
-                RoomMembershipNotice { is: notice }.to_message(&self.jid, user),
+                RoomMembershipNotice { is: has_data }.to_message(&self.jid, user),
                 effects,
             );
         }

@@ -147,7 +147,7 @@ mod tests {
 
     /// 5.1.2, the table of default roles, for the affiliations none, member, admin and owner.
     #[test]
-    fn affiliation_decides_the_first_role() {
+    fn affiliation_determines_default_role() {
         let rows = [
             ("moderated", true, [R::Visitor, R::Participant, R::Moderator, R::Moderator]),
             ("unmoderated", false, [R::Participant, R::Participant, R::Moderator, R::Moderator]),

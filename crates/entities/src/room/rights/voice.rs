@@ -72,11 +72,11 @@ impl VoiceTable {
 impl Room {
     /// The role with which a person enters (5.1.2).
     pub(crate) fn initial_role(&self, user: &BareJid) -> OccupantRole {
-        let first = self.affiliations.effective(user).default_role(self.config.is_moderated);
+        let default_role = self.affiliations.effective(user).default_role(self.config.is_moderated);
         match self.voices.decisions.get(user) {
-            Some(true) if first == OccupantRole::Visitor => OccupantRole::Participant,
-            Some(false) if first == OccupantRole::Participant => OccupantRole::Visitor,
-            _ => first,
+            Some(true) if default_role == OccupantRole::Visitor => OccupantRole::Participant,
+            Some(false) if default_role == OccupantRole::Participant => OccupantRole::Visitor,
+            _ => default_role,
         }
     }
 
@@ -89,27 +89,27 @@ impl Room {
         role: OccupantRole,
         effects: &mut Effects,
     ) {
-        let first = self.affiliations.effective(user).default_role(self.config.is_moderated);
+        let default_role = self.affiliations.effective(user).default_role(self.config.is_moderated);
         let has_voice = role >= OccupantRole::Participant;
-        let would_have = first >= OccupantRole::Participant;
+        let would_have = default_role >= OccupantRole::Participant;
         if has_voice == would_have {
             self.clear_voice(now, user, effects);
             return;
         }
-        let did_belong = self.has_data_about(user);
+        let had_data = self.has_data_about(user);
         self.voices.requests.remove(user);
         self.voices.decisions.insert(user.clone(), has_voice);
         effects.put(VOICES, user.as_str(), stored::encode_sorted(&VoiceDecision { v: 1, has_voice }));
-        self.notify_membership(now, user, did_belong, effects);
+        self.notify_membership(now, user, had_data, effects);
     }
 
     /// Forgets a person's request, and the decision about him.
     pub(crate) fn clear_voice(&mut self, now: Now, user: &BareJid, effects: &mut Effects) {
-        let did_belong = self.has_data_about(user);
+        let had_data = self.has_data_about(user);
         self.voices.requests.remove(user);
         if self.voices.decisions.remove(user).is_some() {
             effects.delete(VOICES, user.as_str());
-            self.notify_membership(now, user, did_belong, effects);
+            self.notify_membership(now, user, had_data, effects);
         }
     }
 
@@ -221,7 +221,7 @@ impl Room {
 
     /// Gives voice to visitors who remain from the time when the room was moderated. Stops once that has cost
     /// `max_stanzas` stanzas. Returns false if more visitors remain.
-    pub(crate) fn grant_pending_voice(&mut self, most: usize, effects: &mut Effects) -> bool {
+    pub(crate) fn grant_pending_voice(&mut self, max_stanzas: usize, effects: &mut Effects) -> bool {
         if self.config.is_moderated {
             return true;
         }
@@ -230,10 +230,10 @@ impl Room {
         };
         let mut due = Vec::new();
         let mut stanzas = 0;
-        let mut are_all = true;
+        let mut is_complete = true;
         for visitor in self.occupants.iter().filter(is_due) {
-            if stanzas >= most {
-                are_all = false;
+            if stanzas >= max_stanzas {
+                is_complete = false;
                 break;
             }
             stanzas += if visitor.is_visible { self.occupants.len() } else { 1 };
@@ -242,6 +242,6 @@ impl Room {
         for nick in due {
             self.set_role(&nick, OccupantRole::Participant, &PresenceDetails::default(), effects);
         }
-        are_all
+        is_complete
     }
 }

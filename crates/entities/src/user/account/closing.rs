@@ -34,14 +34,14 @@ impl User {
     /// sender could not read an error.
     pub(crate) fn reject_if_closed(&mut self, received: ReceivedStanza<'_>, _: &mut Effects) -> FilterStep {
         let stanza = received.stanza;
-        let asks = || match stanza.kind() {
+        let is_message_or_request = || match stanza.kind() {
             StanzaKind::Message => {
                 !matches!(stanza.message_type(), MessageType::Error | MessageType::Headline)
             }
             StanzaKind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
             StanzaKind::Presence => false,
         };
-        if self.is_closed && asks() && !self.is_from_own_host(stanza) {
+        if self.is_closed && is_message_or_request() && !self.is_from_own_host(stanza) {
             return FilterStep::Done(ForwardOutcome::Rejected(closed_error()));
         }
         FilterStep::Continue

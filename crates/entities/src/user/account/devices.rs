@@ -45,7 +45,7 @@ fn devices(user: &User, request: &IqRequest<'_>, records: &[StoredRecord]) -> Ve
     let known =
         records.iter().filter_map(|record| Some((&record.key, KnownClient::from_json(&record.value)?)));
     let known: Vec<_> = known.collect();
-    let asking =
+    let requesting_resource =
         if request.origin.client().is_some() { request.from.resource().unwrap_or_default() } else { "" };
     let mut devices: Vec<(bool, DeviceSummary)> = Vec::new();
     for (id, client) in &known {
@@ -56,7 +56,7 @@ fn devices(user: &User, request: &IqRequest<'_>, records: &[StoredRecord]) -> Ve
         };
         let is_connected = user.resources.iter().any(|resource| belongs_to(resource.name(), client));
         let device = DeviceSummary { id: id.to_string(), name, last_login: client.seen, is_connected };
-        devices.push((belongs_to(asking, client), device));
+        devices.push((belongs_to(requesting_resource, client), device));
     }
     for resource in &user.resources {
         let name = resource.name();
@@ -64,11 +64,11 @@ fn devices(user: &User, request: &IqRequest<'_>, records: &[StoredRecord]) -> Ve
             let id = format!("{SESSION_PREFIX}{name}");
             let device =
                 DeviceSummary { id, name: name.to_owned(), last_login: resource.since, is_connected: true };
-            devices.push((name == asking, device));
+            devices.push((name == requesting_resource, device));
         }
     }
-    devices.sort_by_key(|(is_asking, _)| !is_asking);
-    let name = |(is_asking, device): (bool, DeviceSummary)| match is_asking {
+    devices.sort_by_key(|(is_requester, _)| !is_requester);
+    let name = |(is_requester, device): (bool, DeviceSummary)| match is_requester {
         true => DeviceSummary { name: format!("{} (this one)", device.name), ..device },
         false => device,
     };

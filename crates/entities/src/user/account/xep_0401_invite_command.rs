@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_invitations() {
+    fn invitation_uris() {
         let check = |name, contact, with_account, expected: &str| {
             assert_eq!(invitation_uri("example.org", "TOKEN", name, contact, with_account), expected);
         };

@@ -27,11 +27,11 @@ fn execute(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> H
         (AdminCommand::Withhold { since, is_dry }, false) => {
             json_response(&user.drop_outgoing(request.now, since, is_dry, effects))
         }
-        (AdminCommand::InvitationPage { .. }, false) => json_response(&user.list_preauth_tokens(request.now)),
+        (AdminCommand::Invitations { .. }, false) => json_response(&user.list_preauth_tokens(request.now)),
         (AdminCommand::Revoke(ids), false) => {
             json_response(&user.revoke_preauth_tokens(request.now, &ids, effects))
         }
-        (AdminCommand::InvitationPage { contact, after, limit }, true) => {
+        (AdminCommand::Invitations { contact, after, limit }, true) => {
             account::list_invitations(request.now.unix, contact, after, limit)
         }
         (AdminCommand::Revoke(ids), true) => account::revoke_invitations(ids),

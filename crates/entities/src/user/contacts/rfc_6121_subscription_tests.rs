@@ -313,7 +313,7 @@ fn two_sides_agree() {
 }
 
 #[test]
-fn subscription_state_is_read_back() {
+fn subscription_state_round_trips() {
     for state in SubscriptionState::ALL {
         for approved in [false, true] {
             let kept = with(state, approved);

@@ -61,7 +61,7 @@ fn send(user: &mut User, now: Now, messages: u64) -> Vec<u64> {
 }
 
 #[test]
-fn recreated_account_does_not_repeat_log_ids() {
+fn recreated_account_does_not_reuse_log_ids() {
     let at = |unix| Now { monotonic: unix, unix };
     let create = || EntityCommand::CreateAccount(Bytes::from_static(b"{}"));
     let mut user = new_user(at(1_000));

@@ -27,7 +27,7 @@ fn erases(scenario: &mut Scenario, account: &str) -> usize {
 }
 
 #[test]
-fn only_a_removal_erases() {
+fn accounts_are_erased_only_during_domain_removal() {
     let mut scenario = scenario(&[ANNA, BOB]);
     for state in [DomainState::Adding, DomainState::Open, DomainState::Closed, DomainState::Removed] {
         scenario.stores_domain("t.example", state);
@@ -64,7 +64,7 @@ fn erasure_waits_until_sent_messages_arrive() {
 
 /// The account is reloaded after each request. Each offline message still causes exactly one error.
 #[test]
-fn waiting_messages_return_once() {
+fn offline_messages_bounce_once() {
     let mut scenario = scenario(&[BOB]);
     scenario.account("away@t.example");
     scenario.sends(BOB, &message("away@t.example", "near"));
@@ -127,7 +127,7 @@ fn domain_that_is_being_added_is_local() {
 }
 
 #[test]
-fn other_tenants_are_strangers() {
+fn other_tenants_count_as_non_contacts() {
     let mut scenario = scenario(&[ANNA, BOB, "alice@a.example/z"]);
     scenario.hosts_mut().federation.as_mut().unwrap().accepts_non_contacts = false;
     scenario.reconfigures();

@@ -17,7 +17,7 @@ fn with_guest() -> Scenario {
 }
 
 #[test]
-fn guest_chats_here_and_nowhere_else() {
+fn guest_can_only_chat_locally() {
     let mut scenario = with_guest();
     scenario.sends(GUEST, "<message to='alice@a.example' type='chat' id='1'><body>hello</body></message>");
     scenario.assert_received(A, &["<message …<body>hello</body>…"]);

@@ -8,7 +8,7 @@ const HOST: &str = "a.example";
 const ENDS: u64 = 9_999_999_999_999;
 
 /// A host with invitations as earlier versions stored them. Each has a name and the contact Alice.
-fn with_old(count: usize, ends: u64) -> Scenario {
+fn with_legacy_invitations(count: usize, ends: u64) -> Scenario {
     let mut scenario = Scenario::new();
     for number in 0..count {
         let value = format!(
@@ -20,7 +20,7 @@ fn with_old(count: usize, ends: u64) -> Scenario {
 }
 
 #[test]
-fn requests_read_as_much_at_any_size() {
+fn records_read_do_not_depend_on_invitation_count() {
     let make = |name: &str| format!("token='new' name='{name}' contact='alice@a.example' ends='{ENDS}'");
     let requests = [
         ("show", "token='t7'".to_owned(), true),
@@ -40,7 +40,7 @@ fn requests_read_as_much_at_any_size() {
         ("show", "token='further'".to_owned(), true),
     ];
     let read = [50, 10_000].map(|count| {
-        let mut scenario = with_old(count, ENDS);
+        let mut scenario = with_legacy_invitations(count, ENDS);
         assert!(grants(&mut scenario, "show", &format!("token='t{}'", count - 1)));
         assert_eq!(scenario.records(HOST, Collection("invitations")), 0, "all are migrated");
         scenario.records_read = 0;
@@ -53,8 +53,8 @@ fn requests_read_as_much_at_any_size() {
 }
 
 #[test]
-fn expired_invitations_leave_with_new_ones() {
-    let mut scenario = with_old(20, 1);
+fn new_invitations_evict_expired_ones() {
+    let mut scenario = with_legacy_invitations(20, 1);
     for number in 0..3 {
         assert!(grants(
             &mut scenario,
@@ -71,8 +71,8 @@ fn expired_invitations_leave_with_new_ones() {
 }
 
 #[test]
-fn all_invitations_end_with_their_contact() {
-    let mut scenario = with_old(450, ENDS);
+fn removing_contact_deletes_all_its_invitations() {
+    let mut scenario = with_legacy_invitations(450, ENDS);
     scenario.account("alice@a.example");
     scenario.command("alice@a.example", EntityCommand::RemoveAccount);
     assert_eq!(["invitations", "invited"].map(|name| scenario.records(HOST, Collection(name))), [0, 0]);

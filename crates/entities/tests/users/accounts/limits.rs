@@ -11,7 +11,7 @@ const B: &str = "bob@b.example/x";
 const MARKERS: &str = "urn:xmpp:mds:displayed:0";
 
 /// Sends an operator's request to Alice's account, and returns the response.
-fn operates(scenario: &mut Scenario, payload: &str) -> String {
+fn operator_request(scenario: &mut Scenario, payload: &str) -> String {
     let request = Stanza::parse(&format!("<iq type='set' id='o'>{payload}</iq>")).unwrap();
     match scenario.command(ALICE, EntityCommand::Request(request)) {
         CommandReply::Response(response) => String::from_utf8(response.to_bytes().to_vec()).unwrap(),
@@ -21,7 +21,10 @@ fn operates(scenario: &mut Scenario, payload: &str) -> String {
 
 fn logs_in(scenario: &mut Scenario, id: &str, has_token: bool) {
     let token = if has_token { "token='1' mechanism='HT-SHA-256-NONE' credential='c'" } else { "" };
-    operates(scenario, &format!("<login xmlns='urn:stentor:clients:1' id='{id}' resource='.{id}' {token}/>"));
+    operator_request(
+        scenario,
+        &format!("<login xmlns='urn:stentor:clients:1' id='{id}' resource='.{id}' {token}/>"),
+    );
     scenario.advance_time(1);
 }
 
@@ -44,7 +47,9 @@ fn devices_without_a_token_are_forgotten_first() {
     for number in 0..49 {
         logs_in(&mut scenario, &format!("app{number}"), true);
     }
-    assert!(operates(&mut scenario, "<clients xmlns='urn:stentor:clients:1'/>").contains("id='phone'"));
+    assert!(
+        operator_request(&mut scenario, "<clients xmlns='urn:stentor:clients:1'/>").contains("id='phone'")
+    );
     scenario.assert_received(A, &[]);
     logs_in(&mut scenario, "last", true);
     scenario.assert_received(A, &[&notice("is 50. The device phone needs")]);
@@ -58,7 +63,7 @@ fn devices_without_a_token_are_forgotten_first() {
 }
 
 #[test]
-fn all_directed_presence_is_taken_back() {
+fn all_directed_presence_is_withdrawn() {
     let mut scenario = Scenario::clustered(&[A, B]);
     for number in 0..60 {
         scenario.sends(A, &format!("<presence to='ann{number}@a.example'/>"));
@@ -71,7 +76,7 @@ fn all_directed_presence_is_taken_back() {
 }
 
 #[test]
-fn further_invitation_ends_no_earlier_one() {
+fn invitation_over_limit_evicts_no_earlier_one() {
     let mut scenario = Scenario::online(&[A]);
     let ends = scenario.now.unix + 1_000_000;
     let tokens = list(1_000, |number| format!(r#"["t{number}",{ends}]"#));
@@ -81,7 +86,7 @@ fn further_invitation_ends_no_earlier_one() {
     let command = "<command xmlns='http://jabber.org/protocol/commands' node='urn:xmpp:invite#invite'/>";
     scenario.sends(A, &format!("<iq type='set' id='i' to='a.example'>{command}</iq>"));
     scenario.assert_received(A, &["<iq …type='error'…The limit of open invitations of an account is 1000.…"]);
-    operates(&mut scenario, &format!("<expect xmlns='urn:xmpp:pars:0' token='new' ends='{ends}'/>"));
+    operator_request(&mut scenario, &format!("<expect xmlns='urn:xmpp:pars:0' token='new' ends='{ends}'/>"));
     scenario.assert_received(A, &[&notice("invitations of an account is 1000")]);
     let token = "<preauth xmlns='urn:xmpp:pars:0' token='t0'/>";
     scenario.sends(B, &format!("<presence to='{ALICE}' type='subscribe'>{token}</presence>"));
@@ -89,7 +94,7 @@ fn further_invitation_ends_no_earlier_one() {
 }
 
 #[test]
-fn limit_of_remembered_rooms_is_named() {
+fn remembered_rooms_limit_sends_notice() {
     let mut scenario = Scenario::online(&[A]);
     let rooms = list(10_000, |number| format!(r#""{number}@rooms.a.example""#));
     scenario.stores(ALICE, ("state", "rooms"), &format!(r#"{{"v":1,"rooms":[{rooms}]}}"#));
@@ -105,7 +110,7 @@ fn limit_of_remembered_rooms_is_named() {
 }
 
 #[test]
-fn limit_of_watched_rooms_is_named() {
+fn watched_rooms_limit_sends_notice() {
     let mut scenario = Scenario::federated(&[A, A2]);
     let join = |room| {
         format!(
@@ -122,7 +127,7 @@ fn limit_of_watched_rooms_is_named() {
 
 /// XEP-0490 3.5: no client waits for the response to this publication.
 #[test]
-fn full_node_takes_a_read_marker_or_says_why() {
+fn full_node_accepts_read_marker_or_reports_limit() {
     for (choice, is_taken) in [("", true), (r#","publish_node_full":["reject"]"#, false)] {
         let mut scenario = Scenario::online(&[A]);
         let reads = |scenario: &mut Scenario, chat: &str| {

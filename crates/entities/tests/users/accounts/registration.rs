@@ -13,7 +13,7 @@ fn set(scenario: &mut Scenario, to: &str, payload: &str) {
 }
 
 #[test]
-fn registered() {
+fn registration_query_reports_existing_account() {
     let mut scenario = Scenario::online(&[A]);
     scenario.sends(A, "<iq type='get' id='1' to='a.example'><query xmlns='jabber:iq:register'/></iq>");
     scenario.assert_received(

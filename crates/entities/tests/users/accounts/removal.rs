@@ -24,7 +24,7 @@ fn assert_refused(got: &[String], ids: &[&str]) {
 }
 
 #[test]
-fn senders_of_waiting_messages_get_one_error() {
+fn senders_of_offline_messages_get_one_error() {
     let mut scenario = Scenario::online(&[B]);
     scenario.account("alice@a.example");
     scenario.sends(B, &chat("alice@a.example", "m1"));
@@ -44,7 +44,7 @@ fn senders_of_waiting_messages_get_one_error() {
 }
 
 #[test]
-fn removal_by_the_client_returns_messages_too() {
+fn removal_by_client_bounces_offline_messages() {
     let mut scenario = Scenario::online(&[B]);
     scenario.account("alice@a.example");
     scenario.sends(B, &chat("alice@a.example", "m1"));

@@ -15,7 +15,7 @@ pub(crate) fn grants(scenario: &mut Scenario, name: &str, attributes: &str) -> b
 }
 
 #[test]
-fn only_operators_give_out_a_removed_name() {
+fn only_operators_can_reassign_removed_name() {
     let mut scenario = Scenario::new();
     scenario.account("alice@a.example");
     let ends = "ends='9999999999999'";
@@ -36,7 +36,7 @@ fn only_operators_give_out_a_removed_name() {
 }
 
 #[test]
-fn removed_name_is_free_after_its_days() {
+fn removed_name_is_free_after_reservation_period() {
     for days in [0, 2] {
         let mut scenario = Scenario::new();
         scenario.changes_profile(|profile| profile.removed_name_days = days);

@@ -12,7 +12,7 @@ fn message(to: &str, body: &str) -> String {
 }
 
 /// A scenario in which Alice has one offline message.
-fn waiting() -> Scenario {
+fn with_offline_message() -> Scenario {
     let mut scenario = Scenario::online(&[B]);
     scenario.account(ALICE);
     scenario.sends(B, &message(ALICE, "waits"));
@@ -43,7 +43,7 @@ fn account_with_newer_data_refuses_to_work() {
         |scenario| scenario.changes_last_entry(ALICE, " v='1'", " v='2'"),
     ];
     for change in changes {
-        let mut scenario = waiting();
+        let mut scenario = with_offline_message();
         change(&mut scenario);
         scenario.restarts();
         let before = (scenario.rows(ALICE), scenario.log(ALICE));
@@ -58,7 +58,7 @@ fn account_with_newer_data_refuses_to_work() {
 
 #[test]
 fn damaged_data_is_reported_and_kept() {
-    let mut scenario = waiting();
+    let mut scenario = with_offline_message();
     scenario.sends(B, &message(ALICE, "damaged"));
     scenario.changes_last_entry(ALICE, "</message>", "");
     scenario.stores(ALICE, ("state", "blocked"), r#"{"v":1,"jids":["#);

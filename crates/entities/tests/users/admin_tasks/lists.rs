@@ -19,7 +19,7 @@ fn invitations(
     scenario
         .admin_command(
             target,
-            AdminCommand::InvitationPage { contact: contact.map(str::to_owned), after, limit: 7 },
+            AdminCommand::Invitations { contact: contact.map(str::to_owned), after, limit: 7 },
         )
         .unwrap()
 }

@@ -79,7 +79,7 @@ fn announcement_arrives_once_also_after_a_crash() {
 }
 
 #[test]
-fn refused_announcement_can_be_repeated() {
+fn rejected_announcement_can_be_retried() {
     let mut scenario = Scenario::with_limits(UserLimits { offline_messages_max: 1, ..UserLimits::default() });
     scenario.account("bob@b.example");
     let outcomes = ["one", "two"].map(|key| announces(&mut scenario, BOB, key, false));
@@ -89,7 +89,7 @@ fn refused_announcement_can_be_repeated() {
 }
 
 #[test]
-fn space_is_counted_in_portions() {
+fn storage_usage_is_counted_in_batches() {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[ALICE, BOB]);
     for number in 0..450 {

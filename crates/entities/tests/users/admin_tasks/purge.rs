@@ -27,7 +27,7 @@ fn purges(scenario: &mut Scenario, jid: &str, sender: &str, since: u64, is_dry: 
 }
 
 #[test]
-fn waiting_and_archived_spam_is_removed() {
+fn offline_and_archived_spam_is_removed() {
     for (mut scenario, archived) in [(Scenario::archiving(), 120), (Scenario::new(), 0)] {
         scenario.come_online(&[ALICE, BOB, SPAMMER]);
         writes(&mut scenario, SPAMMER, BOB, "before");
@@ -59,7 +59,7 @@ fn waiting_and_archived_spam_is_removed() {
 }
 
 #[test]
-fn resumed_stream_brings_no_spam() {
+fn resumed_stream_delivers_no_purged_spam() {
     let mut scenario = Scenario::federated(&[BOB]);
     scenario.enables_sm(BOB, true);
     scenario.loses_connection(BOB);
@@ -135,7 +135,7 @@ fn room_forgets_spam_with_and_without_archive() {
 }
 
 #[test]
-fn room_says_who_owns_it_alone() {
+fn room_purge_reports_sole_owner() {
     let mut scenario = Scenario::online(&[ALICE, SPAMMER]);
     let is_sole_owner_of_room = |scenario: &mut Scenario, sender: &str| {
         let admin_command =

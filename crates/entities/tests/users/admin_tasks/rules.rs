@@ -52,7 +52,7 @@ fn defaults_are_checked() {
 }
 
 #[test]
-fn banned_contact_sees_only_the_farewell() {
+fn banned_contact_receives_only_unavailable_presence() {
     let mut scenario = Scenario::federated(&[ALICE]);
     scenario.arrives("<presence from='x@spam.example' to='alice@a.example' type='subscribe'/>");
     scenario.sends(ALICE, "<presence to='x@spam.example' type='subscribed'/>");
@@ -93,7 +93,7 @@ fn banned_address_gets_errors() {
 }
 
 #[test]
-fn rules_end_with_their_domain() {
+fn domain_removal_clears_its_rules() {
     let mut record = DomainRecord::new("c.example", "default", None);
     assert_eq!(CatalogChange::new(vec![record.clone()], None).rules(), []);
     record.state = DomainState::Removed;

@@ -38,7 +38,7 @@ fn blocks_alice(scenario: &mut Scenario) {
 }
 
 #[test]
-fn logs_show_delivered_waiting_and_refused() {
+fn logs_show_delivered_offline_and_rejected_messages() {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[ALICE, BOB]);
     writes(&mut scenario, ALICE, BOB, "same");

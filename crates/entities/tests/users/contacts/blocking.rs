@@ -95,7 +95,7 @@ fn earlier_stanzas_of_a_blocked_person_do_not_arrive() {
 }
 
 #[test]
-fn request_of_a_blocked_person_waits_for_the_end_of_the_block() {
+fn subscription_request_is_hidden_while_sender_is_blocked() {
     let mut scenario = scenario();
     scenario.come_online(&["tybalt@b.example/x"]);
     scenario.sends("tybalt@b.example/x", "<presence to='juliet@a.example' type='subscribe'/>");
@@ -163,7 +163,7 @@ fn account_looks_offline_to_a_blocked_remote_client() {
 
 /// 6: a block never separates the user's own clients, and their messages are archived.
 #[test]
-fn notes_to_oneself_survive_a_block_of_the_own_domain() {
+fn blocking_own_domain_does_not_block_notes_to_self() {
     let mut scenario = scenario();
     let item = "<item jid='a.example'/>";
     scenario.sends(

@@ -32,7 +32,7 @@ fn contacts_on_other_servers_learn_of_a_crash() {
 }
 
 #[test]
-fn stream_that_can_be_resumed_stays_online_there() {
+fn resumable_stream_stays_online_for_remote_contacts() {
     let mut scenario = online(&["romeo@there.example"]);
     scenario.enables_sm(A, true);
     scenario.reaches("there.example");
@@ -45,7 +45,7 @@ fn stream_that_can_be_resumed_stays_online_there() {
 
 /// The clients of a single server lose their connections together, so they need no notice.
 #[test]
-fn presence_that_nobody_sees_elsewhere_is_not_stored() {
+fn presence_is_stored_only_with_remote_contacts() {
     for (contact, is_stored) in [("bob@a.example", false), ("romeo@there.example", true)] {
         let scenario = online(&[contact]);
         let records = scenario.records(ALICE, stentor_entities::user::collection::ONLINE);

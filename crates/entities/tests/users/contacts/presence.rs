@@ -115,7 +115,7 @@ fn invalid_priority_is_refused() {
 
 /// 4.3.2, 4.3.2.1, and S109: probes.
 #[test]
-fn subscription_decides_the_answer_to_a_probe() {
+fn probe_response_depends_on_subscription() {
     // Columns: description, whether Bob is subscribed, Alice's presence if she exists, the address that Bob probes,
     // and the response.
     let gone = "<delay xmlns='urn:xmpp:delay' from='alice@a.example' stamp='2023-11-14T22:13:20.000Z'/>";
@@ -260,7 +260,7 @@ fn subscriber_gets_unavailable_once() {
 /// S109: a non-contact sends requests to the bare and the full address of an account. Except for the address, each
 /// response has the same bytes as for an account that does not exist.
 #[test]
-fn stranger_cannot_detect_an_account() {
+fn non_contact_cannot_detect_an_account() {
     let requests = [
         "<presence to='TO' type='probe' id='1'/>",
         "<presence to='TO' type='subscribe' id='1'/>",

@@ -8,7 +8,7 @@ const A: &str = "alice@a.example/x";
 const THERE: &str = "there.example";
 
 /// Alice sees two clients of Romeo. Then the connection to his server is lost and re-established.
-fn returned() -> Scenario {
+fn after_reconnect() -> Scenario {
     let mut scenario = Scenario::federated(&[]);
     scenario.account("alice@a.example");
     let contact = EntityCommand::AddContact { jid: bare("romeo@there.example"), name: String::new() };
@@ -38,7 +38,7 @@ fn returned() -> Scenario {
 
 #[test]
 fn contact_who_did_not_return_is_shown_offline() {
-    let mut scenario = returned();
+    let mut scenario = after_reconnect();
     scenario.arrives("<presence type='unavailable' from='romeo@there.example' to='alice@a.example/x'/>");
     let got = scenario.take(A).concat();
     for from in ["romeo@there.example/phone", "romeo@there.example/desk", "romeo@there.example"] {
@@ -49,7 +49,7 @@ fn contact_who_did_not_return_is_shown_offline() {
 /// The remote server has restarted, and no longer knows the earlier client.
 #[test]
 fn client_that_did_not_return_is_shown_offline() {
-    let mut scenario = returned();
+    let mut scenario = after_reconnect();
     scenario.arrives("<presence from='romeo@there.example/desk' to='alice@a.example/x'/>");
     scenario.assert_received(A, &["<presence …/desk'/>"]);
     scenario.advance_time(31);

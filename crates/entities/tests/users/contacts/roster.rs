@@ -39,7 +39,7 @@ const DONE: &str = "<iq to='alice@a.example/x' type='result' id='s'/>";
 /// 2.1.4, 2.3 to 2.5: every interested resource gets the push. The one that made the change also gets a result, in
 /// either order. A resource that did not ask for the roster gets no push (2.2).
 #[test]
-fn add_update_remove() {
+fn roster_changes_are_pushed_and_stored() {
     let mut scenario = Scenario::online(&[X, Y]);
     scenario.connects("alice@a.example/z");
     scenario.sends("alice@a.example/z", "<presence/>");
@@ -82,7 +82,7 @@ fn add_update_remove() {
 
 /// 2.3.3, 2.5.3, 2.1.5.
 #[test]
-fn errors() {
+fn invalid_roster_set_is_rejected() {
     let long = "n".repeat(1_024);
     let many: String = (0..65).map(|n| format!("<group>{n}</group>")).collect();
     let rows: &[(&str, String, &str, &str)] = &[
@@ -165,7 +165,7 @@ fn roster_of_another_account_is_inaccessible() {
 
 /// 2.6: the version of a cached roster. 2.6.2: a client without a cache sends an empty version.
 #[test]
-fn versions() {
+fn roster_is_resent_only_if_version_differs() {
     let mut scenario = Scenario::online(&[X]);
     set(&mut scenario, "<item jid='bob@b.example'/>");
     scenario.clear();

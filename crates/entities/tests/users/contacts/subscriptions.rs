@@ -14,7 +14,7 @@ fn push(to: &str, item: &str) -> String {
 }
 
 /// Sends presence of this type to the other user.
-fn tells(scenario: &mut Scenario, from: &str, to: &str, kind: &str) {
+fn sends_presence(scenario: &mut Scenario, from: &str, to: &str, kind: &str) {
     scenario.sends(from, &format!("<presence to='{to}' type='{kind}'/>"));
 }
 
@@ -33,7 +33,7 @@ fn request_approve_unsubscribe() {
         &["<presence to='bob@b.example' from='alice@a.example' type='subscribe' id='1'><status>hi</status>\
            </presence>"],
     );
-    tells(&mut scenario, B, "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribed");
     scenario.assert_received(B, &[&push(B, "jid='alice@a.example' subscription='from'")]);
     scenario.assert_received(
         A,
@@ -44,8 +44,8 @@ fn request_approve_unsubscribe() {
         ],
     );
     // A subscription in the other direction makes it `both`.
-    tells(&mut scenario, B, "alice@a.example", "subscribe");
-    tells(&mut scenario, A, "bob@b.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "subscribed");
     scenario.assert_received(
         B,
         &[
@@ -63,7 +63,7 @@ fn request_approve_unsubscribe() {
         ],
     );
     // 3.3: Bob's presence to Alice is withdrawn. His client gets the `unsubscribe` before the push (3.3.3).
-    tells(&mut scenario, A, "bob@b.example", "unsubscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "unsubscribe");
     scenario.assert_received(
         B,
         &[
@@ -79,7 +79,7 @@ fn request_approve_unsubscribe() {
         ],
     );
     // 3.2: Alice cancels Bob's subscription.
-    tells(&mut scenario, A, "bob@b.example", "unsubscribed");
+    sends_presence(&mut scenario, A, "bob@b.example", "unsubscribed");
     scenario.assert_received(A, &[&push(A, "jid='bob@b.example' subscription='none'")]);
     scenario.assert_received(
         B,
@@ -98,9 +98,9 @@ fn request_approve_unsubscribe() {
 #[test]
 fn denied_contact_stays_on_the_roster() {
     let mut scenario = Scenario::online(&[A, B]);
-    tells(&mut scenario, A, "bob@b.example", "subscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "subscribe");
     scenario.clear();
-    tells(&mut scenario, B, "alice@a.example", "unsubscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "unsubscribed");
     scenario.assert_received(
         A,
         &[
@@ -119,7 +119,7 @@ fn denied_contact_stays_on_the_roster() {
 /// 3.1.3: an unanswered request is stored once and unchanged. Each login shows it until it is answered, also after a
 /// restart. It is not on the roster.
 #[test]
-fn subscription_request_waits_for_an_answer() {
+fn subscription_request_is_redelivered_until_handled() {
     let mut scenario = Scenario::online(&[A]);
     scenario.account("bob@b.example");
     scenario.sends(
@@ -146,7 +146,7 @@ fn subscription_request_waits_for_an_answer() {
     }
     scenario.connects(B);
     scenario.sends(B, "<presence/>");
-    tells(&mut scenario, B, "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribed");
     scenario.connects("bob@b.example/y");
     scenario.sends("bob@b.example/y", "<presence/>");
     let own = "<presence to='bob@b.example' from='bob@b.example/";
@@ -164,15 +164,15 @@ fn only_interested_resources_get_roster_pushes() {
     scenario.connects("bob@b.example/available");
     scenario.sends("bob@b.example/available", "<presence/>");
     scenario.clear();
-    tells(&mut scenario, A, "bob@b.example", "subscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "subscribe");
     scenario.assert_received("bob@b.example/interested", &[]);
     scenario.assert_received("bob@b.example/available", &["<presence …type='subscribe'/>"]);
-    tells(&mut scenario, "bob@b.example/available", "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, "bob@b.example/available", "alice@a.example", "subscribed");
     scenario.assert_received(
         "bob@b.example/interested",
         &[&push("bob@b.example/interested", "jid='alice@a.example' subscription='from'")],
     );
-    tells(&mut scenario, A, "bob@b.example", "unsubscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "unsubscribe");
     scenario.assert_received("bob@b.example/available", &[]);
     scenario.assert_received(
         "bob@b.example/interested",
@@ -185,16 +185,16 @@ fn only_interested_resources_get_roster_pushes() {
 #[test]
 fn pre_approval() {
     let mut scenario = Scenario::online(&[A, B]);
-    tells(&mut scenario, B, "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribed");
     scenario.assert_received(B, &[&push(B, "jid='alice@a.example' subscription='none' approved='true'")]);
-    tells(&mut scenario, B, "alice@a.example", "unsubscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "unsubscribed");
     scenario.assert_received(B, &[&push(B, "jid='alice@a.example' subscription='none'")]);
-    tells(&mut scenario, B, "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribed");
     scenario.take(B);
     // 4.3.2: a probe from a contact without a subscription does not cancel the pre-approval.
     scenario.sends(A, "<presence to='bob@b.example' type='probe' id='p'/>");
     scenario.assert_received(A, &[]);
-    tells(&mut scenario, A, "bob@b.example", "subscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "subscribe");
     scenario.assert_received(
         A,
         &[
@@ -239,10 +239,10 @@ fn removed_contact_loses_both_subscriptions() {
 
 /// S110: responses without a request change nothing, and are not shown.
 #[test]
-fn answers_without_a_request_change_nothing() {
+fn unsolicited_responses_change_nothing() {
     for kind in ["subscribed", "unsubscribe", "unsubscribed"] {
         let mut scenario = Scenario::online(&[A, B]);
-        tells(&mut scenario, A, "bob@b.example", kind);
+        sends_presence(&mut scenario, A, "bob@b.example", kind);
         scenario.assert_received(B, &[]);
         scenario.sends(B, "<iq type='get' id='g'><query xmlns='jabber:iq:roster'/></iq>");
         scenario.assert_received(B, &["<iq …><query xmlns='jabber:iq:roster' ver='…'/></iq>"]);
@@ -250,9 +250,9 @@ fn answers_without_a_request_change_nothing() {
     // Presence to the sender's own account, and to a server.
     let mut scenario = Scenario::online(&[A]);
     for kind in ["subscribe", "subscribed", "unsubscribe", "unsubscribed"] {
-        tells(&mut scenario, A, "alice@a.example", kind);
+        sends_presence(&mut scenario, A, "alice@a.example", kind);
         scenario.assert_received(A, &[]);
-        tells(&mut scenario, A, "b.example", kind);
+        sends_presence(&mut scenario, A, "b.example", kind);
         let head = "<presence to='alice@a.example/x' from='b.example' type='error'>";
         scenario.assert_received(A, &[&error(head, "cancel", "service-unavailable")]);
     }
@@ -262,10 +262,10 @@ fn answers_without_a_request_change_nothing() {
 #[test]
 fn subscription_survives_a_restart() {
     let mut scenario = Scenario::online(&[A, B]);
-    tells(&mut scenario, A, "bob@b.example", "subscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "subscribe");
     scenario.restarts();
     scenario.come_online(&[B]);
-    tells(&mut scenario, B, "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribed");
     scenario.restarts();
     scenario.connects(A);
     scenario.sends(A, "<iq type='get' id='g'><query xmlns='jabber:iq:roster'/></iq>");
@@ -276,9 +276,9 @@ fn subscription_survives_a_restart() {
 #[test]
 fn presence_follows_a_late_approval() {
     let mut scenario = Scenario::online(&[A, B]);
-    tells(&mut scenario, A, "bob@b.example", "subscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "subscribe");
     scenario.loses_forwards = true;
-    tells(&mut scenario, B, "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribed");
     scenario.closes(A);
     scenario.come_online(&[A]);
     scenario.assert_received(A, &[]);
@@ -294,10 +294,10 @@ fn presence_follows_a_late_approval() {
     );
     // If the approval was cancelled before it arrived, no presence follows.
     let mut scenario = Scenario::online(&[A, B]);
-    tells(&mut scenario, A, "bob@b.example", "subscribe");
+    sends_presence(&mut scenario, A, "bob@b.example", "subscribe");
     scenario.loses_forwards = true;
-    tells(&mut scenario, B, "alice@a.example", "subscribed");
-    tells(&mut scenario, B, "alice@a.example", "unsubscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "subscribed");
+    sends_presence(&mut scenario, B, "alice@a.example", "unsubscribed");
     scenario.clear();
     scenario.loses_forwards = false;
     scenario.advance_time(10);

@@ -103,7 +103,7 @@ fn cost_does_not_depend_on_the_size() {
 }
 
 #[test]
-fn limit_holds_during_the_build() {
+fn node_limit_holds_during_index_build() {
     let mut harness = stored(1_000, 1_000);
     assert_eq!(nodes(&mut harness, BOB, &items("<max>1</max>")), "p000000");
     harness.crashes();
@@ -155,7 +155,7 @@ fn subscription_is_listed_after_a_crash() {
 }
 
 #[test]
-fn earlier_and_new_nodes_make_one_list() {
+fn legacy_and_new_nodes_form_one_list() {
     let mut harness = DirectoryHarness::new();
     for name in ["a", "c"] {
         stores_node(&mut harness, name);
@@ -208,7 +208,7 @@ fn only_due_nodes_are_loaded() {
 }
 
 #[test]
-fn node_is_woken_again_if_it_does_not_answer() {
+fn node_is_woken_again_if_it_does_not_respond() {
     let mut harness = DirectoryHarness::new();
     stores_node(&mut harness, "a");
     harness.now.unix += 2 * 86_400_000;

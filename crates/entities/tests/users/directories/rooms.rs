@@ -122,7 +122,7 @@ fn cost_does_not_depend_on_the_size() {
 }
 
 #[test]
-fn pages_go_both_ways() {
+fn paging_works_in_both_directions() {
     let at = |n: usize| format!("p{n:06}@rooms.a.example");
     for (inner, expected) in [
         ("<max>2</max>".to_owned(), "p000000 p000001 [0/5]"),
@@ -192,7 +192,7 @@ fn build_survives_crashes_and_changes() {
 }
 
 #[test]
-fn ended_room_stays_unlisted_after_a_repeat() {
+fn destroyed_room_stays_unlisted_after_duplicate_report() {
     let mut harness = DirectoryHarness::new();
     reports(&mut harness, "cave", 1, &listing("The Cave", true, 1));
     reports(&mut harness, "cave", 2, &listing("Grotto", true, 2));
@@ -221,7 +221,7 @@ fn failed_store_gives_an_error_and_recovers() {
 
 /// S131
 #[test]
-fn flood_of_searches_leaves_room_for_others() {
+fn search_flood_does_not_starve_other_users() {
     let mut harness = indexed(0, 1);
     for _ in 0..2_000 {
         harness.sends("mallory@a.example", &service(), "get", &search("q", "zz", ""));

@@ -21,7 +21,7 @@ fn scenario(privileges: ComponentPrivileges) -> Scenario {
 
 impl Scenario {
     /// The component connects.
-    fn component_comes(&mut self) {
+    fn component_connects(&mut self) {
         let session = SessionKey { member: MemberId(9), arbiter: 0, serial: 9 };
         let bind = FromSession::Bind { resource: "component".into(), peer: None };
         let key = EntityKey::Domain(BareJid::parse("irc.a.example").unwrap());
@@ -80,13 +80,13 @@ fn privileged_component_sends_messages_for_users() {
 }
 
 #[test]
-fn component_is_stopped_like_the_account() {
+fn blocking_and_disabling_also_stop_the_component() {
     let block =
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block></iq>";
     let disable = stentor_entities::protocol::accounts::DisableAccount { reason: None };
     for is_disabled in [false, true] {
         let mut scenario = scenario(ComponentPrivileges::BRIDGE);
-        scenario.component_comes();
+        scenario.component_connects();
         if is_disabled {
             let request = stentor_entities::protocol::InternalElement::to_iq(&disable);
             scenario.command(ALICE, stentor_engine::EntityCommand::Request(request));
@@ -106,7 +106,7 @@ fn component_is_stopped_like_the_account() {
 
 /// 4.1: a component may send on behalf of the server and its accounts, and of nobody else.
 #[test]
-fn component_speaks_for_server_and_accounts_only() {
+fn component_sends_only_for_server_and_its_accounts() {
     const FORBIDDEN: &str = "<forbidden";
     for (from, to, client, expected) in [
         ("a.example", "bob@b.example", B, "from='a.example'"),
@@ -118,7 +118,7 @@ fn component_speaks_for_server_and_accounts_only() {
         ("bob@b.example", "bob@b.example", "", FORBIDDEN),
     ] {
         let mut scenario = scenario(ComponentPrivileges::BRIDGE);
-        scenario.component_comes();
+        scenario.component_connects();
         scenario.sent_to_components();
         scenario.arrives(&format!(
             "<message from='irc.a.example' to='a.example' id='1'><privilege xmlns='urn:xmpp:privilege:2'>\
@@ -133,7 +133,7 @@ fn component_speaks_for_server_and_accounts_only() {
 
 /// 5.3: each of these requests gets `forbidden`, and no client sees it.
 #[test]
-fn wrong_requests_in_users_names_are_forbidden() {
+fn invalid_privileged_iqs_are_forbidden() {
     for (to, namespace, kind) in [
         (ALICE, "jabber:client", "set"),
         (ALICE, "jabber:server", "get"),
@@ -142,7 +142,7 @@ fn wrong_requests_in_users_names_are_forbidden() {
         ("nobody@a.example", "jabber:client", "get"),
     ] {
         let mut scenario = scenario(ComponentPrivileges::BRIDGE);
-        scenario.component_comes();
+        scenario.component_connects();
         scenario.sent_to_components();
         scenario.arrives(&format!(
             "<iq type='get' id='1' from='irc.a.example' to='{to}'><privileged_iq xmlns='urn:xmpp:privilege:2'>\
@@ -174,7 +174,7 @@ fn components_have_the_rights_that_were_granted() {
         (iq_get, "get", inner, "forwarded"),
     ] {
         let mut scenario = scenario(privileges);
-        scenario.component_comes();
+        scenario.component_connects();
         scenario.sent_to_components();
         relay(&mut scenario, &iq(kind, payload));
         let got = scenario.sent_to_components().concat();
@@ -193,7 +193,7 @@ fn components_get_the_presence_of_contacts() {
             ..ComponentPrivileges::default()
         });
         scenario.befriends(A, B);
-        scenario.component_comes();
+        scenario.component_connects();
         scenario.sent_to_components();
         relay(&mut scenario, presence);
         relay(&mut scenario, "<presence from='stranger@b.example/y' to='alice@a.example'/>");
@@ -219,7 +219,7 @@ fn components_upload_files() {
     };
     scenario.hosts_mut().components.insert("irc.a.example".into(), component);
     scenario.come_online(&["carol@memory.example/x"]);
-    scenario.component_comes();
+    scenario.component_connects();
     scenario.sent_to_components();
     let iq_get = |to: &str, payload: &str| {
         format!("<iq type='get' id='1' from='irc.a.example' to='{to}'>{payload}</iq>")
@@ -245,10 +245,10 @@ fn components_upload_files() {
 /// Bridges learn from a private node what a user has read (XEP-0490).
 /// They make themselves members of the node on the user's behalf.
 #[test]
-fn components_hear_what_users_have_read() {
+fn components_receive_read_markers() {
     const NODE: &str = "urn:xmpp:mds:displayed:0";
     let mut scenario = scenario(ComponentPrivileges::BRIDGE);
-    scenario.component_comes();
+    scenario.component_connects();
     let item = "<query xmlns='jabber:iq:roster'><item jid='irc.a.example' subscription='both'/></query>";
     relay(&mut scenario, &format!("<iq type='set' id='1' from='irc.a.example' to='{ALICE}'>{item}</iq>"));
     let member = format!(

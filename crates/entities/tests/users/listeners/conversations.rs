@@ -34,14 +34,14 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 }
 
 /// Sends a request from Alice's phone, and returns the stanzas that it receives.
-fn asks(scenario: &mut Scenario, kind: &str, payload: &str) -> Vec<String> {
+fn sends_request(scenario: &mut Scenario, kind: &str, payload: &str) -> Vec<String> {
     scenario.clear();
     scenario.sends(ALICE, &format!("<iq type='{kind}' id='q'>{payload}</iq>"));
     scenario.take(ALICE)
 }
 
 /// The text and the unread count of each chat, and the final response to the request.
-fn summed(mut got: Vec<String>) -> (Vec<String>, String) {
+fn summarize(mut got: Vec<String>) -> (Vec<String>, String) {
     let end = got.pop().unwrap();
     let chat =
         |stanza: &String| format!("{} {}", between(stanza, "<body>", "<"), between(stanza, " unread='", "'"));
@@ -50,7 +50,7 @@ fn summed(mut got: Vec<String>) -> (Vec<String>, String) {
 
 fn inbox(scenario: &mut Scenario, set: &str) -> (Vec<String>, String) {
     let set = format!("<set xmlns='http://jabber.org/protocol/rsm'>{set}</set>");
-    summed(asks(scenario, "get", &format!("<inbox xmlns='urn:xmpp:inbox:1'>{set}</inbox>")))
+    summarize(sends_request(scenario, "get", &format!("<inbox xmlns='urn:xmpp:inbox:1'>{set}</inbox>")))
 }
 
 fn chats(scenario: &mut Scenario) -> Vec<String> {
@@ -63,11 +63,19 @@ fn filtered(scenario: &mut Scenario, fields: &[(&str, &str)]) -> (Vec<String>, S
         "<x xmlns='jabber:x:data' type='submit'>{}</x>",
         fields.iter().map(field).collect::<String>()
     );
-    summed(asks(scenario, "set", &format!("<inbox xmlns='{MONGOOSE}' queryid='i'>{form}</inbox>")))
+    summarize(sends_request(
+        scenario,
+        "set",
+        &format!("<inbox xmlns='{MONGOOSE}' queryid='i'>{form}</inbox>"),
+    ))
 }
 
 fn sets(scenario: &mut Scenario, jid: &str, properties: &str) -> Vec<String> {
-    asks(scenario, "set", &format!("<query xmlns='{MONGOOSE}#conversation' jid='{jid}'>{properties}</query>"))
+    sends_request(
+        scenario,
+        "set",
+        &format!("<query xmlns='{MONGOOSE}#conversation' jid='{jid}'>{properties}</query>"),
+    )
 }
 
 fn by_api(scenario: &mut Scenario, after: Option<String>) -> ListChatsResponse {
@@ -86,24 +94,27 @@ fn each_chat_has_its_last_message_and_its_count() {
     assert_eq!(chats(&mut scenario), [""; 0]);
     writes(&mut scenario, BOB, &["b1", "b2"]);
     writes(&mut scenario, CAROL, &["c1"]);
-    let got = asks(&mut scenario, "get", "<inbox xmlns='urn:xmpp:inbox:1'/>");
+    let got = sends_request(&mut scenario, "get", "<inbox xmlns='urn:xmpp:inbox:1'/>");
     let id = between(&got[1], "jid='bob@b.example' id='", "'");
     assert!(
         got[1].contains(&format!("<result xmlns='urn:xmpp:mam:2' queryid='q' id='{id}'><forwarded")),
         "{got:?}"
     );
-    let (listed, end) = summed(got);
+    let (listed, end) = summarize(got);
     assert_eq!(listed, ["c1 1", "b2 2"]);
     assert!(end.contains("total='2' unread='2' all-unread='3'"), "{end}");
     writes(&mut scenario, LAPTOP, &["answer"]);
     assert_eq!(chats(&mut scenario), ["answer 0", "c1 1"]);
-    let unread =
-        asks(&mut scenario, "get", "<inbox xmlns='urn:xmpp:inbox:1' unread-only='true' messages='false'/>");
-    assert_eq!(summed(unread).0, [" 1"]);
+    let unread = sends_request(
+        &mut scenario,
+        "get",
+        "<inbox xmlns='urn:xmpp:inbox:1' unread-only='true' messages='false'/>",
+    );
+    assert_eq!(summarize(unread).0, [" 1"]);
 }
 
 #[test]
-fn account_that_never_asks_stores_nothing() {
+fn chat_list_is_stored_only_after_first_request() {
     let mut scenario = scenario();
     writes(&mut scenario, BOB, &["b1"]);
     says(&mut scenario, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
@@ -117,7 +128,7 @@ fn account_that_never_asks_stores_nothing() {
 }
 
 #[test]
-fn half_read_chat_counts_from_its_mark_on_all_devices() {
+fn unread_count_starts_at_read_marker_on_all_devices() {
     let mut scenario = scenario();
     writes(&mut scenario, BOB, &["b1", "b2", "b3"]);
     let third = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
@@ -148,7 +159,7 @@ fn half_read_chat_counts_from_its_mark_on_all_devices() {
 }
 
 #[test]
-fn first_list_knows_the_marks_from_before() {
+fn first_list_respects_earlier_read_markers() {
     let mut scenario = scenario();
     writes(&mut scenario, BOB, &["b1"]);
     let first = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
@@ -202,7 +213,7 @@ fn deleted_and_expired_messages_leave_the_list() {
 }
 
 #[test]
-fn long_archive_is_summed_up_in_portions_and_counted_to_999() {
+fn long_archive_is_summarized_in_batches_and_count_caps_at_999() {
     let mut scenario = scenario();
     writes(&mut scenario, CAROL, &["c1"]);
     for number in 0..1_010 {
@@ -215,7 +226,7 @@ fn long_archive_is_summed_up_in_portions_and_counted_to_999() {
 }
 
 #[test]
-fn pages_go_both_ways() {
+fn paging_works_in_both_directions() {
     let mut scenario = scenario();
     writes(&mut scenario, BOB, &["b1"]);
     writes(&mut scenario, CAROL, &["c1"]);
@@ -249,7 +260,7 @@ fn mongooseim_form_filters_and_orders() {
     let totals =
         "<count>2</count><unread-messages>3</unread-messages><active-conversations>2</active-conversations>";
     assert!(end.contains(totals), "{end}");
-    asks(&mut scenario, "set", &format!("<reset xmlns='{MONGOOSE}' jid='carol@a.example'/>"));
+    sends_request(&mut scenario, "set", &format!("<reset xmlns='{MONGOOSE}' jid='carol@a.example'/>"));
     assert_eq!(filtered(&mut scenario, &[("hidden_read", "true")]).0, ["b2 2"]);
     assert_eq!(filtered(&mut scenario, &[("start", "2001-01-01T00:00:00Z")]).0.len(), 2);
     assert_eq!(filtered(&mut scenario, &[("start", "2999-01-01T00:00:00Z")]).0, [""; 0]);
@@ -259,7 +270,8 @@ fn mongooseim_form_filters_and_orders() {
         assert!(end.contains("<bad-request") && end.contains(&format!("`{}`", field.0)), "{end}");
     }
     assert!(
-        asks(&mut scenario, "get", &format!("<query xmlns='{MONGOOSE}'/>"))[0].contains("var='hidden_read'")
+        sends_request(&mut scenario, "get", &format!("<query xmlns='{MONGOOSE}'/>"))[0]
+            .contains("var='hidden_read'")
     );
 }
 

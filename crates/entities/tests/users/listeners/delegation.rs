@@ -51,7 +51,7 @@ impl Scenario {
 
     /// The only stanza that was sent to components.
     #[track_caller]
-    fn asked(&mut self) -> String {
+    fn take_component_stanza(&mut self) -> String {
         let sent = self.sent_to_components();
         assert_eq!(sent.len(), 1, "{sent:?}");
         sent.concat()
@@ -80,7 +80,7 @@ fn component_learns_its_namespaces() {
     let mut scenario = scenario(&["urn:xmpp:mam:2", PUBSUB], ComponentPrivileges::default());
     scenario.binds("pubsub.c.example");
     assert_eq!(
-        scenario.asked(),
+        scenario.take_component_stanza(),
         "<message to='pubsub.c.example' from='a.example'><delegation xmlns='urn:xmpp:delegation:2'>\
          <delegated namespace='urn:xmpp:mam:2'/><delegated namespace='http://jabber.org/protocol/pubsub'/>\
          </delegation></message>"
@@ -91,11 +91,11 @@ fn component_learns_its_namespaces() {
 
 /// 4.3: the examples of the specification.
 #[test]
-fn component_answers_for_the_account() {
+fn component_responds_for_the_account() {
     let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
     scenario.sends(JULIET, &format!("<iq id='pep1' type='set'>{MOOD}</iq>"));
     scenario.assert_received(JULIET, &[]);
-    let request = scenario.asked();
+    let request = scenario.take_component_stanza();
     assert_eq!(
         request,
         format!(
@@ -132,7 +132,7 @@ fn wrong_reply_becomes_an_error() {
     ] {
         let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
         scenario.sends(JULIET, &format!("<iq id='1' type='set' to='a.example'>{MOOD}</iq>"));
-        let request = scenario.asked();
+        let request = scenario.take_component_stanza();
         scenario.replies(&request, &reply);
         let got = scenario.take(JULIET);
         assert_eq!(got.len(), 1, "{reply}: {got:?}");
@@ -154,7 +154,7 @@ fn request_fails_without_the_component() {
 
     let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
     scenario.sends(JULIET, &request);
-    let delegated = scenario.asked();
+    let delegated = scenario.take_component_stanza();
     let error =
         |from: &str| format!("<iq from='{from}' to='a.example' id='{}' type='error'/>", id(&delegated));
     scenario.arrives(&error("other.c.example"));
@@ -232,7 +232,7 @@ fn component_does_not_get_its_own_requests() {
         let mut scenario = connected(&[PUBSUB], ComponentPrivileges::BRIDGE);
         scenario
             .arrives(&format!("<iq type='get' id='1' from='{from}' to='juliet@a.example'>{payload}</iq>"));
-        let got = scenario.asked();
+        let got = scenario.take_component_stanza();
         assert_eq!(got.contains("urn:xmpp:delegation:2"), is_forwarded, "{from} {payload}: {got}");
         assert_eq!(got.contains(&format!("<iq to='{from}'")), !is_forwarded, "{from} {payload}: {got}");
     }
@@ -244,7 +244,7 @@ fn component_filters_the_roster() {
     let mut scenario = connected(&["jabber:iq:roster"], ComponentPrivileges::BRIDGE);
     scenario.connects("juliet@a.example/new");
     scenario.sends("juliet@a.example/new", "<iq id='1' type='get'><query xmlns='jabber:iq:roster'/></iq>");
-    assert!(scenario.asked().contains("urn:xmpp:delegation:2"));
+    assert!(scenario.take_component_stanza().contains("urn:xmpp:delegation:2"));
     scenario.clear();
     scenario.arrives(
         "<iq to='juliet@a.example' from='pubsub.c.example' id='roster2' type='set'>\
@@ -271,34 +271,34 @@ fn account_has_a_limit_of_open_requests() {
     assert!(got.contains("<resource-constraint"), "{got}");
     assert!(scenario.sent_to_components().is_empty());
     scenario.sends(ROMEO, &format!("<iq id='3' type='get' to='juliet@a.example'>{DONE}</iq>"));
-    assert!(scenario.asked().contains("urn:xmpp:delegation:2"), "Romeo's request has room");
+    assert!(scenario.take_component_stanza().contains("urn:xmpp:delegation:2"), "Romeo's request has room");
     scenario.replies(&requests[0], "");
     scenario.clear();
     scenario.sends(JULIET, &format!("<iq id='4' type='set'>{MOOD}</iq>"));
-    assert!(scenario.asked().contains("urn:xmpp:delegation:2"), "an answer makes room");
+    assert!(scenario.take_component_stanza().contains("urn:xmpp:delegation:2"), "an answer makes room");
 }
 
 /// A delegation is the administrator's choice, and no user notices it.
 #[test]
-fn blocked_component_still_answers_for_the_server() {
+fn blocked_component_still_handles_delegated_requests() {
     let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
     let block = "<block xmlns='urn:xmpp:blocking'><item jid='pubsub.c.example'/></block>";
     scenario.sends(JULIET, &format!("<iq id='0' type='set'>{block}</iq>"));
     scenario.clear();
     scenario.sent_to_components();
     scenario.sends(JULIET, &format!("<iq id='1' type='set'>{MOOD}</iq>"));
-    let request = scenario.asked();
+    let request = scenario.take_component_stanza();
     scenario.replies(&request, &format!("<iq to='{JULIET}' id='1' type='result' xmlns='jabber:client'/>"));
     scenario.assert_received(JULIET, &[&format!("<iq to='{JULIET}' type='result' id='1'/>")]);
 }
 
 /// Clients choose the ids of their own requests to a component.
 #[test]
-fn client_gets_the_answer_to_its_own_request() {
+fn client_gets_the_response_to_its_own_request() {
     let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
     let id = "delegated-1-1-juliet@a.example";
     scenario.sends(JULIET, &format!("<iq id='{id}' type='get' to='pubsub.c.example'>{DONE}</iq>"));
-    assert!(!scenario.asked().contains("urn:xmpp:delegation:2"));
+    assert!(!scenario.take_component_stanza().contains("urn:xmpp:delegation:2"));
     scenario.arrives(&format!("<iq id='{id}' type='result' to='{JULIET}' from='pubsub.c.example'/>"));
     scenario.assert_received(
         JULIET,
@@ -315,7 +315,7 @@ fn discovery_shows_the_features_of_the_component() {
         let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
         scenario.sends(JULIET, &disco_request);
         scenario.assert_received(JULIET, &[]);
-        let request = scenario.asked();
+        let request = scenario.take_component_stanza();
         let node = format!("urn:xmpp:delegation:2{node}http://jabber.org/protocol/pubsub");
         let expected_query =
             format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{node}'/></iq>");
@@ -349,7 +349,7 @@ fn discovery_shows_the_features_of_the_component() {
 
 /// 7.2.4, 7.2.5.
 #[test]
-fn component_answers_about_the_nodes_of_accounts() {
+fn disco_of_account_nodes_is_delegated() {
     let names = ["urn:xmpp:delegation:2:bare:disco#info:*", "urn:xmpp:delegation:2:bare:disco#items:*"];
     for (query, to, is_forwarded) in [
         ("info' node='urn:xmpp:microblog:0", "juliet@a.example", true),

@@ -2,7 +2,7 @@
 
 mod identities;
 
-use crate::pep::personal_nodes::{comes_for, events, publish};
+use crate::pep::personal_nodes::{comes_online_with_interests, events, publish};
 use crate::scene::{Scenario, bare, key};
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey, FormatLevel};
 use stentor_entities::UserLimits;
@@ -27,14 +27,19 @@ fn people(scenario: &Scenario, clients: &[&str]) -> Vec<NewGroupMember> {
     clients.iter().map(member).collect()
 }
 
-fn asks(scenario: &mut Scenario, id: &str, is_directory: bool, edit: GroupEdit) -> GroupChangeOutcome {
+fn submits_edit(
+    scenario: &mut Scenario,
+    id: &str,
+    is_directory: bool,
+    edit: GroupEdit,
+) -> GroupChangeOutcome {
     let change = GroupChange { id: id.to_owned(), is_directory, created: None, edit };
     GroupChangeOutcome::from_reply(&scenario.commands(groups::key(&bare(ANNA)), change.command())).unwrap()
 }
 
 #[track_caller]
 fn edits(scenario: &mut Scenario, id: &str, edit: GroupEdit) {
-    assert!(matches!(asks(scenario, id, false, edit), GroupChangeOutcome::Stored(_)));
+    assert!(matches!(submits_edit(scenario, id, false, edit), GroupChangeOutcome::Stored(_)));
 }
 
 fn put(id: &str, has_room: bool, members: Vec<NewGroupMember>) -> GroupEdit {
@@ -56,7 +61,7 @@ fn members(scenario: &Scenario, id: &str) -> Vec<String> {
     stored(scenario, id).members().map(|(local, _)| local.clone()).collect()
 }
 
-fn answer(scenario: &mut Scenario, client: &str, request: &str) -> String {
+fn exchange(scenario: &mut Scenario, client: &str, request: &str) -> String {
     scenario.take(client);
     scenario.sends(client, request);
     scenario.take(client).concat()
@@ -64,7 +69,7 @@ fn answer(scenario: &mut Scenario, client: &str, request: &str) -> String {
 
 /// The items of the roster, each as `localpart subscription name groups`.
 fn roster(scenario: &mut Scenario, client: &str) -> Vec<String> {
-    let response = answer(scenario, client, "<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
+    let response = exchange(scenario, client, "<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
     let query = Stanza::parse(&response).unwrap().payload().unwrap();
     let item = |item: stentor_xml::ElementRef<'_>| {
         let attributes = ["jid", "subscription", "name"].into_iter().filter_map(|name| item.attribute(name));
@@ -79,7 +84,7 @@ fn roster(scenario: &mut Scenario, client: &str) -> Vec<String> {
 fn bookmarks(scenario: &mut Scenario, client: &str) -> String {
     let items =
         format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='{BOOKMARKS}'/></pubsub>");
-    answer(scenario, client, &format!("<iq type='get' id='b'>{items}</iq>"))
+    exchange(scenario, client, &format!("<iq type='get' id='b'>{items}</iq>"))
 }
 
 /// True if the room lets the client in.
@@ -88,11 +93,11 @@ fn enters(scenario: &mut Scenario, client: &str) -> bool {
         "<presence to='{ROOM}/{}'><x xmlns='http://jabber.org/protocol/muc'/></presence>",
         &client[..4]
     );
-    answer(scenario, client, &join).contains("code='110'")
+    exchange(scenario, client, &join).contains("code='110'")
 }
 
 fn sets_item(scenario: &mut Scenario, client: &str, item: &str) -> String {
-    answer(
+    exchange(
         scenario,
         client,
         &format!("<iq type='set' id='s'><query xmlns='jabber:iq:roster'>{item}</query></iq>"),
@@ -100,7 +105,7 @@ fn sets_item(scenario: &mut Scenario, client: &str, item: &str) -> String {
 }
 
 /// An operator's request to the room.
-fn orders(scenario: &mut Scenario, part: &str, content: &str) {
+fn operator_request(scenario: &mut Scenario, part: &str, content: &str) {
     let query = format!("<query xmlns='http://jabber.org/protocol/muc#{part}'>{content}</query>");
     let request = format!("<iq type='set' id='1' from='rooms.a.example' to='{ROOM}'>{query}</iq>");
     scenario.commands(EntityKey::Room(bare(ROOM)), EntityCommand::Request(Stanza::parse(&request).unwrap()));
@@ -154,16 +159,16 @@ fn absent_member_finds_contacts_after_a_restart() {
     scenario.come_online(&[ANNA]);
     scenario.connects(BERT);
     assert_eq!(roster(&mut scenario, BERT), ["anna both Anna <A> SALES"]);
-    assert!(answer(&mut scenario, BERT, "<presence/>").contains(&format!("from='{ANNA}'")));
+    assert!(exchange(&mut scenario, BERT, "<presence/>").contains(&format!("from='{ANNA}'")));
 }
 
 #[test]
-fn members_get_the_last_items_whoever_is_told_first() {
+fn members_get_last_items_in_either_update_order() {
     for (owner, reader) in [(ANNA, BERT), (BERT, ANNA)] {
         let mut scenario = Scenario::online(&[ANNA, BERT]);
         scenario.sends(owner, &publish("mood", "1", "<glad xmlns='mood'/>", &[]));
         scenario.closes(owner);
-        comes_for(&mut scenario, reader, &["mood"]);
+        comes_online_with_interests(&mut scenario, reader, &["mood"]);
         scenario.clear();
         scenario.cut_off = Some((key(BERT), Vec::new()));
         sets(&mut scenario, "sales", false, &[ANNA, BERT]);
@@ -174,7 +179,7 @@ fn members_get_the_last_items_whoever_is_told_first() {
 }
 
 #[test]
-fn leaving_takes_only_what_the_group_gave() {
+fn leaving_removes_only_group_roster_data() {
     let mut scenario = Scenario::online(&[ANNA, BERT, CARL]);
     scenario.befriends(ANNA, BERT);
     sets_item(&mut scenario, ANNA, "<item jid='bert@a.example' name='B'><group>SALES</group></item>");
@@ -248,7 +253,7 @@ fn users_own_name_and_groups_survive_changes() {
 }
 
 #[test]
-fn blocking_holds() {
+fn blocking_applies_between_group_members() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     let block = "<block xmlns='urn:xmpp:blocking'><item jid='bert@a.example'/></block>";
     scenario.sends(ANNA, &format!("<iq type='set' id='1'>{block}</iq>"));
@@ -258,7 +263,7 @@ fn blocking_holds() {
     scenario.sends(ANNA, "<presence><show>away</show></presence>");
     assert!(!scenario.take(ANNA).concat().contains(BERT) && !scenario.take(BERT).concat().contains(ANNA));
     let refusal =
-        answer(&mut scenario, BERT, "<message to='anna@a.example' type='chat'><body>hi</body></message>");
+        exchange(&mut scenario, BERT, "<message to='anna@a.example' type='chat'><body>hi</body></message>");
     assert!(refusal.contains("type='error'"), "{refusal}");
 }
 
@@ -270,7 +275,7 @@ fn client_cannot_send_an_update() {
         let request = format!(
             "<iq type='set' id='1' to='{to}'><update xmlns='urn:stentor:groups:1'>{update}</update></iq>"
         );
-        assert!(answer(&mut scenario, ANNA, &request).contains("<service-unavailable"));
+        assert!(exchange(&mut scenario, ANNA, &request).contains("<service-unavailable"));
     }
     assert_eq!(roster(&mut scenario, BERT), [""; 0]);
 }
@@ -291,7 +296,7 @@ fn full_roster_is_reported_and_filled_later() {
 }
 
 #[test]
-fn removed_account_leaves_also_through_a_crash() {
+fn removed_account_leaves_group_despite_crash() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "sales", true, &[ANNA, BERT]);
     scenario.loses_forwards = true;
@@ -374,7 +379,7 @@ fn late_update_changes_nothing() {
 #[test]
 fn room_and_bookmark_follow_the_group() {
     let mut scenario = Scenario::online(&[ANNA, BERT, CARL]);
-    comes_for(&mut scenario, BERT, &[BOOKMARKS]);
+    comes_online_with_interests(&mut scenario, BERT, &[BOOKMARKS]);
     sets(&mut scenario, "sales", true, &[BERT]);
     let bookmark =
         format!("<item id='{ROOM}'><conference xmlns='{BOOKMARKS}' name='SALES' autojoin='true'/></item>");
@@ -387,7 +392,7 @@ fn room_and_bookmark_follow_the_group() {
     let info = format!(
         "<iq type='get' id='i' to='{ROOM}'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>"
     );
-    let info = answer(&mut scenario, ANNA, &info);
+    let info = exchange(&mut scenario, ANNA, &info);
     assert!(
         ["name='Trade'", "muc_membersonly", "muc_nonanonymous", "muc_hidden"]
             .iter()
@@ -410,11 +415,11 @@ fn room_and_bookmark_follow_the_group() {
 }
 
 #[test]
-fn destroyed_room_returns_with_all_members() {
+fn destroyed_room_is_recreated_with_all_members() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     scenario.hosts_mut().level = FormatLevel::V2;
     sets(&mut scenario, "sales", true, &[ANNA]);
-    orders(&mut scenario, "owner", "<destroy/>");
+    operator_request(&mut scenario, "owner", "<destroy/>");
     // At this format level the room cannot send the group a request, so it waits for the group's next change.
     assert!(!enters(&mut scenario, ANNA) && stored(&scenario, "sales").head.created.is_none());
     sets(&mut scenario, "sales", true, &[ANNA, BERT]);
@@ -422,7 +427,7 @@ fn destroyed_room_returns_with_all_members() {
 }
 
 #[test]
-fn group_never_takes_somebodys_room() {
+fn group_never_takes_over_existing_room() {
     let mut scenario = Scenario::online(&[ANNA, CARL]);
     assert!(enters(&mut scenario, CARL));
     sets(&mut scenario, "sales", true, &[ANNA]);
@@ -452,28 +457,28 @@ fn large_group_has_only_its_room() {
 }
 
 #[test]
-fn directory_and_operator_leave_each_other_alone() {
+fn directory_and_operator_cannot_edit_each_others_groups() {
     let mut scenario = Scenario::online(&[ANNA]);
     sets(&mut scenario, "hand", false, &[ANNA]);
     assert_eq!(
-        asks(&mut scenario, "kept", true, put("kept", false, Vec::new())),
+        submits_edit(&mut scenario, "kept", true, put("kept", false, Vec::new())),
         GroupChangeOutcome::Stored(0)
     );
     for (id, is_directory) in [("hand", true), ("kept", false)] {
         for edit in
             [put(id, false, Vec::new()), GroupEdit::Add(people(&scenario, &[ANNA])), GroupEdit::Delete]
         {
-            assert_eq!(asks(&mut scenario, id, is_directory, edit), GroupChangeOutcome::OtherSource);
+            assert_eq!(submits_edit(&mut scenario, id, is_directory, edit), GroupChangeOutcome::OtherSource);
         }
     }
-    assert_eq!(asks(&mut scenario, "none", false, GroupEdit::Delete), GroupChangeOutcome::NotFound);
+    assert_eq!(submits_edit(&mut scenario, "none", false, GroupEdit::Delete), GroupChangeOutcome::NotFound);
     let crowd = (0..=groups::MEMBERS_MAX).map(|number| NewGroupMember {
         local: format!("u{number}"),
         created: 0,
         name: None,
     });
     assert_eq!(
-        asks(&mut scenario, "hand", false, GroupEdit::Add(crowd.collect())),
+        submits_edit(&mut scenario, "hand", false, GroupEdit::Add(crowd.collect())),
         GroupChangeOutcome::TooLarge
     );
     assert_eq!(members(&scenario, "hand"), ["anna"]);

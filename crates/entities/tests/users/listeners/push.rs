@@ -60,7 +60,7 @@ fn report(scenario: &mut Scenario) -> String {
 }
 
 #[test]
-fn user_is_told_of_a_displaced_registration() {
+fn user_is_notified_of_evicted_registration() {
     let mut scenario = scenario();
     for number in 2..=21 {
         scenario.sends(DESKTOP, &ENABLE.replace("push@", &format!("push{number}@")));
@@ -174,7 +174,7 @@ fn only_hours_of_refusals_turn_push_off() {
 }
 
 #[test]
-fn notification_is_repeated_until_the_service_accepts() {
+fn notification_is_retried_until_the_service_accepts() {
     let mut scenario = scenario();
     scenario.closes(PHONE);
     says(&mut scenario, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
@@ -193,7 +193,7 @@ fn notification_is_repeated_until_the_service_accepts() {
 }
 
 #[test]
-fn repeats_for_a_silent_service_end() {
+fn retries_to_unresponsive_service_are_limited() {
     let mut scenario = scenario();
     scenario.closes(PHONE);
     says(&mut scenario, "1", "<body>hi</body>");

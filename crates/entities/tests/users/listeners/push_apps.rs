@@ -49,7 +49,7 @@ fn writes(scenario: &mut Scenario, text: &str) {
 }
 
 /// Responds to each pending call to the push service with this verdict. Returns the notifications.
-fn answers(scenario: &mut Scenario, verdict: PushVerdict) -> Vec<PushNotification> {
+fn responds_to_calls(scenario: &mut Scenario, verdict: PushVerdict) -> Vec<PushNotification> {
     let mut all = Vec::new();
     while let Some(call) = scenario.calls.pop() {
         let request = PushRequest::from_stanza(&call).unwrap();
@@ -68,11 +68,11 @@ fn shown(scenario: &mut Scenario) -> Vec<String> {
         let parts = [notification.last_message_sender, notification.last_message_body, count];
         parts.map(|part| part.unwrap_or("-".into())).join(" ")
     };
-    answers(scenario, PushVerdict::Accepted).into_iter().map(line).collect()
+    responds_to_calls(scenario, PushVerdict::Accepted).into_iter().map(line).collect()
 }
 
 #[test]
-fn settings_decide_on_content_or_waking() {
+fn settings_decide_whether_push_has_content() {
     for (has_content, expected) in
         [(true, &["bob@b.example 1 1", "bob@b.example 2 2"][..]), (false, &["- - -"])]
     {
@@ -86,14 +86,14 @@ fn settings_decide_on_content_or_waking() {
 }
 
 #[test]
-fn notification_is_repeated_after_a_crash() {
+fn notification_is_retried_after_a_crash() {
     let mut scenario = scenario(true);
     writes(&mut scenario, "1");
     let first = PushRequest::from_stanza(&scenario.calls.pop().unwrap()).unwrap().notification;
     scenario.restarts();
     scenario.command("alice@a.example", EntityCommand::Flush);
     scenario.advance_time(21);
-    let again = answers(&mut scenario, PushVerdict::Accepted);
+    let again = responds_to_calls(&mut scenario, PushVerdict::Accepted);
     assert_eq!((again.len(), first.id.as_ref().map(String::len)), (1, Some(22)));
     assert_eq!((&again[0].id, &again[0].last_message_body), (&first.id, &None));
 }
@@ -106,7 +106,7 @@ fn only_a_gone_device_is_forgotten() {
         let mut scenario = scenario(true);
         writes(&mut scenario, "1");
         for _ in 0..48 {
-            answers(&mut scenario, verdict);
+            responds_to_calls(&mut scenario, verdict);
             scenario.advance_time(3_600);
         }
         writes(&mut scenario, "2");
@@ -116,22 +116,22 @@ fn only_a_gone_device_is_forgotten() {
 }
 
 #[test]
-fn newer_registration_outlasts_the_answer() {
+fn newer_registration_survives_gone_response() {
     let mut scenario = scenario(false);
     writes(&mut scenario, "1");
     scenario.connects(PHONE);
     registers(&mut scenario, PHONE, &[("app", "android"), ("device_id", "token")]);
     scenario.closes(PHONE);
-    answers(&mut scenario, PushVerdict::Gone);
+    responds_to_calls(&mut scenario, PushVerdict::Gone);
     writes(&mut scenario, "2");
     assert_eq!(shown(&mut scenario).len(), 1);
 }
 
 #[test]
-fn pause_that_the_service_asks_for_is_kept() {
+fn retry_delay_from_service_is_honored() {
     let mut scenario = scenario(true);
     writes(&mut scenario, "1");
-    answers(&mut scenario, PushVerdict::Later(600_000));
+    responds_to_calls(&mut scenario, PushVerdict::Later(600_000));
     writes(&mut scenario, "2");
     scenario.advance_time(599);
     assert!(scenario.calls.is_empty());
@@ -140,7 +140,7 @@ fn pause_that_the_service_asks_for_is_kept() {
 }
 
 #[test]
-fn device_leaves_its_earlier_account() {
+fn device_is_unregistered_from_previous_account() {
     let mut scenario = scenario(true);
     scenario.come_online(&["bob@b.example/phone"]);
     registers(&mut scenario, "bob@b.example/phone", &[("app", "android"), ("device_id", "token")]);

@@ -105,7 +105,7 @@ fn many_reports_at_once_are_limited() {
 }
 
 #[test]
-fn report_shows_where_a_text_is_cut() {
+fn report_marks_truncated_text() {
     let mut scenario = Scenario::online(&[JULIET, ABUSE]);
     let long = "x".repeat(129);
     let id = format!("<stanza-id xmlns='urn:xmpp:sid:0' by='romeo@example.net' id='{long}'/>");
@@ -117,7 +117,7 @@ fn report_shows_where_a_text_is_cut() {
 }
 
 #[test]
-fn report_about_a_nickname_names_its_author_to_the_own_host() {
+fn nickname_report_reveals_author_only_to_room_host() {
     const ROOM: &str = "ball@rooms.a.example";
     const SPAMMER: &str = "mallory@a.example/bot";
     for (reporter, host, is_named) in [("ann@a.example/x", "a.example", true), (JULIET, "b.example", false)] {

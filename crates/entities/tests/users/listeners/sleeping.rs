@@ -66,7 +66,7 @@ fn room_wakes_a_phone_after_two_days() {
 }
 
 #[test]
-fn phone_is_woken_once_before_its_time_ends() {
+fn phone_is_woken_once_before_resumption_expires() {
     let (mut scenario, count) =
         sleeping_phone(UserLimits { push_resume_seconds: 600, ..UserLimits::default() });
     scenario.advance_time(479);
@@ -84,7 +84,7 @@ fn phone_is_woken_once_before_its_time_ends() {
 }
 
 #[test]
-fn sleep_outlasts_a_restart_but_still_ends() {
+fn sleeping_session_survives_restart_but_still_expires() {
     let (mut scenario, count) = sleeping_phone(UserLimits::default());
     scenario.advance_time(48 * HOUR);
     scenario.restarts_as_planned();
@@ -99,7 +99,7 @@ fn sleep_outlasts_a_restart_but_still_ends() {
 }
 
 #[test]
-fn sleep_outlasts_a_planned_move() {
+fn sleeping_session_survives_planned_move() {
     let mut scenario = Scenario::clustered(&[PHONE, ROMEO, SERVICE]);
     let count = join(&mut scenario);
     scenario.loses_connection(PHONE);
@@ -155,7 +155,7 @@ fn phone_that_leaves_or_is_kicked_is_not_woken() {
 }
 
 #[test]
-fn presence_of_a_busy_room_takes_no_room() {
+fn busy_room_presence_does_not_fill_queue() {
     let limits = UserLimits { unacknowledged_stanzas_max: 50, ..UserLimits::default() };
     let (mut scenario, count) = sleeping_phone(limits);
     let shows = |scenario: &mut Scenario, number: u32| {
@@ -199,7 +199,7 @@ fn full_queue_wakes_the_phone_and_then_ends() {
 }
 
 #[test]
-fn others_do_not_wait_days_for_a_phone() {
+fn stanzas_for_sleeping_phone_are_rerouted_after_timeout() {
     let (mut scenario, count) = sleeping_phone(UserLimits::default());
     scenario.come_online(&[DESKTOP]);
     scenario
@@ -231,7 +231,7 @@ fn stream_that_would_miss_messages_ends() {
 }
 
 #[test]
-fn message_that_was_held_up_wakes_the_phone() {
+fn delayed_room_message_wakes_the_phone() {
     let (mut scenario, _) = sleeping_phone(UserLimits::default());
     scenario.send_to_room(
         ROOM,

@@ -31,7 +31,7 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
 }
 
 /// Sends a query with these form fields. `set` is the content of `<set/>`, `more` is further content of the query.
-fn ask(scenario: &mut Scenario, fields: &[(&str, &str)], set: &str, more: &str) -> MamPage {
+fn query_archive(scenario: &mut Scenario, fields: &[(&str, &str)], set: &str, more: &str) -> MamPage {
     let fields: String = fields
         .iter()
         .map(|(name, value)| format!("<field var='{name}'><value>{value}</value></field>"))
@@ -69,7 +69,7 @@ fn conversation() -> Scenario {
 #[test]
 fn each_page_has_the_requested_messages() {
     let mut scenario = conversation();
-    let all = ask(&mut scenario, &[], "", "");
+    let all = query_archive(&mut scenario, &[], "", "");
     assert_eq!(all.bodies(), ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"], "{}", all.fin);
     assert!(all.is_complete());
     let id = |number: usize| &all.messages[number].0;
@@ -90,7 +90,7 @@ fn each_page_has_the_requested_messages() {
                 let is_whole = if is_backward { first == 0 } else { last == 10 };
                 for flip in ["", "<flip-page/>"] {
                     let set = format!("<max>{max}</max><{name}>{item}</{name}>");
-                    let page = ask(&mut scenario, &[], &set, flip);
+                    let page = query_archive(&mut scenario, &[], &set, flip);
                     let mut expected: Vec<String> = (first..last).map(|number| number.to_string()).collect();
                     if !flip.is_empty() {
                         expected.reverse();
@@ -117,7 +117,7 @@ fn filters_select_matching_messages() {
     scenario.sends(ALICE, "<message to='alice@a.example' type='chat'><body>own</body></message>");
     scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>10</body></message>");
     scenario.advance_time(20);
-    let all = ask(&mut scenario, &[], "", "");
+    let all = query_archive(&mut scenario, &[], "", "");
     let id = |number: usize| all.messages[number].0.clone();
     let second = id(1);
     let fifth = id(4);
@@ -157,7 +157,7 @@ fn filters_select_matching_messages() {
             "5 6 7 8 9 10",
         ),
     ] {
-        let page = ask(&mut scenario, fields, "", "");
+        let page = query_archive(&mut scenario, fields, "", "");
         assert_eq!(page.bodies().join(" "), expected, "{section}: {}", page.fin);
         assert!(page.is_complete(), "{section}: {}", page.fin);
     }
@@ -191,23 +191,23 @@ fn invalid_archive_query_is_refused() {
         ("XEP-0059 2.6: an index", &[], "<index>3</index>", "feature-not-implemented"),
         ("XEP-0059 2.1: no number", &[], "<max>many</max>", "bad-request"),
     ] {
-        let page = ask(&mut scenario, fields, set, "");
+        let page = query_archive(&mut scenario, fields, set, "");
         assert_eq!((error_of(&page), page.messages.len()), (expected, 0), "{section}: {}", page.fin);
     }
-    let count = ask(&mut scenario, &[], "<max>0</max>", "");
+    let count = query_archive(&mut scenario, &[], "<max>0</max>", "");
     assert_eq!((count.edge("count"), count.edge("first"), count.messages.len()), (Some("10"), None, 0));
 }
 
 /// XEP-0059 2.7: the count is also right if there are more messages than are read at once.
 #[test]
-fn messages_are_counted_some_at_a_time() {
+fn messages_are_counted_in_batches() {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[ALICE, BOB]);
     for number in 0..230 {
         scenario.sends(BOB, &format!("<message to='{ALICE}' type='chat'><body>{number}</body></message>"));
     }
     for before in ["", "<before/>"] {
-        let count = ask(&mut scenario, &[("with", BOB)], &format!("<max>0</max>{before}"), "");
+        let count = query_archive(&mut scenario, &[("with", BOB)], &format!("<max>0</max>{before}"), "");
         assert_eq!((count.edge("count"), count.is_complete()), (Some("230"), false), "{}", count.fin);
     }
 }
@@ -238,7 +238,7 @@ fn account_reports_archive_range_and_preferences() {
         scenario.sends(ALICE, &format!("<message to='{to}' type='chat'><body>{body}</body></message>"));
         scenario.advance_time(1);
     }
-    let page = ask(&mut scenario, &[], "", "");
+    let page = query_archive(&mut scenario, &[], "", "");
     assert_eq!(page.bodies(), ["1", "4"]);
     let edges = get(&mut scenario, metadata);
     for (name, (id, _)) in [("start", &page.messages[0]), ("end", &page.messages[1])] {
@@ -283,12 +283,12 @@ fn refused_message_stays_in_the_archive() {
     let mut scenario = conversation();
     scenario.sends(ALICE, "<message to='nobody@b.example' type='chat' id='n'><body>hello?</body></message>");
     scenario.advance_time(20);
-    let page = ask(&mut scenario, &[("with", "nobody@b.example")], "", "");
+    let page = query_archive(&mut scenario, &[("with", "nobody@b.example")], "", "");
     assert_eq!(page.bodies(), ["hello?", ""]);
 }
 
 #[test]
-fn old_messages_are_deleted_except_waiting_ones() {
+fn old_messages_are_deleted_except_offline_ones() {
     let mut scenario = Scenario::archiving_for(1);
     scenario.come_online(&[ALICE, BOB]);
     for number in 0..250 {
@@ -332,15 +332,19 @@ fn sleeping_account_has_no_timer() {
 fn search_finds_words_under_each_name_of_the_field() {
     let mut scenario = conversation();
     for field in ["{urn:xmpp:fulltext:0}fulltext", "withtext", "full-text-search"] {
-        let page = ask(&mut scenario, &[(field, "7")], "", "");
+        let page = query_archive(&mut scenario, &[(field, "7")], "", "");
         assert!(page.bodies() == ["7"] && page.is_complete(), "{field}: {}", page.fin);
     }
-    assert_eq!(ask(&mut scenario, &[("withtext", " ")], "", "").messages.len(), 10);
-    assert!(ask(&mut scenario, &[("withtext", "7")], "<max>0</max>", "").fin.contains("<count>1</count>"));
+    assert_eq!(query_archive(&mut scenario, &[("withtext", " ")], "", "").messages.len(), 10);
+    assert!(
+        query_archive(&mut scenario, &[("withtext", "7")], "<max>0</max>", "")
+            .fin
+            .contains("<count>1</count>")
+    );
 }
 
 #[test]
-fn long_search_ends_early_and_names_its_place() {
+fn long_search_stops_early_and_returns_cursor() {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[ALICE, BOB]);
     let filler = "x".repeat(50_000);
@@ -352,10 +356,10 @@ fn long_search_ends_early_and_names_its_place() {
     for (first, edge, further) in
         [("<max>5</max>", "last", "after"), ("<max>5</max><before/>", "first", "before")]
     {
-        let page = ask(&mut scenario, &[("withtext", "needle")], first, "");
+        let page = query_archive(&mut scenario, &[("withtext", "needle")], first, "");
         assert!(page.bodies() == ["Needle"] && !page.is_complete(), "{}", page.fin);
         let set = format!("<{further}>{}</{further}>", page.edge(edge).unwrap());
-        let next = ask(&mut scenario, &[("withtext", "needle")], &set, "");
+        let next = query_archive(&mut scenario, &[("withtext", "needle")], &set, "");
         assert!(
             next.is_complete() && next.messages.len() == 1 && next.messages != page.messages,
             "{}",
@@ -371,7 +375,7 @@ fn found_message_is_still_delivered() {
     scenario.closes(ALICE);
     scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>needle</body></message>");
     scenario.connects(ALICE);
-    assert_eq!(ask(&mut scenario, &[("withtext", "needle")], "", "").bodies(), ["needle"]);
+    assert_eq!(query_archive(&mut scenario, &[("withtext", "needle")], "", "").bodies(), ["needle"]);
     scenario.sends(ALICE, "<presence/>");
     assert!(scenario.take(ALICE).concat().contains("<body>needle"));
 }

@@ -43,7 +43,7 @@ fn archive_keeps_the_time_of_each_message() {
 }
 
 #[test]
-fn account_that_is_made_again_reaches_earlier_contacts() {
+fn recreated_account_reaches_earlier_contacts() {
     let mut scenario = Scenario::online(&[A, B]);
     scenario.now.unix += HOUR;
     says(&mut scenario, "ahead");

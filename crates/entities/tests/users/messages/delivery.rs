@@ -68,7 +68,7 @@ fn outcome(scenario: &mut Scenario, x: Option<&str>, y: Option<&str>) -> char {
 /// RFC 6121 8.5.4, table 1. Where the table allows a choice, this server delivers to all resources that take
 /// messages. If a message is not kept, the sender gets an error, so that no message vanishes.
 #[test]
-fn messages() {
+fn message_delivery_follows_rfc_6121() {
     type Row = (&'static str, bool, Option<&'static str>, Option<&'static str>, &'static str, &'static str);
     const ROWS: &[Row] = &[
         ("no account, bare", false, None, None, "alice@a.example", "EEESS"),
@@ -142,7 +142,7 @@ fn message_to_unserved_address_is_refused() {
 
 /// RFC 6121 8.5.1, 8.5.2.1.2, 8.5.2.2.2, 8.5.3.1, 8.5.3.2.2: delivery of presence.
 #[test]
-fn presence() {
+fn presence_delivery_follows_rfc_6121() {
     // Columns: type and address of the presence, and the resources that get it. `x` and `y` are available, `z` is
     // connected.
     const ROWS: &[(&str, &str, &str)] = &[
@@ -181,7 +181,7 @@ fn presence() {
 /// RFC 6121 8.5.1, 8.5.2.1.3, 8.5.3.1, 8.5.3.2.3: delivery of iq. `D`: the resource gets it. `R`: the server responds
 /// with a result. `E`: it responds with `service-unavailable`. `S`: there is no response.
 #[test]
-fn iq() {
+fn iq_delivery_follows_rfc_6121() {
     const PING: &str = "<ping xmlns='urn:xmpp:ping'/>";
     const DISCO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
     // Columns: address, payload, and two lists of results, for a contact and for a non-contact. A list has the results

@@ -101,7 +101,7 @@ fn full_error_store_loses_no_error() {
 /// A client that takes no messages gets the errors of the account's other clients, as soon as these leave no room for
 /// its own.
 #[test]
-fn client_gets_errors_that_others_left() {
+fn client_gets_errors_left_by_other_clients() {
     const BOT: &str = "bob@b.example/bot";
     let mut scenario = small();
     for id in 1..=5 {
@@ -146,7 +146,7 @@ fn refused_message_stays_refused() {
 
 /// A remote server can reject a message after receiving it. The message may then be sent again, once for each error.
 #[test]
-fn what_was_refused_later_may_be_sent_again() {
+fn message_rejected_after_delivery_may_be_resent() {
     const A: &str = "alice@a.example/x";
     let mut scenario = Scenario::online(&[A, B]);
     let origin = "<origin-id xmlns='urn:xmpp:sid:0' id='1'/>";

@@ -307,7 +307,7 @@ fn missing_account_stores_nothing() {
 /// For one day, the duplicate is not delivered, also after a restart. A message with other content, or one that was
 /// rejected, is not a duplicate.
 #[test]
-fn repeated_message_is_delivered_once() {
+fn duplicate_message_is_delivered_once() {
     let message = |to: &str, origin: &str, body: &str, delay: &str| {
         let origin = format!("<origin-id xmlns='urn:xmpp:sid:0' id='{origin}'/>");
         format!("<message to='{to}' type='chat' id='1'><body>{body}</body>{origin}{delay}</message>")

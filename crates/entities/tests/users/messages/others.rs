@@ -46,7 +46,7 @@ fn error_for_another_server_survives_a_crash() {
 /// Full rooms, full queues and bridges send such late errors. By then, the client that sent the message no longer
 /// exists.
 #[test]
-fn what_another_server_refuses_later_is_kept_once() {
+fn late_remote_error_is_stored_once() {
     const LATER: &str = "alice@a.example/later";
     for is_taken_first in [true, false] {
         let mut scenario = Scenario::federated(&[A]);
@@ -91,7 +91,7 @@ fn remote_message_is_stored_for_absent_user() {
 }
 
 #[test]
-fn remote_strangers_can_be_refused() {
+fn remote_non_contacts_can_be_rejected() {
     let mut scenario = Scenario::new();
     let federation = FederationConfig { wait_milliseconds_max: 600_000, accepts_non_contacts: false };
     scenario.hosts_mut().federation = Some(federation);

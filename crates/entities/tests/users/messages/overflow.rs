@@ -4,17 +4,17 @@ use crate::Scenario;
 
 const JULIET: &str = "juliet@a.example/phone";
 const ROMEO: &str = "romeo@b.example/x";
-const STRANGER: &str = "paris@b.example/x";
+const NON_CONTACT: &str = "paris@b.example/x";
 const MARKER: &str = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>";
-const MOST: usize = 100;
+const OFFLINE_MESSAGES_MAX: usize = 100;
 
 /// The inbox of Juliet, who is Romeo's contact, is full of messages with this content.
 fn full(mut scenario: Scenario, content: &str) -> Scenario {
-    scenario.hosts_mut().limits.offline_messages_max = MOST;
-    scenario.come_online(&[ROMEO, STRANGER]);
+    scenario.hosts_mut().limits.offline_messages_max = OFFLINE_MESSAGES_MAX;
+    scenario.come_online(&[ROMEO, NON_CONTACT]);
     scenario.account("juliet@a.example");
     scenario.befriends("juliet@a.example", "romeo@b.example");
-    for number in 0..MOST {
+    for number in 0..OFFLINE_MESSAGES_MAX {
         assert!(is_accepted(&mut scenario, ROMEO, &format!("old{number}"), content));
     }
     scenario
@@ -36,31 +36,36 @@ fn waiting(scenario: &mut Scenario) -> Vec<String> {
 }
 
 #[test]
-fn read_markers_give_way_to_texts() {
+fn text_messages_evict_read_markers() {
     for scenario in [Scenario::new(), Scenario::archiving()] {
         let mut scenario = full(scenario, MARKER);
-        for number in 0..MOST {
-            assert!(is_accepted(&mut scenario, STRANGER, &number.to_string(), "<body>hi</body>"));
+        for number in 0..OFFLINE_MESSAGES_MAX {
+            assert!(is_accepted(&mut scenario, NON_CONTACT, &number.to_string(), "<body>hi</body>"));
         }
         assert!(!is_accepted(&mut scenario, ROMEO, "marker", MARKER));
         let waiting = waiting(&mut scenario);
-        assert!(waiting.len() == MOST && waiting.iter().all(|message| message.contains("<body>")));
+        assert!(
+            waiting.len() == OFFLINE_MESSAGES_MAX && waiting.iter().all(|message| message.contains("<body>"))
+        );
     }
 }
 
 #[test]
-fn archive_makes_room_for_a_contacts_text() {
+fn contacts_message_evicts_archived_offline_message() {
     let mut scenario = full(Scenario::archiving(), "<body>hi</body>");
-    assert!(!is_accepted(&mut scenario, STRANGER, "spam", "<body>hi</body>"));
+    assert!(!is_accepted(&mut scenario, NON_CONTACT, "spam", "<body>hi</body>"));
     assert!(is_accepted(&mut scenario, ROMEO, "new", "<body>Call me</body>"));
     let waiting = waiting(&mut scenario);
-    assert!(waiting[0].contains("id='old1'") && waiting[MOST - 1].contains("Call me"), "{waiting:?}");
+    assert!(
+        waiting[0].contains("id='old1'") && waiting[OFFLINE_MESSAGES_MAX - 1].contains("Call me"),
+        "{waiting:?}"
+    );
     scenario.advance_time(10);
     assert!(scenario.log("juliet@a.example").concat().contains("id='old0'"), "the archive has it");
 }
 
 #[test]
-fn text_without_archive_never_gives_way() {
+fn unarchived_text_message_is_never_evicted() {
     let mut scenario = full(Scenario::new(), "<body>hi</body>");
     assert!(!is_accepted(&mut scenario, ROMEO, "new", "<body>Call me</body>"));
     let mut scenario =

@@ -40,7 +40,7 @@ fn reads_page(scenario: &mut Scenario) {
     assert_eq!(bodies(scenario), "56789");
 }
 
-fn appears(scenario: &mut Scenario) -> String {
+fn sends_initial_presence(scenario: &mut Scenario) -> String {
     scenario.sends(FAY, "<presence/>");
     bodies(scenario)
 }
@@ -53,7 +53,11 @@ fn messages_of_a_page_are_not_delivered_again() {
         if is_acknowledged {
             scenario.acks(FAY, 6);
         }
-        assert_eq!(appears(&mut scenario), "01234", "managed: {is_managed}, acknowledged: {is_acknowledged}");
+        assert_eq!(
+            sends_initial_presence(&mut scenario),
+            "01234",
+            "managed: {is_managed}, acknowledged: {is_acknowledged}"
+        );
         if is_managed {
             // Six stanzas of the page, five messages, and her own presence.
             scenario.acks(FAY, 12);
@@ -62,7 +66,11 @@ fn messages_of_a_page_are_not_delivered_again() {
         scenario.advance_time(20);
         scenario.restarts();
         connects(&mut scenario, is_managed);
-        assert_eq!(appears(&mut scenario), "", "managed: {is_managed}, acknowledged: {is_acknowledged}");
+        assert_eq!(
+            sends_initial_presence(&mut scenario),
+            "",
+            "managed: {is_managed}, acknowledged: {is_acknowledged}"
+        );
         assert_eq!(scenario.log(FAY).len(), 10, "the archive is complete");
     }
 }
@@ -74,12 +82,12 @@ fn messages_of_a_lost_page_are_delivered() {
         reads_page(&mut scenario);
         scenario.closes(FAY);
         connects(&mut scenario, is_managed);
-        assert_eq!(appears(&mut scenario), "0123456789", "managed: {is_managed}");
+        assert_eq!(sends_initial_presence(&mut scenario), "0123456789", "managed: {is_managed}");
     }
     let mut scenario = scenario(true);
     reads_page(&mut scenario);
     scenario.reloads(FAY);
-    assert_eq!(appears(&mut scenario), "0123456789", "the server lost the user");
+    assert_eq!(sends_initial_presence(&mut scenario), "0123456789", "the server lost the user");
 }
 
 /// Gajim closes its stream without a final acknowledgement. Messages that another client has read are not redelivered.
@@ -99,7 +107,7 @@ fn message_that_another_client_has_not_acknowledged_is_not_delivered_again() {
         scenario.take(LAPTOP);
         connects(&mut scenario, is_managed);
         reads_page(&mut scenario);
-        assert_eq!(appears(&mut scenario), "01234", "the page has the others");
+        assert_eq!(sends_initial_presence(&mut scenario), "01234", "the page has the others");
         scenario.closes(LAPTOP);
         scenario.advance_time(20);
         assert_eq!(bodies(&mut scenario), "", "managed: {is_managed}");
@@ -107,11 +115,11 @@ fn message_that_another_client_has_not_acknowledged_is_not_delivered_again() {
 }
 
 #[test]
-fn resumed_stream_repeats_the_page_only() {
+fn resumed_stream_retransmits_only_the_page() {
     let mut scenario = scenario(true);
     reads_page(&mut scenario);
     scenario.loses_connection(FAY);
     scenario.resumes(FAY, 2);
     assert_eq!(bodies(&mut scenario), "789");
-    assert_eq!(appears(&mut scenario), "01234");
+    assert_eq!(sends_initial_presence(&mut scenario), "01234");
 }

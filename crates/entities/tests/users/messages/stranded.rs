@@ -50,7 +50,7 @@ fn device_that_logs_in_gets_stranded_messages() {
 }
 
 #[test]
-fn login_beside_a_dead_connection_keeps_the_order() {
+fn login_during_dead_connection_keeps_message_order() {
     let mut scenario = scenario();
     assert_eq!(logs_in(&mut scenario), ["bare"], "the phone seems connected");
     writes(&mut scenario, ACCOUNT, "later");

@@ -9,7 +9,7 @@ const B: &str = "bob@a.example/x";
 
 /// Two members have each looked for a receipt and found none.
 #[test]
-fn simultaneous_repeat_is_answered_without_a_write() {
+fn concurrent_duplicate_submission_writes_nothing() {
     let mut scenario = Scenario::online(&[B]);
     scenario.account(A);
     let submit = |scenario: &mut Scenario, key: &str| {

@@ -139,7 +139,7 @@ fn only_a_request_to_create_makes_a_node() {
 
 /// 8.7: an owner requests the list of his nodes, and then gets the pending subscription requests of one.
 #[test]
-fn owner_asks_for_pending_subscriptions() {
+fn owner_retrieves_pending_subscriptions() {
     const COMMAND: &str = "http://jabber.org/protocol/pubsub#get-pending";
     let mut scenario = with_node(&[("access_model", "authorize")]);
     let command = |scenario: &mut Scenario, client: &str, content: &str| {
@@ -178,7 +178,7 @@ fn owner_asks_for_pending_subscriptions() {
 
 /// 4.1, table 2; 8.9.2.4.
 #[test]
-fn affiliations_change_as_the_table_has_it() {
+fn affiliation_changes_follow_the_specification() {
     let mut scenario = with_node(&[]);
     let change = |scenario: &mut Scenario, affiliation: &str| {
         let change = format!("<affiliation jid='horatio@a.example' affiliation='{affiliation}'/>");

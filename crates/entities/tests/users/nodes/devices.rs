@@ -130,7 +130,7 @@ fn missing_subscriber_loses_the_subscription() {
 
 /// An acknowledged copy would settle the notification.
 #[test]
-fn client_with_carbons_takes_no_notification() {
+fn notification_is_not_carbon_copied() {
     let mut scenario = with_device(UserLimits::default());
     scenario.come_online(&[PHONE]);
     scenario.sends(PHONE, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");

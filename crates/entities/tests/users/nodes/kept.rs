@@ -147,7 +147,7 @@ fn error_names_the_exceeded_limit() {
 
 /// If a publisher's server dies, he does not know whether the item was published. He sends the same request again.
 #[test]
-fn publication_sent_again_gives_one_item() {
+fn retried_publication_stores_one_item() {
     let mut scenario = with_node(&[("notification_type", "normal")]);
     subscribes(&mut scenario, FRANCISCO);
     scenario.clear();
@@ -193,7 +193,7 @@ fn item_gets_an_earlier_value_again() {
 
 /// 8.2, `on_sub_and_presence`: each client that comes online gets the last item, and no other client does.
 #[test]
-fn last_item_comes_with_presence() {
+fn last_item_is_sent_on_presence() {
     let mut scenario = with_node(&[("send_last_published_item", "on_sub_and_presence")]);
     subscribes(&mut scenario, FRANCISCO);
     publishes(&mut scenario, HAMLET, "a", "Soliloquy");
@@ -225,7 +225,7 @@ fn last_item_comes_with_presence() {
 
 /// Expired items are deleted even if nobody uses the node or its service after a restart.
 #[test]
-fn items_of_an_unused_node_go() {
+fn items_of_unused_node_expire() {
     let mut scenario = with_node(&[("item_expire", "3600")]);
     let items = |scenario: &Scenario| {
         let is_item =
@@ -262,7 +262,7 @@ fn timers_of_a_sleeping_node_do_not_multiply() {
 
 /// XEP-0060 12.7: by default, notifications do not wait for subscribers that are offline.
 #[test]
-fn headlines_do_not_wait() {
+fn headline_notifications_are_not_stored_offline() {
     let mut scenario = with_node(&[]);
     subscribes(&mut scenario, FRANCISCO);
     scenario.closes(FRANCISCO);
@@ -274,7 +274,7 @@ fn headlines_do_not_wait() {
 
 /// A new node gets no data of a deleted node with the same name.
 #[test]
-fn new_node_has_nothing_of_the_one_before() {
+fn recreated_node_inherits_nothing() {
     let mut scenario = with_node(&[]);
     subscribes(&mut scenario, FRANCISCO);
     publishes(&mut scenario, HAMLET, "a", "a");

@@ -64,7 +64,7 @@ fn relay_passes_on_each_kind_of_notification() {
 }
 
 #[test]
-fn crash_of_a_relay_loses_and_doubles_nothing() {
+fn relay_crash_loses_and_duplicates_nothing() {
     let mut scenario = large(online_scenario(), "normal");
     scenario.unreachable = Some(crate::scene::key(HORATIO));
     for id in ["a", "b"] {
@@ -98,7 +98,7 @@ fn ban_does_not_wait_for_earlier_items() {
 }
 
 #[test]
-fn relay_tells_a_full_account_of_its_gap() {
+fn relay_reports_gap_to_full_account() {
     let mut scenario = Scenario::with_limits(UserLimits { offline_messages_max: 2, ..UserLimits::default() });
     scenario.come_online(&[HAMLET, FRANCISCO, HORATIO]);
     let mut scenario = large(scenario, "normal");
@@ -108,11 +108,11 @@ fn relay_tells_a_full_account_of_its_gap() {
     }
     scenario.dies(&relay());
     scenario.come_online(&[FRANCISCO]);
-    learns_of_a_gap_once(&mut scenario);
+    assert_gap_reported_once(&mut scenario);
 }
 
 #[test]
-fn subscriber_of_a_tenant_who_goes_holds_up_no_relay() {
+fn disabled_or_removed_subscriber_does_not_block_relay() {
     const ANNA: &str = "anna@t.example/x";
     let endings: [fn(&mut Scenario); 3] = [
         |scenario| {

@@ -42,7 +42,7 @@ fn refusal_names_its_limit() {
 }
 
 #[test]
-fn notification_behind_a_gap_says_so() {
+fn notification_after_gap_reports_it() {
     let mut scenario = Scenario::with_limits(UserLimits { offline_messages_max: 2, ..UserLimits::default() });
     scenario.come_online(&[HAMLET, FRANCISCO]);
     creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
@@ -54,11 +54,11 @@ fn notification_behind_a_gap_says_so() {
     scenario.restarts();
     scenario.come_online(&[HAMLET, FRANCISCO]);
     scenario.sends(FRANCISCO, "<presence/>");
-    learns_of_a_gap_once(&mut scenario);
+    assert_gap_reported_once(&mut scenario);
 }
 
 #[test]
-fn subscriber_abroad_learns_of_a_gap() {
+fn remote_subscriber_is_notified_of_gap() {
     let mut scenario = Scenario::federated(&[HAMLET]);
     creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
     let subscribe =

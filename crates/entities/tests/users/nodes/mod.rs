@@ -104,7 +104,7 @@ fn publishes(scenario: &mut Scenario, client: &str, id: &str, text: &str) -> Vec
 }
 
 /// Publishes two items. The first notification must report the gap to Francisco. The second must not.
-fn learns_of_a_gap_once(scenario: &mut Scenario) {
+fn assert_gap_reported_once(scenario: &mut Scenario) {
     for (id, reports_gap) in [("d", true), ("e", false)] {
         scenario.clear();
         publishes(scenario, HAMLET, id, id);

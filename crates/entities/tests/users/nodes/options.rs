@@ -97,7 +97,7 @@ fn page_is_found_in_both_orders() {
 
 /// 6.5.4
 #[test]
-fn answer_that_lacks_items_says_so() {
+fn truncated_response_includes_result_set() {
     for home in HOMES {
         let mut scenario = online_scenario();
         creates_at(&mut scenario, home, &[("max_items", "max")]);

@@ -34,7 +34,7 @@ fn may_read(scenario: &mut Scenario, client: &str, home: &str) -> bool {
 
 /// The operator gives the name to somebody else, who has no right until Hamlet gives one.
 #[track_caller]
-fn heir_has_nothing(scenario: &mut Scenario, home: &str) {
+fn assert_new_account_has_no_rights(scenario: &mut Scenario, home: &str) {
     scenario.advance_time(60);
     scenario.account(NAME);
     scenario.come_online(&[HAMLET, HORATIO]);
@@ -60,7 +60,7 @@ fn rights_end_although_the_server_dies() {
             scenario.delayed = None;
             scenario.restarts();
             scenario.wakes_all();
-            heir_has_nothing(&mut scenario, home);
+            assert_new_account_has_no_rights(&mut scenario, home);
         }
     }
 }
@@ -75,7 +75,7 @@ fn rights_of_a_blocked_account_end() {
     blocks(&mut scenario, "block");
     scenario.command(NAME, EntityCommand::RemoveAccount);
     blocks(&mut scenario, "unblock");
-    heir_has_nothing(&mut scenario, HOMES[1]);
+    assert_new_account_has_no_rights(&mut scenario, HOMES[1]);
 }
 
 /// An earlier version stored the node without notifying Horatio's account.
@@ -91,7 +91,7 @@ fn rights_from_an_earlier_version_end() {
     scenario.come_online(&[HAMLET]);
     assert!(may_read(&mut scenario, HAMLET, home));
     scenario.command(NAME, EntityCommand::RemoveAccount);
-    heir_has_nothing(&mut scenario, home);
+    assert_new_account_has_no_rights(&mut scenario, home);
 }
 
 #[test]

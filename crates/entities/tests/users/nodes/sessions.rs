@@ -35,7 +35,7 @@ fn equal_readings_of_later_sessions_are_new() {
 
 /// The account moves to another member between two readings.
 #[test]
-fn next_owner_knows_that_answers_arrived() {
+fn next_owner_knows_that_responses_arrived() {
     let mut scenario = Scenario::clustered(&[HAMLET, FRANCISCO]);
     set(&mut scenario, HAMLET, "", &format!("<create node='{NODE}'/>"));
     subscribes(&mut scenario, FRANCISCO);
@@ -51,7 +51,7 @@ fn next_owner_knows_that_answers_arrived() {
 
 /// The connection breaks before the program can know that it has the response.
 #[test]
-fn repetition_after_a_lost_connection_is_one_item() {
+fn retry_after_lost_connection_stores_one_item() {
     for item in ["", "current"] {
         let mut scenario = with_node(&[]);
         subscribes(&mut scenario, FRANCISCO);
@@ -72,7 +72,7 @@ fn repetition_after_a_lost_connection_is_one_item() {
 
 /// XEP-0198: the client had acknowledged the response before the connection broke.
 #[test]
-fn acknowledged_answer_ends_the_publication() {
+fn acknowledged_response_ends_deduplication() {
     for (h, count) in [(0, 1), (1, 2)] {
         let mut scenario = with_node(&[]);
         subscribes(&mut scenario, FRANCISCO);
@@ -90,7 +90,7 @@ fn acknowledged_answer_ends_the_publication() {
 
 /// The request and its retry are delayed on their way to the node, or the node's clock is wrong.
 #[test]
-fn repeat_is_recognised_after_any_delay() {
+fn retry_is_recognised_after_any_delay() {
     for (seconds, skew) in [(6, 0), (3_600, 0), (0, 3_600_000), (0, -3_600_000)] {
         let mut scenario = with_node(&[]);
         subscribes(&mut scenario, FRANCISCO);
@@ -115,7 +115,7 @@ fn repeat_is_recognised_after_any_delay() {
 
 /// The server crashes while the response is in flight, and stays down for an hour.
 #[test]
-fn repeat_is_recognised_after_a_long_outage() {
+fn retry_is_recognised_after_a_long_outage() {
     let mut scenario = with_node(&[]);
     let first = publishes_reading(&mut scenario, "");
     scenario.restarts();

@@ -4,7 +4,7 @@ use super::personal_nodes::{JULIET, ROMEO, publish};
 use crate::Scenario;
 
 const NODE: &str = "urn:xmpp:vcard4";
-const STRANGER: &str = "paris@b.example/tomb";
+const NON_CONTACT: &str = "paris@b.example/tomb";
 
 fn set_old(scenario: &mut Scenario, card: &str) {
     scenario.sends(JULIET, &format!("<iq type='set' id='s'><vCard xmlns='vcard-temp'>{card}</vCard></iq>"));
@@ -37,7 +37,7 @@ fn shows(scenario: &mut Scenario, who: &str, name: &str) {
 }
 
 fn contacts_scenario() -> Scenario {
-    let mut scenario = Scenario::online(&[JULIET, ROMEO, STRANGER]);
+    let mut scenario = Scenario::online(&[JULIET, ROMEO, NON_CONTACT]);
     scenario.befriends("juliet@a.example", "romeo@b.example");
     scenario
 }
@@ -47,7 +47,7 @@ fn card_is_the_same_in_both_forms() {
     let mut scenario = contacts_scenario();
     set_old(&mut scenario, "<FN>Juliet</FN><MAILER>kept</MAILER>");
     shows(&mut scenario, ROMEO, "Juliet");
-    shows(&mut scenario, STRANGER, "Juliet");
+    shows(&mut scenario, NON_CONTACT, "Juliet");
     assert!(
         both(&mut scenario, ROMEO)[0].contains("<MAILER>kept</MAILER>"),
         "the written form is kept whole"
@@ -67,11 +67,11 @@ fn card_is_the_same_in_both_forms() {
 }
 
 #[test]
-fn card_for_contacts_is_hidden_from_strangers() {
+fn card_for_contacts_is_hidden_from_non_contacts() {
     let mut scenario = contacts_scenario();
     set_new(&mut scenario, "Juliet", &[("access_model", "presence")]);
     shows(&mut scenario, ROMEO, "Juliet");
-    let refused = both(&mut scenario, STRANGER);
+    let refused = both(&mut scenario, NON_CONTACT);
     assert!(refused.iter().all(|response| response.contains("<service-unavailable ")), "{refused:?}");
 }
 
@@ -81,7 +81,7 @@ fn stored_card_is_shown_to_new_clients() {
     let mut scenario = contacts_scenario();
     let record = r#"{"v":1,"xml":"<vCard><FN>Juliet</FN></vCard>"}"#;
     scenario.stores("juliet@a.example", ("vcard", "vcard-temp"), record);
-    for who in [JULIET, ROMEO, STRANGER] {
+    for who in [JULIET, ROMEO, NON_CONTACT] {
         shows(&mut scenario, who, "Juliet");
     }
     set_new(&mut scenario, "Jule", &[]);
@@ -90,7 +90,7 @@ fn stored_card_is_shown_to_new_clients() {
 
 /// A client of one kind changes the card, and cannot see all that a client of the other kind has written.
 #[test]
-fn converted_card_keeps_what_it_cannot_show() {
+fn card_conversion_keeps_unmapped_fields() {
     let mut scenario = contacts_scenario();
     let only_new = "<gender><sex><text>F</text></sex></gender><lang><language-tag>it</language-tag></lang>\
         <related><text>Romeo</text></related><impp><uri>sip:juliet@a.example</uri></impp>";
@@ -117,7 +117,7 @@ fn converted_card_keeps_what_it_cannot_show() {
 
 /// The record of the old form must not show non-contacts a card that is now restricted to contacts.
 #[test]
-fn replaced_card_is_hidden_from_strangers() {
+fn replaced_card_is_hidden_from_non_contacts() {
     let mut scenario = contacts_scenario();
     set_old(&mut scenario, "<FN>Juliet</FN>");
     let form = "<x xmlns='jabber:x:data' type='submit'><field var='pubsub#access_model'><value>presence</value></field></x>";
@@ -126,6 +126,6 @@ fn replaced_card_is_hidden_from_strangers() {
     scenario.sends(JULIET, &format!("<iq type='set' id='c'>{configure}</iq>"));
     set_new(&mut scenario, "Jule", &[]);
     shows(&mut scenario, ROMEO, "Jule");
-    let refused = both(&mut scenario, STRANGER);
+    let refused = both(&mut scenario, NON_CONTACT);
     assert!(refused.iter().all(|response| response.contains("<service-unavailable ")), "{refused:?}");
 }

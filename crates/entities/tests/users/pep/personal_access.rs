@@ -1,13 +1,13 @@
 //! Tests who may read an account's nodes, and which features these nodes do not have (XEP-0163, XEP-0060).
 
 use super::personal_nodes::{
-    JULIET, PARIS, PUBSUB, ROMEO, comes_for, contacts_scenario, events, is_result, publish,
+    JULIET, PARIS, PUBSUB, ROMEO, comes_online_with_interests, contacts_scenario, events, is_result, publish,
 };
 
 /// XEP-0163 4.3.4, 5: somebody who does not see the owner's presence can subscribe to open nodes, and gets the last
 /// item at once.
 #[test]
-fn stranger_subscribes_to_an_open_node() {
+fn non_contact_subscribes_to_an_open_node() {
     let mut scenario = contacts_scenario();
     scenario.sends(JULIET, &publish("open", "1", "<e xmlns='e'/>", &[("access_model", "open")]));
     let request = |verb: &str, jid: &str| {
@@ -70,12 +70,12 @@ fn missing_features_are_named() {
 /// XEP-0402 5.2, XEP-0490 5.2, XEP-0223: nodes for a client's private data are private even if the client does not
 /// ask for it.
 #[test]
-fn private_nodes_are_told_to_nobody_else() {
+fn private_nodes_do_not_notify_contacts() {
     let mut scenario = contacts_scenario();
     let open = ["urn:xmpp:avatar:metadata", "urn:xmpp:omemo:2:devices", "http://jabber.org/protocol/mood"];
     let private = ["urn:xmpp:bookmarks:1", "urn:xmpp:mds:displayed:0", "storage:notes", "urn:xmpp:contacts"];
     let all: Vec<&str> = open.iter().chain(&private).copied().collect();
-    comes_for(&mut scenario, ROMEO, &all);
+    comes_online_with_interests(&mut scenario, ROMEO, &all);
     for (nodes, count) in [(&open[..], 1), (&private[..], 0)] {
         for node in nodes {
             scenario.sends(JULIET, &publish(node, "1", "<e xmlns='e'/>", &[]));
@@ -88,7 +88,7 @@ fn private_nodes_are_told_to_nobody_else() {
 #[test]
 fn access_follows_presence() {
     let mut scenario = contacts_scenario();
-    comes_for(&mut scenario, ROMEO, &["n"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &["n"]);
     scenario.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &[]));
     assert_eq!(events(&mut scenario, ROMEO).len(), 1);
     scenario.sends(JULIET, "<presence type='unsubscribed' to='romeo@b.example'/>");

@@ -1,6 +1,6 @@
 //! XEP-0163 4.3 and XEP-0115: notifications for a client whose interests change, or are not known yet.
 
-use super::personal_nodes::{JULIET, ROMEO, comes_for, contacts_scenario, events, publish};
+use super::personal_nodes::{JULIET, ROMEO, comes_online_with_interests, contacts_scenario, events, publish};
 use crate::Scenario;
 
 /// Romeo sends presence with a new hash.
@@ -32,9 +32,9 @@ fn received(scenario: &mut Scenario) -> Vec<String> {
 }
 
 #[test]
-fn events_during_the_question_arrive_once() {
+fn events_during_caps_request_arrive_once() {
     let mut scenario = contacts_scenario();
-    comes_for(&mut scenario, ROMEO, &["n"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &["n"]);
     sends_caps(&mut scenario, "new");
     let id = caps_request_id(&mut scenario);
     for (node, id) in [("n", "n1"), ("k", "k1"), ("k", "k2"), ("unwanted", "u1")] {
@@ -50,7 +50,7 @@ fn events_during_the_question_arrive_once() {
 fn first_event_after_a_takeover_arrives() {
     let mut scenario = contacts_scenario();
     publishes(&mut scenario, "k", "k1");
-    comes_for(&mut scenario, ROMEO, &["n", "k"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &["n", "k"]);
     scenario.reloads("romeo@b.example");
     scenario.clear();
     publishes(&mut scenario, "n", "n1");
@@ -64,7 +64,7 @@ fn added_interest_brings_the_last_item() {
     let mut scenario = contacts_scenario();
     publishes(&mut scenario, "n", "n1");
     publishes(&mut scenario, "k", "k1");
-    comes_for(&mut scenario, ROMEO, &["n"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &["n"]);
     sends_caps(&mut scenario, "new");
     let id = caps_request_id(&mut scenario);
     responds(&mut scenario, &id, &["n", "k"]);
@@ -76,14 +76,18 @@ fn added_interest_brings_the_last_item() {
 }
 
 #[test]
-fn client_with_too_many_interests_is_told() {
+fn client_with_too_many_interests_gets_notice() {
     for (count, is_notified) in [(200, false), (1_000, true)] {
         let mut scenario = contacts_scenario();
         let nodes: Vec<String> = (0..count).map(|number| format!("urn:example:node:{number}")).collect();
         for node in nodes.iter().take(200) {
             publishes(&mut scenario, node, "1");
         }
-        comes_for(&mut scenario, ROMEO, &nodes.iter().map(String::as_str).collect::<Vec<_>>());
+        comes_online_with_interests(
+            &mut scenario,
+            ROMEO,
+            &nodes.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
         let got = scenario.take(ROMEO).concat();
         assert_eq!((got.matches("<item ").count(), got.contains("Only 16384 bytes")), (200, is_notified));
     }

@@ -54,7 +54,7 @@ pub(crate) fn is_result(scenario: &mut Scenario, client: &str) -> bool {
 }
 
 /// The client comes online again, and asks for notifications of these nodes.
-pub(crate) fn comes_for(scenario: &mut Scenario, client: &str, nodes: &[&str]) {
+pub(crate) fn comes_online_with_interests(scenario: &mut Scenario, client: &str, nodes: &[&str]) {
     scenario.come_online(&[client]);
     let hash = format!("hash of {nodes:?}");
     scenario.sends(client, "<presence type='unavailable'/>");
@@ -81,10 +81,10 @@ pub(crate) fn contacts_scenario() -> Scenario {
 #[test]
 fn interested_clients_are_notified_of_items() {
     let mut scenario = contacts_scenario();
-    comes_for(&mut scenario, JULIET, &[TUNE]);
-    comes_for(&mut scenario, CHAMBER, &["other"]);
-    comes_for(&mut scenario, ROMEO, &[TUNE, "other"]);
-    comes_for(&mut scenario, PARIS, &[TUNE]);
+    comes_online_with_interests(&mut scenario, JULIET, &[TUNE]);
+    comes_online_with_interests(&mut scenario, CHAMBER, &["other"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &[TUNE, "other"]);
+    comes_online_with_interests(&mut scenario, PARIS, &[TUNE]);
     scenario.clear();
     scenario.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
     let expected = format!("<items node='{TUNE}'><item id='1'>{}</item></items>", tune("Allegro"));
@@ -102,7 +102,7 @@ fn interested_clients_are_notified_of_items() {
 
 /// XEP-0163 4.3.4.
 #[test]
-fn last_item_comes_with_presence() {
+fn last_item_is_sent_on_presence() {
     let mut scenario = contacts_scenario();
     scenario.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
     scenario.sends(JULIET, &publish(TUNE, "2", &tune("Largo"), &[]));
@@ -110,15 +110,15 @@ fn last_item_comes_with_presence() {
     let last = format!("<items node='{TUNE}'><item id='2'>{}</item></items>", tune("Largo"));
     // The item is sent even when no client of the owner is connected.
     scenario.closes(JULIET);
-    comes_for(&mut scenario, ROMEO, &[TUNE, "private"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &[TUNE, "private"]);
     assert_eq!(events(&mut scenario, ROMEO), std::slice::from_ref(&last));
-    comes_for(&mut scenario, CHAMBER, &[TUNE, "private"]);
+    comes_online_with_interests(&mut scenario, CHAMBER, &[TUNE, "private"]);
     assert_eq!(events(&mut scenario, CHAMBER).len(), 2, "the owner sees all");
     // Later presence brings no further item.
     scenario.sends(ROMEO, "<presence><show>away</show></presence>");
     assert_eq!(events(&mut scenario, ROMEO), Vec::<String>::new());
     // A new contact gets the item as soon as it is subscribed.
-    comes_for(&mut scenario, PARIS, &[TUNE]);
+    comes_online_with_interests(&mut scenario, PARIS, &[TUNE]);
     assert_eq!(events(&mut scenario, PARIS), Vec::<String>::new());
     scenario.sends(PARIS, "<presence type='subscribe' to='juliet@a.example'/>");
     scenario.sends(CHAMBER, "<presence type='subscribed' to='paris@b.example'/>");
@@ -127,7 +127,7 @@ fn last_item_comes_with_presence() {
 
 /// XEP-0060 7.1.5: options are compared by their meaning, not by their text.
 #[test]
-fn publish_options_create_or_must_fit() {
+fn publish_options_create_node_or_must_match() {
     let mut scenario = Scenario::online(&[JULIET]);
     let node = "eu.siacs.conversations.axolotl.devicelist";
     let list = "<list xmlns='eu.siacs.conversations.axolotl'/>";
@@ -223,7 +223,7 @@ fn simultaneous_publications_respect_the_item_limit() {
 #[test]
 fn removal_of_items_is_notified() {
     let mut scenario = contacts_scenario();
-    comes_for(&mut scenario, ROMEO, &["n"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &["n"]);
     let many = [("max_items", "max")];
     for id in ["1", "2", "3"] {
         scenario.sends(JULIET, &publish("n", id, "<e xmlns='e'/>", &many));
@@ -240,7 +240,7 @@ fn removal_of_items_is_notified() {
     scenario.sends(JULIET, &retract("3"));
     assert!(scenario.take(JULIET).join("").contains("item-not-found"));
     // The last of the remaining items.
-    comes_for(&mut scenario, ROMEO, &["n"]);
+    comes_online_with_interests(&mut scenario, ROMEO, &["n"]);
     assert_eq!(events(&mut scenario, ROMEO), ["<items node='n'><item id='2'><e xmlns='e'/></item></items>"]);
     scenario.sends(JULIET, &by_owner("<purge node='n'/>"));
     assert_eq!(events(&mut scenario, ROMEO), ["<purge node='n'/>"]);
@@ -285,8 +285,8 @@ fn discovery_lists_only_readable_nodes() {
 #[test]
 fn bookmarks_appear_in_three_forms() {
     let mut scenario = Scenario::online(&[JULIET]);
-    comes_for(&mut scenario, JULIET, &["urn:xmpp:bookmarks:1"]);
-    comes_for(&mut scenario, CHAMBER, &["storage:bookmarks"]);
+    comes_online_with_interests(&mut scenario, JULIET, &["urn:xmpp:bookmarks:1"]);
+    comes_online_with_interests(&mut scenario, CHAMBER, &["storage:bookmarks"]);
     let room =
         "<conference xmlns='urn:xmpp:bookmarks:1' name='Play' autojoin='1'><nick>JC</nick></conference>";
     let list = "<storage xmlns='storage:bookmarks'>\
@@ -320,7 +320,7 @@ fn bookmarks_appear_in_three_forms() {
 #[test]
 fn displayed_marker_is_removed_from_the_message() {
     let mut scenario = contacts_scenario();
-    comes_for(&mut scenario, CHAMBER, &["urn:xmpp:mds:displayed:0"]);
+    comes_online_with_interests(&mut scenario, CHAMBER, &["urn:xmpp:mds:displayed:0"]);
     scenario.clear();
     let marker = "<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id xmlns='urn:xmpp:sid:0' by='juliet@a.example' id='7'/></displayed>";
     scenario

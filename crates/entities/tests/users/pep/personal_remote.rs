@@ -44,7 +44,7 @@ fn caps_requests(scenario: &mut Scenario) -> Vec<(String, String)> {
     sent.iter().map(|text| (field(text, "to"), field(text, "id"))).collect()
 }
 
-fn answer(scenario: &mut Scenario, (client, id): &(String, String), info: &str) {
+fn responds(scenario: &mut Scenario, (client, id): &(String, String), info: &str) {
     scenario
         .arrives(&format!("<iq from='{client}' to='juliet@a.example' type='result' id='{id}'>{info}</iq>"));
 }
@@ -71,8 +71,8 @@ fn remote_clients_get_what_they_want() {
     assert_eq!(orchard.0, ORCHARD);
     notified(&mut scenario, "other", &[ORCHARD]);
     // Only the client that got the request can respond.
-    answer(&mut scenario, &(STREET.into(), orchard.1.clone()), "");
-    answer(&mut scenario, &orchard, INFO);
+    responds(&mut scenario, &(STREET.into(), orchard.1.clone()), "");
+    responds(&mut scenario, &orchard, INFO);
     // This client has no capabilities, so it wants nothing.
     scenario.arrives(&format!("<presence from='{STREET}' to='{JULIET}'/>"));
     notified(&mut scenario, TUNE, &[ORCHARD]);
@@ -80,7 +80,7 @@ fn remote_clients_get_what_they_want() {
     // 4.3.2, 3: each interested client gets one.
     scenario.arrives(&presence(STREET, "juliet@a.example", "two"));
     let [street] = caps_requests(&mut scenario).try_into().unwrap();
-    answer(&mut scenario, &street, &INFO.replace("</query>", "<feature var='other+notify'/></query>"));
+    responds(&mut scenario, &street, &INFO.replace("</query>", "<feature var='other+notify'/></query>"));
     scenario.sent_to_remote();
     notified(&mut scenario, TUNE, &[ORCHARD, STREET]);
     notified(&mut scenario, "other", &[STREET]);
@@ -102,7 +102,7 @@ fn last_item_goes_to_a_new_remote_client() {
     // The response to a probe shows a client that was already online.
     scenario.arrives(&presence(STREET, JULIET, HASH));
     let [street] = caps_requests(&mut scenario).try_into().unwrap();
-    answer(&mut scenario, &street, INFO);
+    responds(&mut scenario, &street, INFO);
     assert_eq!(scenario.sent_to_remote(), Vec::<String>::new());
     // The hash is known now, so this client gets no request.
     scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
@@ -118,7 +118,7 @@ fn last_item_goes_to_a_new_remote_client() {
 }
 
 #[test]
-fn open_questions_to_remote_clients_are_limited() {
+fn pending_caps_requests_to_remote_clients_are_limited() {
     let contacts: Vec<String> = (0..40).map(|number| format!("c{number}@there.example")).collect();
     let mut scenario = scenario(&contacts);
     for contact in &contacts {
@@ -127,7 +127,7 @@ fn open_questions_to_remote_clients_are_limited() {
     let first = caps_requests(&mut scenario);
     assert_eq!(first.len(), 16);
     // One response is enough for all clients with this hash.
-    answer(&mut scenario, &first[0], INFO);
+    responds(&mut scenario, &first[0], INFO);
     assert_eq!(caps_requests(&mut scenario), []);
     notified(&mut scenario, "other", &[]);
     // After a while, further requests can be sent, even if nobody responds.
@@ -143,7 +143,7 @@ fn open_questions_to_remote_clients_are_limited() {
 
 /// She sees his presence, but he does not see hers.
 #[test]
-fn question_does_not_show_a_hidden_account() {
+fn caps_request_does_not_reveal_hidden_account() {
     let mut scenario = scenario(&["romeo@there.example".into()]);
     scenario.sends(JULIET, "<presence type='unsubscribed' to='romeo@there.example'/>");
     scenario.sent_to_remote();
@@ -157,7 +157,7 @@ fn remote_client_subscribes_to_a_node() {
     let mut scenario = scenario(&["romeo@there.example".into()]);
     scenario.arrives(&presence(STREET, "juliet@a.example", "two"));
     let [street] = caps_requests(&mut scenario).try_into().unwrap();
-    answer(&mut scenario, &street, INFO);
+    responds(&mut scenario, &street, INFO);
     scenario.arrives(&format!("<presence from='{ORCHARD}' to='juliet@a.example'/>"));
     notified(&mut scenario, TUNE, &[STREET]);
     for (client, stanzas) in [(ORCHARD, 2), (STREET, 1)] {
@@ -181,7 +181,7 @@ fn remote_client_adds_an_interest() {
     for (hash, info, added) in [("one", INFO, TUNE), ("two", &both, "other")] {
         scenario.arrives(&presence(ORCHARD, "juliet@a.example", hash));
         let [request] = caps_requests(&mut scenario).try_into().unwrap();
-        answer(&mut scenario, &request, info);
+        responds(&mut scenario, &request, info);
         let [last] = scenario.sent_to_remote().try_into().unwrap();
         assert!(last.contains(&format!("<items node='{added}'>")), "{last}");
     }

@@ -1,7 +1,7 @@
 //! XEP-0163 4.3: explicit subscriptions to an account's nodes, and bookmark notifications for old clients.
 
 use super::personal_nodes::{
-    JULIET, PUBSUB, ROMEO, comes_for, contacts_scenario, events, is_result, publish,
+    JULIET, PUBSUB, ROMEO, comes_online_with_interests, contacts_scenario, events, is_result, publish,
 };
 use crate::Scenario;
 
@@ -26,7 +26,7 @@ fn subscribed_client_gets_each_item_once() {
     for (owner, interested, phone) in [(false, ROMEO, PHONE), (true, JULIET, CHAMBER)] {
         println!("owner: {owner}");
         let mut scenario = contacts_scenario();
-        comes_for(&mut scenario, interested, &["n"]);
+        comes_online_with_interests(&mut scenario, interested, &["n"]);
         scenario.come_online(&[phone]);
         scenario.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &[]));
         scenario.clear();
@@ -52,7 +52,7 @@ fn subscribed_account_gets_each_item_once() {
     let got = scenario.take(ROMEO);
     assert_eq!(got.len(), 1, "{got:?}");
     assert!(!got[0].contains("urn:stentor"), "{got:?}");
-    comes_for(&mut scenario, PHONE, &["n"]);
+    comes_online_with_interests(&mut scenario, PHONE, &["n"]);
     scenario.clear();
     scenario.sends(JULIET, &publish("n", "3", "<e xmlns='e'/>", &[]));
     assert_eq!(addresses(&mut scenario, PHONE), [PHONE]);
@@ -67,10 +67,10 @@ fn subscribed_account_gets_each_item_once() {
 /// XEP-0402 5.3: an old client saves the complete list. If it did not know that a room was removed, the room would come
 /// back.
 #[test]
-fn old_client_is_told_of_removed_bookmarks() {
+fn old_client_is_notified_of_removed_bookmarks() {
     const NODE: &str = "urn:xmpp:bookmarks:1";
     let mut scenario = Scenario::online(&[JULIET]);
-    comes_for(&mut scenario, CHAMBER, &["storage:bookmarks"]);
+    comes_online_with_interests(&mut scenario, CHAMBER, &["storage:bookmarks"]);
     let list = |rooms: &[&str]| {
         let rooms: String =
             rooms.iter().map(|room| format!("<conference jid='{room}@c.example'/>")).collect();

@@ -22,7 +22,7 @@ fn check(scenario: &mut Scenario, kind: &str, content: &str, expected: Result<&s
 }
 
 #[test]
-fn stored_elements_come_back() {
+fn stored_elements_can_be_retrieved() {
     let mut scenario = Scenario::online(&[A]);
     check(&mut scenario, "get", "<exodus xmlns='exodus:prefs'/>", Ok("<exodus xmlns='exodus:prefs'/>"));
     check(&mut scenario, "set", PREFS, Ok(""));

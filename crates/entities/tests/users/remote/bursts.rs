@@ -50,7 +50,7 @@ fn burst_is_slowed_and_not_refused() {
 }
 
 #[test]
-fn request_for_acknowledgement_waits_for_a_while() {
+fn ack_request_is_delayed_during_burst() {
     let mut scenario = connected(UserLimits::default());
     sends(&mut scenario, 1..2_000);
     scenario.requests_ack(A);
@@ -72,7 +72,7 @@ fn refusal_names_the_limit() {
 }
 
 #[test]
-fn unread_errors_hold_the_sender_back_and_stay() {
+fn unread_errors_block_the_sender_and_are_kept() {
     let limits =
         UserLimits { offline_messages_max: 1, outbox_max: 4, errors_max: 1, ..UserLimits::default() };
     let mut scenario = connected(limits);
@@ -97,7 +97,7 @@ fn unread_errors_hold_the_sender_back_and_stay() {
 }
 
 #[test]
-fn refusals_have_room_of_their_own() {
+fn outgoing_errors_have_a_separate_quota() {
     let none = UserLimits { offline_messages_max: 0, outbox_max: 1, ..UserLimits::default() };
     let mut scenario = connected(none);
     for id in 0..3 {

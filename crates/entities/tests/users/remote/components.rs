@@ -37,7 +37,7 @@ fn only_messages_wait_for_a_component() {
 }
 
 #[test]
-fn newer_component_connection_gets_unanswered_stanzas() {
+fn newer_component_connection_gets_unconfirmed_stanzas() {
     let mut scenario = RemoteScenario::for_domain("irc.capulet.example");
     scenario.binds(1);
     assert_eq!(scenario.message(1, None), ["send 1", "send ping"]);

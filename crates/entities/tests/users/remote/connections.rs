@@ -82,7 +82,7 @@ impl ComponentPool {
     }
 
     /// These connections respond to pings until there are no more.
-    fn answer_pings(&mut self, connections: &[u64]) {
+    fn respond_to_pings(&mut self, connections: &[u64]) {
         while let Some(ping) = connections.iter().find_map(|number| self.pings.remove(number)) {
             self.handle(EntityEvent::Relay(ping.result_reply(None)));
         }
@@ -105,7 +105,7 @@ impl ComponentPool {
         }
     }
 
-    fn all_show(&mut self, kind: &str) {
+    fn all_send_presence(&mut self, kind: &str) {
         for sender in 0..SENDERS {
             let text = format!("<presence{kind} id='p' from='{sender}@capulet.example/x' to='{POOL}'/>");
             self.handle(EntityEvent::Relay(Stanza::parse(&text).unwrap()));
@@ -140,27 +140,27 @@ fn each_sender_keeps_to_one_connection() {
         pool.all_write(id);
         pool.all_write(id);
         assert_eq!(pool.outcomes, ((id - 1) * SENDERS, 0), "a repeat confirms nothing");
-        pool.answer_pings(&[1, 2, 3]);
+        pool.respond_to_pings(&[1, 2, 3]);
     }
     assert_eq!(pool.used_for("123"), [1, 2, 3]);
 }
 
 #[test]
-fn others_get_what_a_lost_connection_has_not_confirmed() {
+fn unconfirmed_stanzas_move_to_remaining_connections() {
     let losses: [fn(&mut ComponentPool); 2] = [|pool| pool.dies(2), |pool| pool.advance_time(60_000)];
     for loses in losses {
         let mut pool = ComponentPool::new(&[1, 2, 3]);
-        pool.all_show("");
+        pool.all_send_presence("");
         pool.all_write(1);
         pool.all_write(2);
-        pool.answer_pings(&[1, 3]);
+        pool.respond_to_pings(&[1, 3]);
         let mut lost = pool.take();
         lost.retain(|_, (connection, _)| *connection == 2);
         loses(&mut pool);
         for sender in lost.keys() {
             pool.writes(*sender, 3);
         }
-        pool.answer_pings(&[1, 3]);
+        pool.respond_to_pings(&[1, 3]);
         let again = pool.take();
         assert!(!lost.is_empty() && again.keys().eq(lost.keys()), "{again:?}");
         assert!(again.values().all(|(connection, ids)| *connection != 2 && ids == "p123"), "{again:?}");
@@ -169,15 +169,15 @@ fn others_get_what_a_lost_connection_has_not_confirmed() {
 }
 
 #[test]
-fn new_connection_takes_only_senders_without_ties() {
+fn new_connection_takes_only_unpinned_senders() {
     let mut pool = ComponentPool::new(&[1]);
     pool.all_write(1);
     pool.connects(2);
     pool.all_write(2);
-    pool.all_show("");
+    pool.all_send_presence("");
     assert_eq!(pool.used_for("12p"), [1], "their messages are not confirmed");
-    pool.answer_pings(&[1]);
-    pool.all_show(" type='unavailable'");
+    pool.respond_to_pings(&[1]);
+    pool.all_send_presence(" type='unavailable'");
     assert_eq!(pool.used_for("p"), [1], "it has their presence");
     pool.all_write(3);
     assert_eq!(pool.used_for("3"), [1, 2]);
@@ -186,7 +186,7 @@ fn new_connection_takes_only_senders_without_ties() {
 #[test]
 fn messages_wait_when_all_connections_are_lost() {
     let mut pool = ComponentPool::new(&[1, 2]);
-    pool.all_show("");
+    pool.all_send_presence("");
     pool.all_write(1);
     pool.dies(1);
     pool.dies(2);
@@ -194,7 +194,7 @@ fn messages_wait_when_all_connections_are_lost() {
     pool.advance_time(10_000);
     pool.received.clear();
     pool.connects(3);
-    pool.answer_pings(&[3]);
+    pool.respond_to_pings(&[3]);
     assert_eq!(pool.used_for("p12"), [3]);
     assert_eq!(pool.outcomes, (2 * SENDERS, 0));
 }
@@ -203,7 +203,7 @@ fn messages_wait_when_all_connections_are_lost() {
 fn fourth_connection_replaces_only_a_silent_one() {
     for (responding, ended) in [(&[1, 2, 3][..], 4), (&[1, 3], 2)] {
         let mut pool = ComponentPool::new(&[1, 2, 3, 4]);
-        pool.answer_pings(responding);
+        pool.respond_to_pings(responding);
         pool.advance_time(5_000);
         assert_eq!(pool.ended, [ended]);
         pool.all_write(1);

@@ -50,7 +50,7 @@ fn message_behind_a_lost_one_waits() {
 }
 
 #[test]
-fn repeat_after_a_crash_is_stored_once() {
+fn retransmission_after_a_crash_is_stored_once() {
     let mut scenario = Scenario::federated(&[A]);
     scenario.closes(A);
     let mut incoming = stream(&mut scenario, &[1, 2, 3].map(chat));
@@ -65,7 +65,7 @@ fn repeat_after_a_crash_is_stored_once() {
 }
 
 #[test]
-fn room_gets_a_lost_entry_first_and_messages_once() {
+fn room_gets_lost_join_first_and_messages_once() {
     let mut scenario = Scenario::federated(&[A]);
     let room = "den@rooms.a.example";
     scenario.sends(
@@ -88,7 +88,7 @@ fn room_gets_a_lost_entry_first_and_messages_once() {
 }
 
 #[test]
-fn later_answer_confirms_earlier_stanzas() {
+fn later_response_confirms_earlier_stanzas() {
     let mut scenario = Scenario::federated(&[A]);
     let mut incoming = stream(&mut scenario, &[1, 2].map(chat));
     round(&mut scenario, &mut incoming, 0, "?+");

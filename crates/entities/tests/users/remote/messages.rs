@@ -76,7 +76,7 @@ fn messages_to_a_dead_domain_get_one_error() {
 }
 
 #[test]
-fn message_to_hopeless_domain_is_refused_at_once() {
+fn permanent_failure_rejects_messages_at_once() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     assert_eq!(
@@ -127,7 +127,7 @@ fn rejected_message_does_not_block_others() {
 
 /// The remote server has crashed several times in a row, with many messages in flight.
 #[test]
-fn many_suspects_take_few_round_trips() {
+fn many_suspect_messages_take_few_round_trips() {
     let mut scenario = RemoteScenario::new();
     for id in 1..=1_000 {
         scenario.message(id, (id > 1).then(|| id - 1));
@@ -169,7 +169,7 @@ fn message_that_cuts_the_connection_each_time_is_returned() {
 
 /// Some servers close their stream without an error if they do not like a stanza.
 #[test]
-fn a_peer_that_closes_at_a_message_is_not_called_again_and_again() {
+fn peer_that_closes_on_a_message_causes_no_reconnect_loop() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     let closes = |scenario: &mut RemoteScenario| {
@@ -186,7 +186,7 @@ fn a_peer_that_closes_at_a_message_is_not_called_again_and_again() {
 
 /// If the queue is full, a message stays with its sender. The sender waits to be notified, and need not retry.
 #[test]
-fn waiting_senders_are_called_when_room_is_free() {
+fn deferred_senders_are_notified_when_queue_has_room() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     scenario.lost(PeerDisconnect::Failed);
@@ -201,7 +201,7 @@ fn waiting_senders_are_called_when_room_is_free() {
 
 /// A room removes an occupant whose subject is refused.
 #[test]
-fn kept_messages_leave_room_for_other_stanzas() {
+fn reliable_messages_leave_room_for_other_stanzas() {
     let mut scenario = RemoteScenario::new();
     for id in 1..=1_000 {
         scenario.message(id, Some(id - 1).filter(|id| *id > 0));
@@ -240,7 +240,7 @@ fn silent_peer_is_disconnected() {
 
 /// An older message expires while later ones still wait here. The next message must go behind those.
 #[test]
-fn a_message_that_has_waited_too_long_leaves_no_gap() {
+fn expired_message_leaves_no_gap() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     scenario.lost(PeerDisconnect::Failed);
@@ -257,7 +257,7 @@ fn a_message_that_has_waited_too_long_leaves_no_gap() {
 
 /// A message that was refused for lack of room must not count as delivered.
 #[test]
-fn a_message_without_room_is_refused_with_the_others() {
+fn deferred_message_is_rejected_with_the_queued_ones() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     for id in 2..=1_000 {

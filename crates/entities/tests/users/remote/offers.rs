@@ -11,10 +11,10 @@ const FROM: &str = "capulet.example";
 impl RemoteScenario {
     /// The other server connects to this member, and accepts stanzas on that stream.
     fn offers(&mut self, member: u64) -> Vec<String> {
-        self.other(member, FromSession::Bind { resource: FROM.into(), peer: None })
+        self.inbound_session_event(member, FromSession::Bind { resource: FROM.into(), peer: None })
     }
 
-    fn other(&mut self, member: u64, message: FromSession) -> Vec<String> {
+    fn inbound_session_event(&mut self, member: u64, message: FromSession) -> Vec<String> {
         self.handle(EntityEvent::Session(
             SessionKey { member: MemberId(member), arbiter: 0, serial: member },
             message,
@@ -33,20 +33,20 @@ impl RemoteScenario {
 const FIRST: u64 = 1_000 * 256 + 1;
 
 #[test]
-fn messages_go_by_the_other_servers_connection() {
+fn messages_are_sent_on_inbound_bidirectional_stream() {
     let mut scenario = RemoteScenario::new();
     assert!(scenario.offers(1).is_empty());
     assert!(!scenario.is_idle(), "it is known as long as it lasts");
     assert_eq!(scenario.message(1, None), ["send 1", "send ping"]);
     assert_eq!(scenario.pong(FIRST, 1), ["juliet@capulet.example 1: accepted"]);
     assert!(scenario.after(3_600_000).is_empty(), "the other server closes it when it likes");
-    scenario.other(1, FromSession::Aborted);
+    scenario.inbound_session_event(1, FromSession::Aborted);
     assert!(scenario.is_idle());
 }
 
 /// A cluster loses a ping, or its response, when a member dies.
 #[test]
-fn unanswered_ping_is_repeated() {
+fn unanswered_ping_is_retried() {
     let mut scenario = RemoteScenario::new();
     scenario.offers(1);
     assert_eq!(scenario.message(1, None), ["send 1", "send ping"]);
@@ -59,11 +59,11 @@ fn unanswered_ping_is_repeated() {
 
 /// After a loss, the server opens its own connection, because only there does the remote server report rejections.
 #[test]
-fn nothing_is_lost_with_the_other_servers_connection() {
+fn loss_of_inbound_stream_loses_no_message() {
     let mut scenario = RemoteScenario::new();
     scenario.offers(1);
     scenario.message(1, None);
-    assert_eq!(scenario.other(1, FromSession::Aborted), ["connect capulet.example"]);
+    assert_eq!(scenario.inbound_session_event(1, FromSession::Aborted), ["connect capulet.example"]);
     assert!(scenario.offers(2).is_empty());
     // The connection fails, so the stream that the other server opened is used again.
     assert_eq!(scenario.lost(PeerDisconnect::Failed), ["send 1", "send ping"]);
@@ -76,7 +76,7 @@ fn nothing_is_lost_with_the_other_servers_connection() {
 }
 
 #[test]
-fn a_server_that_connects_gets_at_once_what_waits() {
+fn connecting_server_gets_queued_messages_at_once() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     scenario.lost(PeerDisconnect::Failed);
@@ -99,7 +99,7 @@ fn nothing_is_sent_twice_on_a_stream_that_is_to_be_closed() {
 #[test]
 fn domains_that_are_not_served_are_offered_nothing() {
     let mut scenario = RemoteScenario::new();
-    scenario.other(1, FromSession::Bind { resource: "another.example".into(), peer: None });
+    scenario.inbound_session_event(1, FromSession::Bind { resource: "another.example".into(), peer: None });
     assert!(scenario.is_idle());
 }
 

@@ -16,7 +16,7 @@ fn request_fails_during_a_pause() {
 
 /// RFC 6121 4.3: a domain that can be reached again gets the latest presence, and no older one.
 #[test]
-fn only_the_latest_presence_waits() {
+fn only_the_latest_presence_is_queued() {
     let mut scenario = RemoteScenario::new();
     let presence = |kind: &str, id: &str| {
         format!("<presence{kind} id='{id}' from='juliet@capulet.example/x' to='romeo@montague.example'/>")
@@ -47,7 +47,7 @@ fn probe_and_presence_wait_together() {
 
 /// A remote client has probed, and got a response of its own. After that, presence is broadcast to its account.
 #[test]
-fn newer_presence_replaces_the_answer_to_a_probe() {
+fn newer_presence_replaces_probe_response() {
     // In a short outage the response stays queued, like presence for a room.
     for (outage, sent) in
         [(3_000, &["send 1", "send old", "send new"][..]), (130_000, &["send 1", "send new"])]
@@ -97,7 +97,7 @@ fn unacknowledged_presence_is_sent_again() {
 
 /// A message from the other server was refused. Its sender must learn that, also after an outage.
 #[test]
-fn errors_of_messages_wait() {
+fn message_errors_are_queued_during_outage() {
     let mut scenario = RemoteScenario::new();
     let error = |id: &str| {
         format!("<message id='{id}' type='error' from='juliet@capulet.example' to='romeo@montague.example'/>")
@@ -127,7 +127,7 @@ fn presence_that_breaks_the_stream_twice_is_returned() {
 
 /// S084 of docs/security.md, RFC 6120 8.3.1.
 #[test]
-fn errors_are_not_answered() {
+fn errors_get_no_error_response() {
     let mut scenario = RemoteScenario::new();
     scenario.relay(REQUEST);
     scenario.lost(PeerDisconnect::Failed);
@@ -153,7 +153,7 @@ fn a_pause_ends_when_the_domain_connects() {
     scenario.message(1, None);
     scenario.lost(PeerDisconnect::Failed);
     assert!(scenario.after(500).is_empty());
-    assert!(scenario.called().is_empty(), "it may offer its own connection");
+    assert!(scenario.peer_connects().is_empty(), "it may offer its own connection");
     assert_eq!(scenario.after(100), ["connect capulet.example"]);
 }
 
@@ -168,7 +168,7 @@ fn an_unused_connection_is_closed() {
 }
 
 impl RemoteScenario {
-    fn called(&mut self) -> Vec<String> {
+    fn peer_connects(&mut self) -> Vec<String> {
         self.handle(EntityEvent::Command(RequestId(0), EntityCommand::PeerConnected))
     }
 }

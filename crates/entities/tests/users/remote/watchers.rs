@@ -4,17 +4,17 @@ use super::scene::RemoteScenario;
 use stentor_engine::{EntityEvent, FromSession, MemberId, PeerDisconnect, SessionKey};
 
 /// A scenario in which Juliet is online, and the remote server knows it. The nurse was online.
-fn seen() -> RemoteScenario {
+fn with_online_watcher() -> RemoteScenario {
     let mut scenario = RemoteScenario::new();
-    shows(&mut scenario, "juliet", "");
+    sends_presence(&mut scenario, "juliet", "");
     scenario.ready(true);
-    shows(&mut scenario, "nurse", "");
-    shows(&mut scenario, "nurse", " type='unavailable'");
+    sends_presence(&mut scenario, "nurse", "");
+    sends_presence(&mut scenario, "nurse", " type='unavailable'");
     scenario.handled(3);
     scenario
 }
 
-fn shows(scenario: &mut RemoteScenario, who: &str, kind: &str) {
+fn sends_presence(scenario: &mut RemoteScenario, who: &str, kind: &str) {
     let from = format!("{who}@capulet.example/x");
     scenario.relay(&format!("<presence{kind} from='{from}' to='romeo@montague.example'/>"));
 }
@@ -22,7 +22,7 @@ fn shows(scenario: &mut RemoteScenario, who: &str, kind: &str) {
 /// RFC 6121 4.3.
 #[test]
 fn users_are_notified_when_a_lost_domain_returns() {
-    let mut scenario = seen();
+    let mut scenario = with_online_watcher();
     assert_eq!(
         scenario.lost(PeerDisconnect::Interrupted),
         ["connect capulet.example"],
@@ -38,7 +38,7 @@ fn users_are_notified_when_a_lost_domain_returns() {
 /// Otherwise, this server would connect again and again, without a pause.
 #[test]
 fn domain_that_cuts_each_connection_gets_pauses() {
-    let mut scenario = seen();
+    let mut scenario = with_online_watcher();
     assert_eq!(scenario.lost(PeerDisconnect::Interrupted), ["connect capulet.example"]);
     scenario.ready(true);
     assert!(scenario.lost(PeerDisconnect::Interrupted).is_empty());
@@ -47,7 +47,7 @@ fn domain_that_cuts_each_connection_gets_pauses() {
 
 #[test]
 fn domain_that_closes_its_stream_is_not_lost() {
-    let mut scenario = seen();
+    let mut scenario = with_online_watcher();
     assert!(scenario.lost(|_| PeerDisconnect::Closed).is_empty());
     assert!(scenario.after(10_000).is_empty());
 }
@@ -55,7 +55,7 @@ fn domain_that_closes_its_stream_is_not_lost() {
 /// The entity of the domain is moved in the meantime.
 #[test]
 fn lost_domain_is_remembered_after_a_move() {
-    let mut scenario = seen();
+    let mut scenario = with_online_watcher();
     scenario.lost(PeerDisconnect::Failed);
     assert_eq!(scenario.retire(), ["montague.example: watches"]);
     let mut next = RemoteScenario::new();
@@ -78,7 +78,7 @@ fn loss_of_an_offered_stream_is_noticed() {
         let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
         let bind = FromSession::Bind { resource: "capulet.example".into(), peer: None };
         scenario.handle(EntityEvent::Session(session, bind));
-        shows(&mut scenario, "juliet", "");
+        sends_presence(&mut scenario, "juliet", "");
         let pong = format!("s2s-ping-{}-1", 1_000 * 256 + 1);
         scenario
             .relay(&format!("<iq type='result' id='{pong}' from='montague.example' to='capulet.example'/>"));
@@ -91,7 +91,7 @@ fn loss_of_an_offered_stream_is_noticed() {
 
 #[test]
 fn operator_learns_of_clients_beyond_the_limit() {
-    let mut scenario = seen();
+    let mut scenario = with_online_watcher();
     scenario.lost(PeerDisconnect::Failed);
     let warns = |number: &usize| {
         let presence = format!("<presence from='{number}@capulet.example/x' to='romeo@montague.example'/>");

@@ -179,7 +179,7 @@ fn removed_account_leaves_all_member_lists() {
 
 /// A new account does not get the hats of a removed account with the same name, even if that was no member.
 #[test]
-fn hats_go_with_their_account() {
+fn hats_are_removed_with_their_account() {
     let mut scenario = room(&[], &[]);
     let field = |var: &str, value: &str| format!("<field var='hats#{var}'><value>{value}</value></field>");
     let hat = field("uri", "urn:example#teacher");
@@ -202,7 +202,7 @@ fn hats_go_with_their_account() {
 /// Occupants are notified when a person gets another affiliation, even if he is not in the room. So is the person
 /// himself.
 #[test]
-fn changes_of_affiliation_are_told_at_once() {
+fn affiliation_changes_are_notified_at_once() {
     let mut scenario = room(&[("whois", "anyone")], &[(B, "bob")]);
     for affiliation in ["member", "admin", "owner", "outcast", "none"] {
         let item = format!("<item affiliation='{affiliation}' jid='carol@a.example'/>");
@@ -216,7 +216,7 @@ fn changes_of_affiliation_are_told_at_once() {
 
 /// 9.2: a person's own affiliation has priority over that of his domain.
 #[test]
-fn a_domain_is_banned_but_for_its_members() {
+fn domain_ban_spares_affiliated_users() {
     let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     administers(&mut scenario, A, "set", "<item affiliation='outcast' jid='a.example'/>");
     scenario.assert_received(C, &["<presence …/carol' type='unavailable'>…<status code='301'/></x>…"]);
@@ -227,7 +227,7 @@ fn a_domain_is_banned_but_for_its_members() {
 
 /// Clients that only know the older version of XEP-0425 send and get its elements.
 #[test]
-fn moderation_is_understood_as_it_was_before() {
+fn legacy_moderation_request_is_supported() {
     let mut scenario = room(&[], &[(B, "bob")]);
     scenario.sends(B, &says("magic"));
     let got = scenario.take(A).pop().expect("the message");

@@ -25,7 +25,11 @@ fn query(fields: &str) -> String {
 }
 
 /// The ids and bodies of the messages that the archive sends to a client, or the error.
-fn asks(scenario: &mut Scenario, client: &str, fields: &str) -> Result<Vec<(String, String)>, String> {
+fn query_archive(
+    scenario: &mut Scenario,
+    client: &str,
+    fields: &str,
+) -> Result<Vec<(String, String)>, String> {
     scenario.take(client);
     scenario.sends(client, &query(fields));
     let mut got = scenario.take(client);
@@ -70,10 +74,14 @@ fn history_continues_into_live_messages_without_gaps() {
         }
     }
     assert_eq!(all.len(), 80);
-    assert_eq!(asks(&mut scenario, C, ""), Ok(all.clone()), "who may enter may read, also before he does");
+    assert_eq!(
+        query_archive(&mut scenario, C, ""),
+        Ok(all.clone()),
+        "who may enter may read, also before he does"
+    );
     scenario.restarts();
     scenario.come_online(&[C]);
-    assert_eq!(asks(&mut scenario, C, ""), Ok(all));
+    assert_eq!(query_archive(&mut scenario, C, ""), Ok(all));
 }
 
 /// XEP-0313 6.1.2: everybody who may enter the room may read its archive.
@@ -96,12 +104,12 @@ fn everybody_who_may_enter_can_read() {
             super::administers(&mut scenario, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
         }
         configures(&mut scenario, A, config);
-        match asks(&mut scenario, B, "") {
+        match query_archive(&mut scenario, B, "") {
             Ok(got) => assert_eq!((got.len(), expected), (1, ""), "{config:?}"),
             Err(error) => assert!(!expected.is_empty() && error.contains(expected), "{config:?}: {error}"),
         }
         super::administers(&mut scenario, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
-        assert!(asks(&mut scenario, B, "").is_err(), "{config:?}: an outcast");
+        assert!(query_archive(&mut scenario, B, "").is_err(), "{config:?}: an outcast");
     }
 }
 
@@ -114,7 +122,7 @@ fn archive_hides_real_addresses() {
     scenario.sends(A, &says("2"));
     let with = |jid: &str| format!("<field var='with'><value>{jid}</value></field>");
     let mut bodies = |client: &str, jid: &str| {
-        asks(&mut scenario, client, &with(jid))
+        query_archive(&mut scenario, client, &with(jid))
             .map(|got| got.into_iter().map(|(_, body)| body).collect::<Vec<_>>())
     };
     assert_eq!(bodies(A, "bob@b.example"), Ok(vec!["1".to_owned()]));
@@ -142,7 +150,11 @@ fn a_retracted_message_leaves_a_tombstone() {
     let (id, _) = received(&scenario.take(A)).pop().expect("the message");
     let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>");
     scenario.sends(A, &format!("<message type='groupchat' to='{R}' id='no'>{retract}</message>"));
-    assert_eq!(asks(&mut scenario, C, "").map(|all| all[0].1.clone()), Ok("magic".to_owned()), "not hers");
+    assert_eq!(
+        query_archive(&mut scenario, C, "").map(|all| all[0].1.clone()),
+        Ok("magic".to_owned()),
+        "not hers"
+    );
     scenario.sends(B, &format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>"));
     scenario.take(C);
     scenario.sends(C, &query(""));
@@ -200,7 +212,7 @@ fn old_messages_are_deleted_from_the_room() {
         }
         assert_eq!(scenario.expires().iter().any(|due| due == R), left < 3, "host {host:?}, room {room}");
         assert_eq!(scenario.expires(), [""; 0]);
-        let got = asks(&mut scenario, C, "").expect("an answer");
+        let got = query_archive(&mut scenario, C, "").expect("an answer");
         assert_eq!(got.len(), left, "host {host:?}, room {room}: {got:?}");
         scenario.sends(C, &join("carol"));
         assert_eq!(received(&scenario.take(C)).len(), left, "the history is the same");
@@ -266,7 +278,7 @@ fn anonymous_authors_stay_hidden_after_whois_changes() {
     scenario.room_dies(R);
     let by_alice = "<field var='with'><value>alice@a.example</value></field>";
     for (client, known) in [(B, 1), (A, 2)] {
-        assert_eq!(asks(&mut scenario, client, by_alice).unwrap().len(), known, "{client}");
+        assert_eq!(query_archive(&mut scenario, client, by_alice).unwrap().len(), known, "{client}");
         scenario.sends(client, &query(""));
         let got = scenario.take(client).concat();
         assert_eq!((got.matches("<body>").count(), got.matches("jid='alice@").count()), (2, known), "{got}");
@@ -281,6 +293,8 @@ fn id_of_unarchived_message_is_a_position() {
     scenario.sends(A, &says("2"));
     let all = received(&scenario.take(A));
     let field = |name: &str| format!("<field var='{name}'><value>{}</value></field>", all[0].0);
-    assert_eq!(asks(&mut scenario, B, &field("after-id")), Ok(all[1..].to_vec()));
-    assert!(asks(&mut scenario, B, &field("ids")).is_err_and(|error| error.contains("<item-not-found ")));
+    assert_eq!(query_archive(&mut scenario, B, &field("after-id")), Ok(all[1..].to_vec()));
+    assert!(
+        query_archive(&mut scenario, B, &field("ids")).is_err_and(|error| error.contains("<item-not-found "))
+    );
 }

@@ -46,7 +46,7 @@ fn remote_rooms_invitation_of_blocked_person_is_dropped() {
 }
 
 #[test]
-fn blocked_person_cannot_whisper_or_mention() {
+fn blocked_person_cannot_send_private_message_or_mention() {
     let mut scenario = room(&[("whois", "anyone")], &[]);
     blocks(&mut scenario, B, "alice@a.example");
     for person in ["bob@b.example", "carol@a.example"] {
@@ -64,7 +64,7 @@ fn blocked_person_cannot_whisper_or_mention() {
 }
 
 #[test]
-fn unwanted_stranger_cannot_invite_through_a_room() {
+fn rejected_non_contact_cannot_invite_through_a_room() {
     let mut scenario = Scenario::federated(&[]);
     scenario.hosts_mut().federation.as_mut().unwrap().accepts_non_contacts = false;
     scenario.come_online(&[A, B]);

@@ -51,7 +51,7 @@ fn gets_late(scenario: &mut Scenario, client: &str, bodies: &[&str]) {
 
 /// XEP-0356 has this element for components. In a room, it is content like any other.
 #[test]
-fn message_of_a_room_gives_the_account_no_order() {
+fn privilege_element_in_room_message_is_plain_content() {
     let mut scenario = scenario();
     let privileged = "<privilege xmlns='urn:xmpp:privilege:2'><forwarded xmlns='urn:xmpp:forward:0'>\
                  <message xmlns='jabber:client' to='eve@b.example'/></forwarded></privilege>";
@@ -60,7 +60,7 @@ fn message_of_a_room_gives_the_account_no_order() {
 }
 
 #[test]
-fn room_sends_what_a_dead_member_did_not_send() {
+fn reloaded_room_sends_unsent_messages() {
     let mut scenario = scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.room_dies(R);
@@ -72,7 +72,7 @@ fn room_sends_what_a_dead_member_did_not_send() {
 }
 
 #[test]
-fn account_asks_for_what_a_dead_member_did_not_deliver() {
+fn moved_account_requests_undelivered_messages() {
     let mut scenario = scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.moves("bob@b.example");
@@ -86,7 +86,7 @@ fn account_asks_for_what_a_dead_member_did_not_deliver() {
 }
 
 #[test]
-fn nothing_is_missing_or_doubled_after_both_are_lost() {
+fn loss_of_room_and_account_loses_and_duplicates_nothing() {
     let mut scenario = scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.room_dies(R);
@@ -130,7 +130,7 @@ fn client_that_missed_too_much_leaves_the_room() {
 }
 
 #[test]
-fn large_messages_come_at_the_clients_pace() {
+fn large_messages_are_sent_at_the_clients_pace() {
     let mut scenario = scenario();
     let expected: Vec<String> = (0..80).map(|number| number.to_string()).collect();
     for number in &expected {
@@ -150,7 +150,7 @@ fn large_messages_come_at_the_clients_pace() {
 
 /// A message that is returned by a slot's former owner is forwarded after later ones.
 #[test]
-fn overtaken_message_comes_once_and_in_order() {
+fn overtaken_message_arrives_once_and_in_order() {
     let mut scenario = scenario();
     let late = sends_undelivered(&mut scenario, "2");
     scenario.sends(A, &super::says("3"));
@@ -160,7 +160,7 @@ fn overtaken_message_comes_once_and_in_order() {
 }
 
 #[test]
-fn refused_message_comes_once_and_in_order() {
+fn rejected_message_arrives_once_and_in_order() {
     for later in [&[][..], &["3"]] {
         let mut scenario = super::room(&[], &[(B, "bob")]);
         let refusal =
@@ -179,7 +179,7 @@ fn refused_message_comes_once_and_in_order() {
 
 /// The message was on its way through a third member, so neither the room nor the account has moved.
 #[test]
-fn loss_of_any_member_makes_accounts_ask() {
+fn loss_of_any_member_triggers_catch_up() {
     let mut scenario = scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.previous_owner_dies("bob@b.example");
@@ -188,7 +188,7 @@ fn loss_of_any_member_makes_accounts_ask() {
 }
 
 #[test]
-fn nothing_from_between_two_stays_is_repeated() {
+fn messages_between_occupant_sessions_are_not_resent() {
     let mut scenario = scenario();
     super::configures(&mut scenario, A, &[("muc#maxhistoryfetch", "0")]);
     scenario.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
@@ -202,7 +202,7 @@ fn nothing_from_between_two_stays_is_repeated() {
 }
 
 #[test]
-fn history_is_not_repeated_after_a_takeover() {
+fn history_is_not_resent_after_a_takeover() {
     let mut scenario = scenario();
     let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>";
     scenario.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));

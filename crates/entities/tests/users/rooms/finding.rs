@@ -30,7 +30,7 @@ fn finds(scenario: &mut Scenario, fields: &[(&str, &str)], set: &str) -> String 
 
 /// A destroyed room is unlisted even if it is destroyed in the same millisecond in which it was configured.
 #[test]
-fn a_room_that_is_over_is_not_found() {
+fn destroyed_room_is_not_found() {
     let mut scenario = Scenario::online(&[A, B]);
     scenario.sends(A, &super::join("ann"));
     super::configures(&mut scenario, A, &[("roomname", "Wine")]);

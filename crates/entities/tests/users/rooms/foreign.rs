@@ -24,7 +24,7 @@ fn from_romeo(presence: &str) -> String {
 }
 
 /// Romeo sends a join request that allows at most `history` messages of the history.
-fn asks_to_enter(scenario: &mut Scenario, history: usize) {
+fn requests_join(scenario: &mut Scenario, history: usize) {
     let end = format!("'><history maxstanzas='{history}'/></x></presence>");
     scenario.arrives(&from_romeo(&join("romeo").replace("'/></presence>", &end)));
 }
@@ -57,7 +57,7 @@ fn remote_user_enters_and_talks() {
 }
 
 /// Lets attempts to connect fail for this many seconds.
-fn stays_away(scenario: &mut Scenario, seconds: u64) {
+fn fails_to_connect_for(scenario: &mut Scenario, seconds: u64) {
     for _ in 0..seconds {
         scenario.advance_time(1);
         scenario.fails_to_reach(THERE);
@@ -75,7 +75,7 @@ fn remote_occupant_stays_through_a_short_outage() {
     for body in bodies.iter().skip(1) {
         scenario.sends(A, &says(body));
     }
-    stays_away(&mut scenario, 10);
+    fails_to_connect_for(&mut scenario, 10);
     scenario.advance_time(30);
     scenario.reaches(THERE);
     let sent = all_sent(&mut scenario);
@@ -86,7 +86,7 @@ fn remote_occupant_stays_through_a_short_outage() {
 
 /// ejabberd, for example, acknowledges nothing by itself.
 #[test]
-fn answer_to_a_ping_confirms_messages_of_a_room() {
+fn ping_response_confirms_room_messages() {
     let mut scenario = Scenario::federated(&[A]);
     scenario.sends(A, &join("ann"));
     configures(&mut scenario, A, &[]);
@@ -101,11 +101,11 @@ fn answer_to_a_ping_confirms_messages_of_a_room() {
 }
 
 #[test]
-fn ended_stay_is_not_repeated_in_the_next() {
+fn messages_of_ended_occupant_session_are_not_resent() {
     let (mut scenario, link) = room();
     scenario.sends(A, &says("old"));
     scenario.arrives(&from_romeo(&format!("<presence to='{R}/romeo' type='unavailable'/>")));
-    asks_to_enter(&mut scenario, 0);
+    requests_join(&mut scenario, 0);
     scenario.sends(A, &says("new"));
     scenario.sent_unacknowledged();
     scenario.peer_event(THERE, lost(link));
@@ -118,11 +118,11 @@ fn ended_stay_is_not_repeated_in_the_next() {
 
 /// Romeo's server retransmits the join request, because a restart has cut off its acknowledgement.
 #[test]
-fn repeated_request_to_enter_skips_no_message() {
+fn retransmitted_join_skips_no_message() {
     let (mut scenario, _) = room();
     scenario.sends(A, &says("1"));
     scenario.domain_dies(THERE);
-    asks_to_enter(&mut scenario, 0);
+    requests_join(&mut scenario, 0);
     scenario.sends(A, &says("2"));
     scenario.advance_time(3);
     scenario.reaches(THERE);
@@ -132,11 +132,11 @@ fn repeated_request_to_enter_skips_no_message() {
 /// Romeo has logged in again, and his server has dropped "1" meanwhile. The room cannot distinguish his request from a
 /// retransmitted one, so it errs on the side of sending too much.
 #[test]
-fn repeat_behind_a_new_request_is_stamped() {
+fn messages_resent_after_new_join_have_delay() {
     let (mut scenario, _) = room();
     scenario.sends(A, &says("1"));
     scenario.sent_unacknowledged();
-    asks_to_enter(&mut scenario, 0);
+    requests_join(&mut scenario, 0);
     scenario.sends(A, &says("2"));
     assert_eq!(texts(&scenario.sent_unacknowledged()), ["2"]);
     scenario.domain_dies(THERE);
@@ -151,12 +151,12 @@ fn repeat_behind_a_new_request_is_stamped() {
 }
 
 #[test]
-fn history_of_a_repeated_request_overtakes_no_message() {
+fn history_of_retransmitted_join_overtakes_no_message() {
     let (mut scenario, _) = room();
     scenario.sends(A, &says("1"));
     scenario.sends(A, &says("2"));
     scenario.domain_dies(THERE);
-    asks_to_enter(&mut scenario, 1);
+    requests_join(&mut scenario, 1);
     scenario.advance_time(3);
     scenario.reaches(THERE);
     assert_eq!(texts(&all_sent(&mut scenario)), ["1", "2"]);
@@ -177,9 +177,9 @@ fn unreachable_remote_occupant_is_removed() {
     scenario.clear();
     scenario.sends(A, &says("1"));
     scenario.peer_event(THERE, lost(link));
-    stays_away(&mut scenario, 100);
+    fails_to_connect_for(&mut scenario, 100);
     assert!(!is_out(&mut scenario));
-    stays_away(&mut scenario, 200);
+    fails_to_connect_for(&mut scenario, 200);
     assert!(is_out(&mut scenario));
 
     let (mut scenario, link) = room();
@@ -238,7 +238,7 @@ fn silent_remote_occupant_is_checked() {
 
 /// A message reaches the remote server between two logins of its client. The error arrives after the new join request.
 #[test]
-fn late_error_does_not_end_the_next_stay() {
+fn late_error_does_not_end_next_occupant_session() {
     let error =
         "<error type='cancel'><service-unavailable xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
     let error = format!("<message from='{ROMEO}' to='{R}' type='error'>{error}</message>");
@@ -260,7 +260,7 @@ fn late_error_does_not_end_the_next_stay() {
 
 /// Other server software makes all occupants enter again after a restart. Here nobody has to.
 #[test]
-fn a_restart_takes_nobody_out() {
+fn restart_removes_no_occupant() {
     let (mut scenario, link) = room();
     scenario.peer_event(THERE, PeerEvent::Handled(link, 3));
     scenario.sent_to_remote();

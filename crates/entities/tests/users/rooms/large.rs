@@ -79,7 +79,7 @@ fn chosen_roles_are_shown() {
 /// An entity's queue and a client's unacknowledged stanzas are limited. So the list is sent in batches, and must be
 /// complete.
 #[test]
-fn who_enters_a_room_of_thousands_gets_the_whole_list() {
+fn joining_a_large_room_delivers_the_whole_list() {
     let mut scenario = room(&[("presencemax", "0")], &[]);
     scenario.fills_room(R, 9_998);
     let batches = scenario.enters_large_room(R, B, &enters(B, "zoe"));
@@ -96,7 +96,7 @@ fn who_enters_a_room_of_thousands_gets_the_whole_list() {
 
 /// Some apps request missed messages right after their join request.
 #[test]
-fn who_is_about_to_enter_reads_the_archive() {
+fn joining_client_can_read_the_archive() {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[A]);
     scenario.sends(A, &join("ann"));
@@ -113,7 +113,7 @@ fn who_is_about_to_enter_reads_the_archive() {
 /// An entering client is notified of changes to occupants that it has been shown. It gets the others as they are at
 /// that time.
 #[test]
-fn the_list_is_right_at_its_end() {
+fn occupant_list_reflects_changes_during_join() {
     let mut scenario = room(&[("presencemax", "0")], &[]);
     scenario.fills_room(R, 150);
     let first = scenario.send_to_room(R, &enters(B, "zoe"));
@@ -165,7 +165,7 @@ fn an_entering_client_gets_refused_presence_later() {
 
 /// The cost of each stanza to an entering client is the same in a room of 5,000 as in a room of 50.
 #[test]
-fn entering_costs_as_much_for_each_stanza_in_any_room() {
+fn join_cost_per_stanza_does_not_depend_on_room_size() {
     let cost = |count: usize| {
         let mut scenario = room(&[("presencemax", "0")], &[]);
         scenario.fills_room(R, count);
@@ -183,7 +183,7 @@ fn entering_costs_as_much_for_each_stanza_in_any_room() {
 /// A message to all occupants is written only once. Stanzas that differ only in their recipients go to another member
 /// as one frame.
 #[test]
-fn a_message_to_many_is_one_text() {
+fn broadcast_message_is_serialized_once() {
     let mut scenario = room(&[("presencemax", "0")], &[]);
     scenario.fills_room(R, 1_000);
     let speaks = says("1").replacen("<message ", "<message from='person0500@a.example/x' ", 1);
@@ -214,7 +214,7 @@ fn message_costs_the_same_in_large_rooms() {
 
 /// The responses to the probes must fit into the room's mailbox.
 #[test]
-fn loaded_room_asks_its_occupants_in_turn() {
+fn reloaded_room_probes_occupants_in_batches() {
     let mut scenario = room(&[], &[]);
     scenario.fills_room(R, 3_000);
     scenario.room_dies(R);
@@ -255,7 +255,7 @@ fn a_slow_client_gets_the_list_at_its_pace() {
 
 /// Clients of remote servers also get a ping after each batch. If one does not respond, it still gets the rest.
 #[test]
-fn a_foreign_client_that_does_not_answer_gets_the_whole_list() {
+fn unresponsive_remote_client_gets_the_whole_list() {
     let mut scenario = Scenario::federated(&[A]);
     scenario.sends(A, &join("ann"));
     configures(&mut scenario, A, &[("presencemax", "0")]);
@@ -276,7 +276,7 @@ fn a_foreign_client_that_does_not_answer_gets_the_whole_list() {
 /// If the room moves to another member, or its process ends, entering clients are in the room first. So the next
 /// owner knows them.
 #[test]
-fn who_is_entering_is_in_when_the_room_moves() {
+fn pending_join_completes_when_the_room_moves() {
     let mut scenario = room(&[("presencemax", "0")], &[]);
     scenario.fills_room(R, 250);
     assert_eq!(nicks(&scenario.send_to_room(R, &enters(B, "zoe")), B).len(), 100);
@@ -287,7 +287,7 @@ fn who_is_entering_is_in_when_the_room_moves() {
 /// A reloaded room first waits for the responses of its occupants. A client that wants to enter waits as well.
 /// Meanwhile it can change its presence, and it can leave.
 #[test]
-fn who_waits_to_enter_can_leave() {
+fn pending_join_can_be_cancelled() {
     for has_left in [false, true] {
         let mut scenario = room(&[], &[]);
         scenario.room_dies(R);
@@ -303,7 +303,7 @@ fn who_waits_to_enter_can_leave() {
 
 /// If the room's process dies, the stored requests of entering clients are handled again.
 #[test]
-fn who_is_entering_is_in_when_the_room_dies() {
+fn pending_join_survives_room_crash() {
     let mut scenario = room(&[("presencemax", "0")], &[]);
     scenario.fills_room(R, 400);
     scenario.enables_sm(B, true);

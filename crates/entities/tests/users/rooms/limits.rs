@@ -32,7 +32,7 @@ fn nicknames_of_phones_can_enter() {
 }
 
 #[test]
-fn forms_have_what_clients_look_for() {
+fn forms_have_the_fields_that_clients_expect() {
     let mut scenario = room(&[("roomname", "Coven")], &[]);
     scenario.sends(B, &discovers_room());
     scenario.assert_received(B, &["<iq …<field var='muc#roomconfig_roomname'><value>Coven</value>…"]);
@@ -100,7 +100,7 @@ fn errors_name_the_limit() {
 }
 
 #[test]
-fn all_refused_presence_is_repeated_in_portions() {
+fn all_rejected_presence_is_retransmitted_in_batches() {
     const PENDING_PRESENCE: u64 = 8;
     let mut scenario = room(&[], &[]);
     scenario.fills_room(R, 100);

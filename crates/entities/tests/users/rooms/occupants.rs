@@ -6,7 +6,7 @@ use crate::Scenario;
 const A2: &str = "alice@a.example/y";
 
 #[test]
-fn refused_entry_names_the_reason() {
+fn rejected_join_names_the_reason() {
     let mut scenario = room(&[], &[]);
     let mut check = |client: &str, nick: &str, kind: &str, condition: &str| {
         scenario.sends(client, &join(nick));
@@ -61,7 +61,7 @@ fn clients_of_one_person_share_a_nickname() {
 
 /// XEP-0191: a person who blocks an occupant no longer sees him, and stays in the room.
 #[test]
-fn who_blocks_an_occupant_stays() {
+fn user_who_blocks_an_occupant_stays_in_room() {
     let mut scenario = room(&[], &[(B, "bob")]);
     let block = format!("<block xmlns='urn:xmpp:blocking'><item jid='{R}/bob'/></block>");
     scenario.sends(A, &format!("<iq type='set' id='b'>{block}</iq>"));
@@ -150,7 +150,7 @@ fn occupants_survive_a_crash_of_the_room() {
 
 /// The link between members was full, or the slot of the receiver was moving.
 #[test]
-fn presence_that_was_refused_is_shown_again() {
+fn rejected_presence_is_resent() {
     let mut scenario = room(&[], &[(B, "bob")]);
     let condition = "<resource-constraint xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/>";
     for nick in ["ann", "carol"] {
@@ -169,7 +169,7 @@ fn presence_that_was_refused_is_shown_again() {
 
 /// XEP-0410.
 #[test]
-fn a_client_asks_whether_it_is_in_the_room() {
+fn self_ping_reports_whether_client_is_in_room() {
     let mut scenario = room(&[], &[(B, "bob")]);
     let ping =
         |nick: &str| format!("<iq type='get' id='p' to='{R}/{nick}'><ping xmlns='urn:xmpp:ping'/></iq>");
@@ -267,7 +267,7 @@ fn one_client_of_several_changes_its_nickname() {
 
 /// 7.2.9: further clients of an occupant may enter a full room.
 #[test]
-fn a_full_room_takes_further_clients_of_who_is_in() {
+fn full_room_admits_further_clients_of_occupants() {
     let mut scenario = room(&[("maxusers", "2")], &[(B, "bob")]);
     scenario.sends(C, &join("carol"));
     scenario.assert_received(C, &["<presence …type='error'><error type='wait'><service-unavailable …"]);
@@ -308,7 +308,7 @@ fn the_subject_ends_the_history() {
 /// A client that requests another person's nickname is rejected at once. If the room is configured so, it gets a
 /// similar nickname instead.
 #[test]
-fn who_wants_a_nickname_that_is_taken_may_get_another() {
+fn nickname_conflict_can_assign_a_similar_one() {
     let mut scenario = room(&[], &[(B, "bob")]);
     scenario.sends(C, &join("bob"));
     scenario.assert_received(C, &["<presence …type='error'>…<conflict …"]);

@@ -57,7 +57,7 @@ fn bookmark_does_not_recreate_a_destroyed_room() {
 
 /// A new room with the same name has no other owner.
 #[test]
-fn a_room_that_ends_by_its_configuration_leaves_nobody_behind() {
+fn room_ended_by_configuration_leaves_no_affiliations() {
     let mut scenario = room(&[("persistentroom", "0")], &[(B, "bob")]);
     scenario.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
     configures(&mut scenario, A, &[("membersonly", "1"), ("roomadmins", "carol@a.example")]);
@@ -103,7 +103,7 @@ fn occupants_are_notified_of_a_changed_configuration() {
 
 /// 10.2: a former owner is an admin, and a former admin is a member. So nobody has to leave a members-only room.
 #[test]
-fn who_leaves_a_field_of_the_form_stays_in_the_room() {
+fn user_removed_from_form_field_stays_in_room() {
     let mut scenario = room(&[("membersonly", "1"), ("roomowners", "alice@a.example")], &[]);
     let nick = "<item affiliation='member' nick='bob' jid='bob@b.example'/>";
     super::administers(&mut scenario, A, "set", nick);
@@ -159,7 +159,7 @@ fn an_owner_cancels_the_form() {
 
 /// The operator decides who may create rooms.
 #[test]
-fn rooms_are_created_by_whom_the_operator_allows() {
+fn setting_decides_who_may_create_rooms() {
     const ROMEO: &str = "romeo@there.example/x";
     for (creators, local, remote) in [
         (RoomCreators::Operator, false, false),
@@ -197,7 +197,7 @@ fn new_room_is_open_unless_the_host_locks_it() {
 
 /// 10.2.1
 #[test]
-fn change_beside_whois_has_both_codes() {
+fn whois_change_with_other_change_has_both_codes() {
     let mut scenario = room(&[], &[(B, "bob")]);
     for (name, whois, code) in [("x", "anyone", 172), ("y", "moderators", 173)] {
         configures(&mut scenario, A, &[("roomname", name), ("whois", whois)]);

@@ -19,7 +19,7 @@ fn a_private_message_reaches_one_occupant() {
 
 /// 17.4: neither occupant learns the other's address.
 #[test]
-fn room_passes_requests_and_answers() {
+fn room_forwards_requests_and_responses() {
     let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     let version = "<query xmlns='jabber:iq:version'/>";
     scenario.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
@@ -73,7 +73,7 @@ fn invited_person_may_enter_a_members_only_room() {
 
 /// 7.8.2: clients encrypt for all members. So an address that does not exist does not stay on the list.
 #[test]
-fn who_cannot_be_invited_does_not_become_a_member() {
+fn failed_invitation_creates_no_member() {
     let mut scenario = room(&[("membersonly", "1")], &[]);
     let invite = |to: &str| {
         let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'><invite to='{to}'/></x>");
@@ -110,7 +110,7 @@ fn an_invitation_continues_a_chat() {
 /// 7.8.2: the refusal goes to the address from which the invitation was sent. Nobody can use this to find out who is
 /// in the room.
 #[test]
-fn who_declines_reaches_the_inviter_and_nobody_else() {
+fn decline_reaches_only_the_inviter() {
     let mut scenario = room(&[], &[(B, "bob")]);
     let decline = |to: &str| {
         let decline = format!("<decline to='{to}'><reason>No time.</reason></decline>");
@@ -208,7 +208,7 @@ fn a_private_message_is_archived_once() {
 
 /// An invitation that is sent directly, and not through the room (XEP-0249), is also stored for an offline user.
 #[test]
-fn a_direct_invitation_waits_for_who_is_away() {
+fn direct_invitation_is_stored_for_offline_user() {
     let mut scenario = room(&[], &[]);
     scenario.closes(B);
     let x = format!("<x xmlns='jabber:x:conference' jid='{R}' reason='come'/>");
@@ -222,7 +222,7 @@ fn a_direct_invitation_waits_for_who_is_away() {
 /// A client responds to several requests that had the same id at their senders. Each response must reach the right
 /// sender.
 #[test]
-fn answers_find_the_requests_that_they_answer() {
+fn responses_with_equal_ids_reach_their_requesters() {
     let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     let version = "<query xmlns='jabber:iq:version'/>";
     let version_request =
@@ -243,7 +243,7 @@ fn answers_find_the_requests_that_they_answer() {
 
 /// XEP-0452: a member who is mentioned and is not in the room gets the message.
 #[test]
-fn who_is_mentioned_while_away_hears_of_it() {
+fn absent_member_receives_mention() {
     let mut scenario = room(&[], &[(B, "bob")]);
     let items = "<item affiliation='member' nick='carol' jid='carol@a.example'/>\
                  <item affiliation='member' jid='bob@b.example'/>";

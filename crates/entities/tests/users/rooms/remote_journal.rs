@@ -42,7 +42,7 @@ fn takeover(scenario: &mut Scenario) -> Vec<String> {
 }
 
 #[test]
-fn next_owner_sends_what_the_session_lacks() {
+fn next_owner_sends_the_messages_that_the_session_lacks() {
     let mut scenario = entering();
     lets_in(&mut scenario);
     says(&mut scenario, 1);
@@ -93,7 +93,7 @@ fn journal_shrinks_with_acknowledgements_and_ends_with_the_stream() {
 }
 
 #[test]
-fn client_that_missed_too_much_is_told() {
+fn client_that_missed_too_much_is_notified() {
     let mut scenario = entering();
     lets_in(&mut scenario);
     scenario.while_cut_off(A, |scenario| {
@@ -106,7 +106,7 @@ fn client_that_missed_too_much_is_told() {
 }
 
 #[test]
-fn entry_whose_answer_was_lost_is_repeated() {
+fn join_is_retried_if_its_response_was_lost() {
     let mut scenario = entering();
     scenario.while_cut_off(A, lets_in);
     takeover(&mut scenario);

@@ -58,7 +58,7 @@ fn restarts(scenario: &mut Scenario) {
 }
 
 #[test]
-fn unacknowledged_presence_is_repeated_once() {
+fn unacknowledged_presence_is_retransmitted_once() {
     let faults: [fn(&mut Scenario); 2] = [restarts, |scenario| scenario.domain_dies(THERE)];
     for (number, fault) in faults.into_iter().enumerate() {
         for (is_clustered, seconds) in [(false, 0), (false, 50), (true, 0), (true, 50)] {
@@ -74,7 +74,7 @@ fn unacknowledged_presence_is_repeated_once() {
 }
 
 #[test]
-fn lost_repeat_is_repeated_too() {
+fn lost_retransmission_is_retransmitted() {
     let (mut scenario, _) = room(true);
     changes(&mut scenario);
     scenario.domain_dies(THERE);
@@ -86,7 +86,7 @@ fn lost_repeat_is_repeated_too() {
 }
 
 #[test]
-fn acknowledged_presence_is_not_repeated() {
+fn acknowledged_presence_is_not_retransmitted() {
     let (mut scenario, _) = room(false);
     scenario.sends(B, &join("bob"));
     assert_eq!(shown(&mut scenario), ["+bob"]);
@@ -96,7 +96,7 @@ fn acknowledged_presence_is_not_repeated() {
 
 /// Romeo has cleared his list for the new occupant session, and may have received Bob's join presence after that.
 #[test]
-fn departure_in_an_ended_stay_is_repeated() {
+fn departure_during_ended_occupant_session_is_retransmitted() {
     let (mut scenario, link) = room(false);
     scenario.sends(B, &join("bob"));
     scenario.sends(B, &leave("bob"));

@@ -6,16 +6,16 @@ use stentor_xmpp::StanzaCondition;
 
 const A: &str = "alice@a.example/x";
 const THERE: &str = "rooms.there.example";
-const SEAT: &str = "den@rooms.there.example/ann";
+const OCCUPANT_JID: &str = "den@rooms.there.example/ann";
 
 /// Alice has entered a room with a password, and has received a message there.
 fn entered() -> (Scenario, PeerConnectionId) {
     let mut scenario = Scenario::federated(&[A]);
     let x = "<x xmlns='http://jabber.org/protocol/muc'><password>open</password></x>";
-    scenario.sends(A, &format!("<presence to='{SEAT}'>{x}</presence>"));
+    scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}'>{x}</presence>"));
     let link = scenario.reaches(THERE);
     assert!(scenario.sent_to_remote().concat().contains("<password>open<"));
-    shows_in(&mut scenario);
+    receives_self_presence(&mut scenario);
     scenario.advance_time(60);
     scenario.arrives(&format!(
         "<message from='den@rooms.there.example/bob' to='{A}' type='groupchat'><body>hi</body></message>"
@@ -24,9 +24,9 @@ fn entered() -> (Scenario, PeerConnectionId) {
     (scenario, link)
 }
 
-fn shows_in(scenario: &mut Scenario) {
+fn receives_self_presence(scenario: &mut Scenario) {
     let x = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
-    scenario.arrives(&format!("<presence from='{SEAT}' to='{A}'>{x}</presence>"));
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}'>{x}</presence>"));
     scenario.assert_received(A, &["<presence …<status code='110'/></x></presence>"]);
 }
 
@@ -57,12 +57,12 @@ fn client_rejoins_remote_room_after_an_outage() {
     let (mut scenario, link) = entered();
     let id = breaks(&mut scenario, link);
     let response = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{id}' from='{SEAT}' to='{A}'>{response}</iq>"));
+    scenario.arrives(&format!("<iq type='error' id='{id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
     let sent = scenario.sent_to_remote().concat();
     let join = "<x xmlns='http://jabber.org/protocol/muc'><password>open</password><history since='2023-11-14T22:14:20.000Z'/></x>";
-    assert!(sent.contains(join) && sent.contains(&format!("to='{SEAT}'")), "{sent}");
+    assert!(sent.contains(join) && sent.contains(&format!("to='{OCCUPANT_JID}'")), "{sent}");
     scenario.assert_received(A, &[]);
-    shows_in(&mut scenario);
+    receives_self_presence(&mut scenario);
 }
 
 #[test]
@@ -70,10 +70,11 @@ fn client_learns_that_rejoining_failed() {
     let (mut scenario, link) = entered();
     let ping_id = breaks(&mut scenario, link);
     let response = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{ping_id}' from='{SEAT}' to='{A}'>{response}</iq>"));
+    scenario
+        .arrives(&format!("<iq type='error' id='{ping_id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
     let again = id(&scenario.sent_to_remote().concat());
     scenario.arrives(&format!(
-        "<presence type='error' id='{again}' from='{SEAT}' to='{A}'>{}</presence>",
+        "<presence type='error' id='{again}' from='{OCCUPANT_JID}' to='{A}'>{}</presence>",
         error("forbidden")
     ));
     scenario.assert_received(
@@ -89,7 +90,7 @@ fn client_learns_that_rejoining_failed() {
 fn occupant_notices_nothing_after_an_outage() {
     let (mut scenario, link) = entered();
     let id = breaks(&mut scenario, link);
-    scenario.arrives(&format!("<iq type='result' id='{id}' from='{SEAT}' to='{A}'/>"));
+    scenario.arrives(&format!("<iq type='result' id='{id}' from='{OCCUPANT_JID}' to='{A}'/>"));
     assert_eq!(scenario.sent_to_remote(), [""; 0]);
     scenario.assert_received(A, &[]);
     // 3.1: the server pings a silent room from time to time, and stops when the client has left.
@@ -98,9 +99,9 @@ fn occupant_notices_nothing_after_an_outage() {
     scenario.advance_time(4 * 60);
     scenario.reaches(THERE);
     assert!(scenario.sent_to_remote().concat().contains("<ping "));
-    scenario.sends(A, &format!("<presence type='unavailable' to='{SEAT}'/>"));
+    scenario.sends(A, &format!("<presence type='unavailable' to='{OCCUPANT_JID}'/>"));
     scenario.sent_to_remote();
-    scenario.arrives(&format!("<presence type='unavailable' from='{SEAT}' to='{A}'/>"));
+    scenario.arrives(&format!("<presence type='unavailable' from='{OCCUPANT_JID}' to='{A}'/>"));
     scenario.advance_time(3_600);
     assert_eq!(scenario.sent_to_remote(), [""; 0]);
 }
@@ -112,12 +113,12 @@ fn remote_rooms_survive_the_loss_of_the_user() {
     scenario.reloads("alice@a.example");
     scenario.advance_time(10);
     let sent = scenario.sent_to_remote().concat();
-    assert!(sent.contains("<ping ") && sent.contains(SEAT), "{sent}");
+    assert!(sent.contains("<ping ") && sent.contains(OCCUPANT_JID), "{sent}");
 }
 
 /// The client is notified of occupants who left while the room could not be reached.
 #[test]
-fn who_left_during_an_outage_is_shown_to_be_gone() {
+fn occupant_who_left_during_outage_is_shown_unavailable() {
     let (mut scenario, link) = entered();
     let there =
         |nick: &str, kind: &str| format!("<presence from='den@rooms.there.example/{nick}' to='{A}'{kind}/>");
@@ -128,11 +129,11 @@ fn who_left_during_an_outage_is_shown_to_be_gone() {
     scenario.take(A);
     let id = breaks(&mut scenario, link);
     let response = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{id}' from='{SEAT}' to='{A}'>{response}</iq>"));
+    scenario.arrives(&format!("<iq type='error' id='{id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
     scenario.arrives(&there("bob", ""));
     scenario.assert_received(A, &["<presence …/bob'/>"]);
     let x = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
-    scenario.arrives(&format!("<presence from='{SEAT}' to='{A}'>{x}</presence>"));
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}'>{x}</presence>"));
     scenario.assert_received(
         A,
         &["<presence …/carol' type='unavailable'>…role='none'/></x></presence>", "<presence …code='110'…"],
@@ -150,7 +151,7 @@ fn a_message_that_was_seen_in_the_room_is_not_sent_again() {
         assert!(scenario.sent_unacknowledged().concat().contains("<body>once<"));
         if is_seen {
             let reflected = format!(
-                "<message type='groupchat' id='m' from='{SEAT}' to='{A}'><body>once</body></message>"
+                "<message type='groupchat' id='m' from='{OCCUPANT_JID}' to='{A}'><body>once</body></message>"
             );
             scenario.arrives(&reflected);
             scenario.assert_received(A, &["<message …<body>once<…"]);
@@ -183,10 +184,10 @@ fn reflection_counts_after_the_sender_has_left() {
         A,
         "<message type='groupchat' id='m' to='den@rooms.there.example'><body>once</body></message>",
     );
-    scenario.sends(A, &format!("<presence type='unavailable' to='{SEAT}'/>"));
+    scenario.sends(A, &format!("<presence type='unavailable' to='{OCCUPANT_JID}'/>"));
     scenario.sent_unacknowledged();
     scenario.arrives(&format!(
-        "<message type='groupchat' id='m' from='{SEAT}' to='{A}'><body>once</body></message>"
+        "<message type='groupchat' id='m' from='{OCCUPANT_JID}' to='{A}'><body>once</body></message>"
     ));
     scenario.peer_event(
         THERE,
@@ -200,7 +201,7 @@ fn reflection_counts_after_the_sender_has_left() {
 
 /// The member may have had the connection to the room's server.
 #[test]
-fn rooms_are_asked_after_the_loss_of_any_member() {
+fn rooms_are_pinged_after_the_loss_of_any_member() {
     let (mut scenario, _) = entered();
     scenario.previous_owner_dies("alice@a.example");
     scenario.advance_time(10);
@@ -211,57 +212,61 @@ fn rooms_are_asked_after_the_loss_of_any_member() {
 #[test]
 fn quick_return_to_remote_room_leaves_no_ghost() {
     let (mut scenario, _) = entered();
-    scenario.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
-    scenario
-        .sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
-    scenario.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+    scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
+    scenario.sends(
+        A,
+        &format!("<presence to='{OCCUPANT_JID}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+    );
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}' type='unavailable'/>"));
     scenario.assert_received(A, &["<presence …type='unavailable'…"]);
-    shows_in(&mut scenario);
+    receives_self_presence(&mut scenario);
     scenario.sent_to_remote();
     scenario.closes(A);
     let sent = scenario.sent_to_remote().concat();
-    assert!(sent.contains(&format!("to='{SEAT}'")) && sent.contains("type='unavailable'"), "{sent}");
+    assert!(sent.contains(&format!("to='{OCCUPANT_JID}'")) && sent.contains("type='unavailable'"), "{sent}");
 }
 
 #[test]
-fn lost_leaving_is_repeated_until_confirmed() {
+fn lost_leave_is_retried_until_confirmed() {
     let (mut scenario, _) = entered();
-    let leaves = format!("to='{SEAT}' from='{A}' type='unavailable'");
-    scenario.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+    let leaves = format!("to='{OCCUPANT_JID}' from='{A}' type='unavailable'");
+    scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
     scenario.domain_dies(THERE);
     scenario.sent_unacknowledged();
     scenario.advance_time(10);
     scenario.reaches(THERE);
     assert!(scenario.sent_to_remote().concat().contains(&leaves));
-    scenario.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}' type='unavailable'/>"));
     scenario.advance_time(20);
     assert_eq!(scenario.sent_to_remote(), [""; 0]);
 
     // A retransmitted join request has reached the room after that.
     scenario.clear();
-    shows_in(&mut scenario);
+    receives_self_presence(&mut scenario);
     scenario.advance_time(30);
     assert!(scenario.sent_to_remote().concat().contains(&leaves));
 
-    scenario
-        .sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
-    shows_in(&mut scenario);
+    scenario.sends(
+        A,
+        &format!("<presence to='{OCCUPANT_JID}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+    );
+    receives_self_presence(&mut scenario);
     scenario.advance_time(120);
     assert!(!scenario.sent_to_remote().concat().contains(&leaves), "the client has entered again");
 }
 
 /// The leave presence is lost with the entity of the domain, and the account gets another owner before the retry.
 #[test]
-fn next_owner_repeats_a_lost_leaving() {
+fn next_owner_retries_a_lost_leave() {
     const ALICE: &str = "alice@a.example";
     let cases: [fn(&mut Scenario); 3] = [
         |scenario| {
-            scenario.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+            scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
             scenario.hands_over(ALICE);
             scenario.attaches(A);
         },
         |scenario| {
-            scenario.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+            scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
             scenario.moves(ALICE);
             scenario.attaches(A);
         },
@@ -275,11 +280,11 @@ fn next_owner_repeats_a_lost_leaving() {
         let mut scenario = Scenario::federated_as(true, &[A]);
         scenario.sends(
             A,
-            &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+            &format!("<presence to='{OCCUPANT_JID}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
         );
         scenario.reaches(THERE);
         scenario.sent_to_remote();
-        shows_in(&mut scenario);
+        receives_self_presence(&mut scenario);
         leave(&mut scenario);
         scenario.gathered(ALICE);
         scenario.domain_dies(THERE);
@@ -287,9 +292,12 @@ fn next_owner_repeats_a_lost_leaving() {
         scenario.advance_time(10);
         scenario.reaches(THERE);
         let sent = scenario.sent_to_remote().concat();
-        assert!(sent.contains(&format!("to='{SEAT}' from='{A}' type='unavailable'")), "{number}: {sent}");
+        assert!(
+            sent.contains(&format!("to='{OCCUPANT_JID}' from='{A}' type='unavailable'")),
+            "{number}: {sent}"
+        );
 
-        scenario.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+        scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}' type='unavailable'/>"));
         scenario.advance_time(20);
         scenario.sent_to_remote();
         scenario.advance_time(120);
@@ -299,16 +307,18 @@ fn next_owner_repeats_a_lost_leaving() {
 
 /// The room's responses are late: one more presence of the old occupant session, its end, and the new session.
 #[test]
-fn late_answers_do_not_end_the_next_stay() {
+fn late_responses_do_not_end_next_occupant_session() {
     let (mut scenario, _) = entered();
-    scenario.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
-    scenario
-        .sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
+    scenario.sends(
+        A,
+        &format!("<presence to='{OCCUPANT_JID}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+    );
     scenario.sent_to_remote();
-    shows_in(&mut scenario);
-    scenario.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+    receives_self_presence(&mut scenario);
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}' type='unavailable'/>"));
     scenario.clear();
-    shows_in(&mut scenario);
+    receives_self_presence(&mut scenario);
     scenario.advance_time(120);
     assert_eq!(scenario.sent_to_remote(), [""; 0]);
     scenario.closes(A);
@@ -317,14 +327,17 @@ fn late_answers_do_not_end_the_next_stay() {
 
 /// The room would mistake the retransmitted error for the end of the new occupant session.
 #[test]
-fn error_of_an_ended_stay_is_not_repeated() {
+fn error_of_ended_occupant_session_is_not_retransmitted() {
     let (mut scenario, link) = entered();
     scenario.closes(A);
-    scenario
-        .arrives(&format!("<message from='{SEAT}' to='{A}' type='groupchat'><body>late</body></message>"));
+    scenario.arrives(&format!(
+        "<message from='{OCCUPANT_JID}' to='{A}' type='groupchat'><body>late</body></message>"
+    ));
     scenario.connects(A);
-    scenario
-        .sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    scenario.sends(
+        A,
+        &format!("<presence to='{OCCUPANT_JID}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+    );
     assert!(scenario.sent_unacknowledged().concat().contains("<service-unavailable "));
     scenario.peer_event(
         THERE,
@@ -338,17 +351,18 @@ fn error_of_an_ended_stay_is_not_repeated() {
 
 /// The client has left and entered again, while the entity of the room's server moved.
 #[test]
-fn inherited_leaving_does_not_end_the_next_stay() {
-    let join = format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>");
+fn inherited_leave_does_not_end_next_occupant_session() {
+    let join =
+        format!("<presence to='{OCCUPANT_JID}'><x xmlns='http://jabber.org/protocol/muc'/></presence>");
     let mut scenario = Scenario::federated_as(true, &[A]);
     scenario.sends(A, &join);
     scenario.reaches(THERE);
     scenario.sent_to_remote();
-    shows_in(&mut scenario);
+    receives_self_presence(&mut scenario);
     scenario.arrives(&format!(
-        "<message from='{SEAT}' to='alice@a.example/gone' type='groupchat'><body>late</body></message>"
+        "<message from='{OCCUPANT_JID}' to='alice@a.example/gone' type='groupchat'><body>late</body></message>"
     ));
-    scenario.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+    scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
     scenario.domain_moves(THERE, |scenario| {
         scenario.sends(A, &join);
         scenario.connects("alice@a.example/gone");

@@ -32,7 +32,7 @@ fn form(scenario: &mut Scenario) -> BTreeMap<String, ParsedFormField> {
 
 /// Service discovery must have these settings under the names that apps look for.
 #[test]
-fn apps_learn_what_occupants_may_do() {
+fn disco_lists_occupant_permissions() {
     let mut scenario = room(&[("changesubject", "1"), ("allowpm", "moderators")], &[]);
     scenario.sends(A, &super::discovers_room());
     let got = scenario.take(A).concat();
@@ -43,7 +43,7 @@ fn apps_learn_what_occupants_may_do() {
 
 /// Once the room has responded to the form, all settings are stored.
 #[test]
-fn every_setting_survives_the_process() {
+fn every_setting_survives_a_crash() {
     let mut scenario = room(&[], &[]);
     let before = form(&mut scenario);
     assert!(before.len() > 20, "{before:#?}");

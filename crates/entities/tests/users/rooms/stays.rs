@@ -38,7 +38,7 @@ fn has_left(got: &[String]) -> bool {
 }
 
 #[test]
-fn answer_to_leaving_has_the_requests_id() {
+fn leave_response_has_the_requests_id() {
     let mut scenario = scenario();
     scenario.sends(B, &leave());
     scenario.assert_received(B, &["<presence …type='unavailable' id='l1'>…<status code='110'/>…"]);
@@ -68,7 +68,7 @@ fn assigned_nickname_survives_a_move() {
 
 /// Bob logs in again while the room moves. The cluster rejects his old session's leave presence and his join request.
 #[test]
-fn refused_entry_is_repeated_with_the_whole_list() {
+fn rejected_join_is_retried_with_the_whole_list() {
     let mut scenario = scenario();
     scenario.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
     scenario.closes(B);
@@ -106,7 +106,7 @@ fn late_refusal_of_an_earlier_attempt_is_hidden() {
 }
 
 #[test]
-fn entry_that_is_lost_with_the_account_is_repeated() {
+fn join_lost_with_the_account_is_retried() {
     let mut scenario = scenario();
     scenario.sends(B, &leave());
     scenario.clear();
@@ -117,7 +117,7 @@ fn entry_that_is_lost_with_the_account_is_repeated() {
 }
 
 #[test]
-fn lost_departure_is_repeated() {
+fn lost_leave_is_retried() {
     let mut scenario = scenario();
     assert_eq!(sends_undelivered(&mut scenario, &[leave()]).len(), 1);
     scenario.advance_time(5);
@@ -125,7 +125,7 @@ fn lost_departure_is_repeated() {
 }
 
 #[test]
-fn refused_second_entry_keeps_the_first_stay() {
+fn rejected_second_join_keeps_first_occupant_session() {
     let mut scenario = scenario();
     scenario.sends(B, &join("ann"));
     scenario.assert_received(B, &["<presence …type='error'>…<conflict …"]);
@@ -135,7 +135,7 @@ fn refused_second_entry_keeps_the_first_stay() {
 }
 
 #[test]
-fn occupant_learns_of_an_end_that_he_missed() {
+fn occupant_is_notified_of_missed_room_destruction() {
     let mut scenario = scenario();
     scenario.send_to_room(R, &destroy(A));
     account_is_lost(&mut scenario);
@@ -158,7 +158,7 @@ fn private_message_outlives_its_room() {
 }
 
 #[test]
-fn read_markers_take_no_place_in_the_history() {
+fn read_markers_do_not_count_towards_history() {
     let mut scenario = super::room(&[], &[]);
     let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/><store xmlns='urn:xmpp:hints'/>";
     for number in 0..10 {

@@ -103,7 +103,7 @@ fn subscriber_gets_and_sends_wrapped_messages() {
 }
 
 #[test]
-fn subscription_is_decided_like_an_entry() {
+fn subscription_is_authorized_like_a_join() {
     let check = |config: &[(&str, &str)], attributes: &str, expected: &str| {
         let mut scenario = subscribed(Scenario::archiving(), config);
         scenario.sends(C, &request(attributes, &["messages"]));
@@ -156,7 +156,7 @@ fn first_subscriber_creates_the_room_and_lists_it() {
 }
 
 #[test]
-fn absent_subscriber_reads_on_without_a_copy() {
+fn offline_subscriber_catches_up_without_stored_copies() {
     let mut scenario = scenario();
     scenario.closes(B);
     scenario.advance_time(30);
@@ -192,7 +192,7 @@ fn position_moves_only_by_acknowledgement() {
 }
 
 #[test]
-fn takeover_and_resumption_repeat_nothing() {
+fn takeover_and_resumption_duplicate_nothing() {
     let mut scenario = scenario();
     scenario.closes(B);
     logs_in(&mut scenario, B);
@@ -225,7 +225,7 @@ fn stream_ending_after_a_takeover_passes_nothing_on() {
 }
 
 #[test]
-fn lost_notice_is_repeated_after_a_crash() {
+fn lost_notice_is_retransmitted_after_a_crash() {
     let mut scenario = scenario();
     scenario.sends(A, &request("nick='ann'", &["messages"]));
     scenario.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
@@ -241,7 +241,7 @@ fn lost_notice_is_repeated_after_a_crash() {
 }
 
 #[test]
-fn client_that_enters_changes_at_one_position() {
+fn joining_subscriber_switches_delivery_without_gap_or_duplicate() {
     let mut scenario = scenario();
     scenario.closes(B);
     speaks(&mut scenario, &["1"]);
@@ -268,7 +268,7 @@ fn client_that_enters_changes_at_one_position() {
 }
 
 #[test]
-fn each_end_fixes_the_last_message() {
+fn ended_subscription_delivers_no_later_message() {
     let check = |config: &[(&str, &str)], end: fn(&mut Scenario), expected: &str| {
         let mut scenario = subscribed(Scenario::archiving(), config);
         scenario.sends(B, "<presence type='unavailable'/>");
@@ -322,7 +322,7 @@ fn next_holder_of_a_name_inherits_no_subscription() {
 }
 
 #[test]
-fn reader_hears_of_messages_that_left_the_log() {
+fn subscriber_is_notified_of_expired_messages() {
     let mut scenario = subscribed(Scenario::archiving_for(1), &[]);
     scenario.closes(B);
     speaks(&mut scenario, &["old"]);
@@ -382,7 +382,7 @@ fn unstored_events_reach_only_connected_clients() {
 }
 
 #[test]
-fn list_of_chats_counts_in_the_room() {
+fn chat_list_counts_unread_room_messages() {
     let mut scenario = scenario();
     speaks(&mut scenario, &["1", "2"]);
     assert_eq!(chats(&mut scenario), [format!("{R} 2 2")]);

@@ -13,7 +13,7 @@ fn form(fields: &[(&str, &str)]) -> String {
     format!("<message id='v' to='{R}'><x xmlns='jabber:x:data' type='submit'>{fields}</x></message>")
 }
 
-fn asks(scenario: &mut Scenario, client: &str) {
+fn requests_voice(scenario: &mut Scenario, client: &str) {
     scenario.sends(client, &form(&[("muc#role", "participant")]));
 }
 
@@ -41,7 +41,7 @@ fn moderator_grants_and_revokes_voice() {
     let mut scenario = room(MODERATED, &[(B, "bob")]);
     scenario.sends(B, &says("1"));
     scenario.assert_received(B, &["<message …type='error' id='1'><error type='auth'><forbidden …"]);
-    asks(&mut scenario, B);
+    requests_voice(&mut scenario, B);
     scenario
         .assert_received(A, &["<message …type='form'>…<value>bob@b.example/x</value>…<value>bob</value>…"]);
     scenario.sends(A, &form(&[("muc#roomnick", "bob"), ("muc#request_allow", "true")]));
@@ -68,8 +68,8 @@ fn moderator_grants_and_revokes_voice() {
 fn a_request_for_voice_waits_for_a_moderator() {
     let mut scenario = room(MODERATED, &[(B, "bob"), (C, "carol")]);
     leaves(&mut scenario, A, "ann");
-    asks(&mut scenario, B);
-    asks(&mut scenario, B);
+    requests_voice(&mut scenario, B);
+    requests_voice(&mut scenario, B);
     scenario.clear();
     scenario.sends(A, &join("ann"));
     let count = |got: Vec<String>| got.iter().filter(|got| got.contains("muc#request_allow")).count();
@@ -82,16 +82,16 @@ fn a_request_for_voice_waits_for_a_moderator() {
     scenario.assert_received(A, &[]);
     scenario.advance_time(61);
     scenario.clear();
-    asks(&mut scenario, B);
+    requests_voice(&mut scenario, B);
     assert_eq!(count(scenario.take(A)), 1);
 }
 
 /// A moderator has given voice without answering the form, and has revoked it later.
 #[test]
-fn who_has_lost_voice_may_ask_again() {
+fn voice_can_be_requested_again_after_revocation() {
     let mut scenario = room(MODERATED, &[(B, "bob")]);
     for _ in 0..2 {
-        asks(&mut scenario, B);
+        requests_voice(&mut scenario, B);
         scenario.assert_received(A, &["<message …muc#request_allow…"]);
         for role in ["participant", "visitor"] {
             administers(&mut scenario, A, "set", &format!("<item nick='bob' role='{role}'/>"));
@@ -104,7 +104,7 @@ fn who_has_lost_voice_may_ask_again() {
 #[test]
 fn voice_goes_to_the_person_who_asked() {
     let mut scenario = room(MODERATED, &[(B, "bob"), (C, "carol")]);
-    asks(&mut scenario, C);
+    requests_voice(&mut scenario, C);
     scenario.sends(C, &format!("<presence to='{R}/cat'/>"));
     scenario.sends(B, &format!("<presence to='{R}/carol'/>"));
     scenario.clear();
@@ -119,9 +119,9 @@ fn voice_goes_to_the_person_who_asked() {
 
 /// 9.7: nobody can take the role of moderator from an admin.
 #[test]
-fn an_old_request_takes_nothing_from_an_admin() {
+fn old_voice_request_does_not_demote_an_admin() {
     let mut scenario = room(MODERATED, &[(B, "bob")]);
-    asks(&mut scenario, B);
+    requests_voice(&mut scenario, B);
     administers(&mut scenario, A, "set", "<item jid='bob@b.example' affiliation='admin'/>");
     scenario.clear();
     approves(&mut scenario, B, "bob");
@@ -177,7 +177,7 @@ fn voice_lasts_for_later_visits() {
 
 /// Members have voice, and in an open room everybody can register as a member.
 #[test]
-fn nobody_registers_to_get_voice_back() {
+fn registration_does_not_restore_voice() {
     let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     administers(&mut scenario, A, "set", "<item jid='carol@a.example' affiliation='member'/>");
     administers(

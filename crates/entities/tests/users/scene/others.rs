@@ -71,8 +71,8 @@ impl Scenario {
     }
 
     /// Reports an event of the connection to this domain.
-    pub(crate) fn peer_event(&mut self, domain: &str, news: PeerEvent) {
-        self.dispatch(EntityKey::Domain(BareJid::parse(domain).unwrap()), EntityEvent::Peer(news));
+    pub(crate) fn peer_event(&mut self, domain: &str, event: PeerEvent) {
+        self.dispatch(EntityKey::Domain(BareJid::parse(domain).unwrap()), EntityEvent::Peer(event));
     }
 
     /// Delivers a stanza from a user of another server.

@@ -138,7 +138,7 @@ fn person_invites_a_contact() {
 }
 
 #[test]
-fn guest_of_a_user_may_have_an_account() {
+fn invitation_from_a_user_allows_registration() {
     let mut scenario = Scenario::online(&[ROMEO, JULIET]);
     scenario.lets_users_invite();
     let invite = "node='urn:xmpp:invite#invite'";
@@ -168,7 +168,7 @@ fn guest_of_a_user_may_have_an_account() {
 }
 
 #[test]
-fn disabled_account_lets_nobody_in_and_keeps_its_mail() {
+fn disabled_account_rejects_logins_and_keeps_offline_messages() {
     let mut scenario = Scenario::online(&[ROMEO, JULIET]);
     logs_in(&mut scenario, "phone", "orchard");
     let disable = ElementBuilder::new("disable", "urn:stentor:clients:1").attr("reason", "not paid").build();

@@ -30,7 +30,7 @@ const NOT_ALLOWED: ExpectedIqResult = Err(("cancel", "not-allowed"));
 
 /// All occupants of a room request the vCard of a user who joins.
 #[test]
-fn many_ask_at_once() {
+fn concurrent_vcard_requests_all_get_a_response() {
     let mut scenario = Scenario::online(&[A, B]);
     scenario.sends(A, "<iq type='set' id='s'><vCard xmlns='vcard-temp'><FN>Alice</FN></vCard></iq>");
     let request =
@@ -133,7 +133,7 @@ fn server_answers_standard_requests() {
 
 /// XEP-0030 8: a non-contact gets the same response whether or not the account exists.
 #[test]
-fn stranger_gets_no_items() {
+fn non_contact_gets_no_disco_items() {
     for account in ["alice@a.example", "nobody@a.example"] {
         for node in ["", " node='n'"] {
             let mut scenario = Scenario::online(&[A, B]);

@@ -8,7 +8,7 @@ const CAROL: &str = "carol@memory.example/x";
 const ALICE: &str = "alice@a.example/x";
 
 /// Sends a request from this client and returns the service's response.
-fn ask(scenario: &mut Scenario, client: &str, to: &str, payload: &str) -> String {
+fn send_request(scenario: &mut Scenario, client: &str, to: &str, payload: &str) -> String {
     scenario.sends(client, &format!("<iq type='get' id='1' to='{to}'>{payload}</iq>"));
     scenario.take(client).pop().expect("an answer")
 }
@@ -22,9 +22,9 @@ fn clients_discover_the_upload_service() {
     let mut scenario = Scenario::online(&[CAROL]);
     let items = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
     let item = "<item jid='upload.memory.example' name='HTTP File Upload'/>";
-    assert!(ask(&mut scenario, CAROL, "memory.example", items).contains(item));
-    assert!(!ask(&mut scenario, CAROL, "a.example", items).contains("upload."));
-    let info = ask(
+    assert!(send_request(&mut scenario, CAROL, "memory.example", items).contains(item));
+    assert!(!send_request(&mut scenario, CAROL, "a.example", items).contains("upload."));
+    let info = send_request(
         &mut scenario,
         CAROL,
         "upload.memory.example",
@@ -42,7 +42,7 @@ fn clients_discover_the_upload_service() {
 #[test]
 fn upload_slot_is_verified_by_its_key() {
     let mut scenario = Scenario::online(&[CAROL]);
-    let response = ask(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
+    let response = send_request(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
     let url = response.split("<get url='https://memory.example/upload/").nth(1).expect("an address");
     let name = url.strip_suffix("/a%20b.jpg'/></slot></iq>").expect("the file's name");
     let put = response.split("?slot=").nth(1).expect("a ticket");
@@ -55,7 +55,7 @@ fn upload_slot_is_verified_by_its_key() {
     );
     let slot = slot.expect("a slot that is valid");
     assert_eq!((slot.account.as_str(), slot.bytes), ("carol@memory.example", 23));
-    let another = ask(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
+    let another = send_request(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
     assert!(!another.contains(name), "each slot has a name of its own");
 }
 
@@ -63,7 +63,7 @@ fn upload_slot_is_verified_by_its_key() {
 fn invalid_upload_request_is_refused() {
     let mut scenario = Scenario::online(&[CAROL, ALICE]);
     let mut check = |client: &str, request: &str, expected: &str| {
-        let response = ask(&mut scenario, client, "upload.memory.example", request);
+        let response = send_request(&mut scenario, client, "upload.memory.example", request);
         assert!(response.contains(expected), "{request}: {response}");
     };
     check(CAROL, &request("a.jpg", "1001"), "<max-file-size>1000</max-file-size>");

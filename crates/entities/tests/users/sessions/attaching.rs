@@ -65,7 +65,7 @@ fn disconnected_resource_is_reported_after_a_reload() {
 }
 
 #[test]
-fn missing_session_is_given_up_after_a_while() {
+fn missing_session_times_out_after_a_reload() {
     let mut scenario = friends();
     scenario.come_online(&[A2]);
     scenario.clear();
@@ -177,7 +177,7 @@ fn presence_survives_the_loss_of_its_user() {
 }
 
 #[test]
-fn unanswered_enable_request_is_repeated() {
+fn unanswered_enable_request_is_retried() {
     let mut scenario = friends();
     scenario.rejects_commit(ALICE);
     scenario.sends(

@@ -122,7 +122,7 @@ fn stored_messages_come_before_those_to_the_full_address() {
 }
 
 #[test]
-fn login_of_a_gone_session_takes_no_resource() {
+fn aborted_login_does_not_take_over_the_resource() {
     let mut scenario = Scenario::online(&[ALICE]);
     let gone = SessionKey { member: MemberId(1), arbiter: 0, serial: 9_999 };
     let bind = FromSession::Bind { resource: "x".into(), peer: None };
@@ -135,7 +135,7 @@ fn login_of_a_gone_session_takes_no_resource() {
 }
 
 #[test]
-fn lost_connections_make_room_for_a_login() {
+fn login_evicts_disconnected_sessions_at_the_resource_limit() {
     let mut scenario = Scenario::with_limits(UserLimits { resources_max: 3, ..UserLimits::default() });
     scenario.account("alice@a.example");
     for number in 0..5 {
@@ -161,7 +161,7 @@ fn lost_connections_make_room_for_a_login() {
 
 /// A client sends a message again, because it has not seen the error yet. It gets one error.
 #[test]
-fn repeated_refused_message_gets_one_error() {
+fn retransmitted_rejected_message_gets_one_error() {
     const MESSAGE: &str = "<message to='nobody@b.example' type='chat' id='m'><body>b</body>\
                            <origin-id xmlns='urn:xmpp:sid:0' id='o'/></message>";
     let refusal = |to: &str| {

@@ -37,7 +37,7 @@ fn contacts_learn_which_clients_were_lost() {
 }
 
 #[test]
-fn second_takeover_repeats_only_missed_notices() {
+fn second_takeover_resends_only_missed_unavailable_presence() {
     let mut scenario = friends();
     scenario.advance_time(5);
     let dies = |scenario: &mut Scenario| {
@@ -58,7 +58,7 @@ fn second_takeover_repeats_only_missed_notices() {
 }
 
 #[test]
-fn takeover_does_not_repeat_old_departures() {
+fn takeover_does_not_resend_old_unavailable_presence() {
     let mut scenario = friends();
     for client in [A, A2] {
         scenario.closes(client);
@@ -73,7 +73,7 @@ fn takeover_does_not_repeat_old_departures() {
 }
 
 #[test]
-fn planned_move_repeats_no_unavailable() {
+fn planned_move_does_not_resend_unavailable_presence() {
     let mut scenario = friends();
     scenario.moves(ALICE);
     scenario.attaches(A2);
@@ -105,7 +105,7 @@ fn planned_move_repeats_no_unavailable() {
 }
 
 #[test]
-fn departure_just_before_a_move_is_repeated() {
+fn unavailable_presence_just_before_a_move_is_resent() {
     let mut scenario = friends();
     scenario.closes(A);
     scenario.assert_received(B, &[GONE]);
@@ -143,7 +143,7 @@ fn missed_departure_is_requested_before_the_next_move() {
 /// An owner that hands a slot over reports to contacts that it has not accepted the notifications that were queued for
 /// the slot. If this owner dies immediately, that response is lost too.
 #[test]
-fn missed_departure_is_requested_if_the_giver_dies() {
+fn missed_departure_is_requested_if_the_previous_owner_dies() {
     for lost_after in [None, Some(0), Some(20)] {
         let mut scenario = friends();
         scenario.closes(A);
@@ -209,7 +209,7 @@ fn own_clients_learn_of_each_other_after_takeover() {
 
 /// A notification that a contact rejected for lack of capacity is recovered even if the slot moves again.
 #[test]
-fn refused_notice_is_repeated_before_the_next_move() {
+fn rejected_notification_is_resent_before_the_next_move() {
     let mut scenario = friends();
     scenario.closes(A);
     // The notification reached the owner, but not the client.
@@ -264,7 +264,7 @@ fn known_departures_do_not_displace_a_missed_one() {
 /// The contact reports that it had no capacity. By then another owner has the slot, and its record says that all
 /// contacts were notified.
 #[test]
-fn next_owner_repeats_a_refused_notice() {
+fn next_owner_resends_a_rejected_notification() {
     let mut scenario = friends();
     scenario.closes(A);
     scenario.assert_received(B, &[GONE]);
@@ -325,7 +325,7 @@ fn late_loading_still_reports_lost_clients() {
 }
 
 #[test]
-fn directed_presence_is_taken_back_after_takeover() {
+fn directed_presence_is_retracted_after_takeover() {
     let mut scenario = Scenario::clustered(&[A, B]);
     scenario.sends(A, &format!("<presence to='{BOB}'/>"));
     scenario.clear();

@@ -79,7 +79,7 @@ fn impossible_count_ends_the_stream() {
 /// 5: the resumption timeout has passed. The messages are delivered to other clients of the account, or stored for the
 /// next one.
 #[test]
-fn messages_of_an_expired_stream_go_elsewhere() {
+fn messages_of_an_expired_stream_are_redelivered() {
     for (to, has_other) in [
         ("alice@a.example", true),
         ("alice@a.example", false),
@@ -116,7 +116,7 @@ fn messages_of_an_expired_stream_go_elsewhere() {
 
 /// Section 5: a request was sent to a client that never came back. Its sender gets an error.
 #[test]
-fn requests_that_nobody_took() {
+fn undelivered_iq_of_an_expired_stream_gets_an_error() {
     let mut scene = scenario();
     let request =
         |id: &str| format!("<iq type='get' id='{id}' to='{A}'><query xmlns='jabber:iq:version'/></iq>");
@@ -132,7 +132,7 @@ fn requests_that_nobody_took() {
 
 /// A message to a full address reaches no other resource while that one is connected, even if it reads slowly.
 #[test]
-fn named_messages_wait_for_their_resource() {
+fn full_jid_messages_wait_for_their_resource() {
     let mut scene = scenario();
     scene.sends(A, "<presence><priority>-1</priority></presence>");
     scene.come_online(&[A2]);
@@ -244,7 +244,7 @@ fn too_many_unacknowledged_stanzas_end_the_stream() {
 
 /// The stanzas of a big room, or a page of the archive, arrive before the client can acknowledge anything.
 #[test]
-fn a_burst_ends_no_stream() {
+fn burst_of_stanzas_does_not_end_the_stream() {
     let mut scene = scenario();
     let long = headline().replace("<body>news", &format!("<body>{}", "news".repeat(10_000)));
     for _ in 0..10 {

@@ -5,13 +5,13 @@ use serde_json::json;
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::DisableAccount;
 
-fn scenario() -> Scenario {
+fn offline_webhook_scenario() -> Scenario {
     webhook_scenario(&[WebhookEventKind::MessageOffline])
 }
 
 #[test]
 fn message_for_offline_user_has_one_event() {
-    let mut scene = scenario();
+    let mut scene = offline_webhook_scenario();
     scene.sends(JULIET, &chat(ROMEOS, 1));
     let events = scene.receives(HOOK);
     let id = each(&events, "/id")[0];
@@ -29,13 +29,13 @@ fn message_for_offline_user_has_one_event() {
     assert!(scene.take(ROMEO).concat().contains(&format!("id='{archive_id}'")));
     scene.loses_connection(ROMEO);
     scene.advance_time(3_600);
-    has_events(&mut scene, &[]);
+    assert_events(&mut scene, &[]);
 }
 
 #[test]
 fn delivered_message_has_no_event() {
-    let mut scene = scenario();
-    comes_managed(&mut scene, ROMEO);
+    let mut scene = offline_webhook_scenario();
+    connect_resumable(&mut scene, ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
     scene.advance_time(9);
     scene.acks(ROMEO, 1);
@@ -45,12 +45,12 @@ fn delivered_message_has_no_event() {
     scene.closes(ROMEO);
     scene.advance_time(60);
     scene.crashes();
-    has_events(&mut scene, &[]);
+    assert_events(&mut scene, &[]);
 }
 
 #[test]
-fn only_what_a_person_would_read_has_an_event() {
-    let mut scene = scenario();
+fn message_without_readable_content_has_no_event() {
+    let mut scene = offline_webhook_scenario();
     for payload in [
         "<composing xmlns='http://jabber.org/protocol/chatstates'/>",
         "<received xmlns='urn:xmpp:receipts' id='1'/>",
@@ -59,22 +59,22 @@ fn only_what_a_person_would_read_has_an_event() {
         scene.sends(JULIET, &format!("<message to='{ROMEOS}' type='chat'>{payload}</message>"));
     }
     scene.sends(JULIET, &chat("nobody@b.example", 1));
-    has_events(&mut scene, &[]);
+    assert_events(&mut scene, &[]);
 }
 
 #[test]
 fn disabled_account_has_no_event() {
-    let mut scene = scenario();
+    let mut scene = offline_webhook_scenario();
     scene.command(ROMEOS, stentor_engine::EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
     scene.sends(JULIET, &chat(ROMEOS, 1));
     scene.advance_time(60);
-    has_events(&mut scene, &[]);
+    assert_events(&mut scene, &[]);
 }
 
 #[test]
 fn blocked_sender_causes_no_event() {
-    let mut scene = scenario();
-    comes_managed(&mut scene, ROMEO);
+    let mut scene = offline_webhook_scenario();
+    connect_resumable(&mut scene, ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
     let item = "<item jid='juliet@a.example'/>";
     scene
@@ -82,35 +82,35 @@ fn blocked_sender_causes_no_event() {
     scene.loses_connection(ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 2));
     scene.advance_time(60);
-    has_events(&mut scene, &[]);
+    assert_events(&mut scene, &[]);
 }
 
 #[test]
-fn sleeping_stream_counts_as_absent() {
-    let mut scene = scenario();
-    comes_managed(&mut scene, ROMEO);
+fn detached_stream_counts_as_absent() {
+    let mut scene = offline_webhook_scenario();
+    connect_resumable(&mut scene, ROMEO);
     scene.loses_connection(ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
     scene.sends(JULIET, &chat(ROMEO, 2));
-    has_events(&mut scene, &["1", "2"]);
+    assert_events(&mut scene, &["1", "2"]);
 
     scene.come_online(&["romeo@b.example/laptop"]);
     scene.sends(JULIET, &chat(ROMEOS, 3));
     scene.sends(JULIET, &chat(ROMEO, 4));
     scene.advance_time(3_600);
-    has_events(&mut scene, &["4"]);
+    assert_events(&mut scene, &["4"]);
 }
 
 #[test]
-fn unstored_message_for_sleeping_stream_has_one_event() {
-    let mut scene = scenario();
+fn unstored_message_for_detached_stream_has_one_event() {
+    let mut scene = offline_webhook_scenario();
     scene.come_online(&["nurse@memory.example/a"]);
-    comes_managed(&mut scene, ROMEO);
+    connect_resumable(&mut scene, ROMEO);
     scene.loses_connection(ROMEO);
     scene.sends("nurse@memory.example/a", &chat(ROMEOS, 1));
-    has_events(&mut scene, &["1"]);
+    assert_events(&mut scene, &["1"]);
     scene.advance_time(3_600);
-    has_events(&mut scene, &[]);
+    assert_events(&mut scene, &[]);
 }
 
 #[test]
@@ -127,19 +127,19 @@ fn unacknowledged_messages_have_events_once_in_order() {
         }),
     ];
     for (way, vanish) in ways {
-        let mut scene = scenario();
+        let mut scene = offline_webhook_scenario();
         // The store lists the account as having nothing to send, so a restart would not load it.
         scene.sends(JULIET, &chat(ROMEOS, "old"));
-        has_events(&mut scene, &["old"]);
+        assert_events(&mut scene, &["old"]);
         scene.advance_time(60);
-        comes_managed(&mut scene, ROMEO);
+        connect_resumable(&mut scene, ROMEO);
         // More messages than fit into one page of the log.
         for id in 0..=120 {
             scene.sends(JULIET, &chat(ROMEOS, id));
         }
         scene.acks(ROMEO, 1);
         scene.advance_time(3);
-        has_events(&mut scene, &[]);
+        assert_events(&mut scene, &[]);
         vanish(&mut scene);
         let events = scene.receives(HOOK);
         assert_eq!(
@@ -157,13 +157,13 @@ fn unacknowledged_messages_have_events_once_in_order() {
 
 #[test]
 fn takeover_makes_no_event_for_attached_client() {
-    let mut scene = scenario();
-    comes_managed(&mut scene, ROMEO);
+    let mut scene = offline_webhook_scenario();
+    connect_resumable(&mut scene, ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
     scene.moves(ROMEOS);
     scene.attaches(ROMEO);
     scene.gathered(ROMEOS);
     scene.acks(ROMEO, 1);
     scene.advance_time(60);
-    has_events(&mut scene, &[]);
+    assert_events(&mut scene, &[]);
 }

@@ -71,7 +71,7 @@ fn filters_choose_events_and_their_text() {
 }
 
 #[test]
-fn account_has_events_through_removal_and_return() {
+fn removed_and_recreated_account_has_all_lifecycle_events() {
     let mut scenario = webhook_scenario(&all_kinds());
     scenario.loses_forwards = true;
     for _ in 0..2 {
@@ -205,7 +205,7 @@ fn client_cannot_forge_an_event() {
 fn cost(prepare: impl FnOnce(&mut Scenario)) -> (u64, String) {
     let mut scenario = webhook_scenario(&[]);
     scenario.account("nurse@b.example");
-    comes_managed(&mut scenario, ROMEO);
+    connect_resumable(&mut scenario, ROMEO);
     prepare(&mut scenario);
     let before = scenario.write_sets();
     for id in 1..=100 {

@@ -40,12 +40,12 @@ fn each<'a>(events: &'a [Value], path: &str) -> Vec<&'a str> {
 
 /// Takes the events, and checks the ids of their messages.
 #[track_caller]
-fn has_events(scenario: &mut Scenario, expected: &[&str]) {
+fn assert_events(scenario: &mut Scenario, expected: &[&str]) {
     assert_eq!(each(&scenario.receives(HOOK), "/data/message_id"), expected);
 }
 
 /// The client comes online with a stream that can be resumed. Its queue has nothing that a test has sent.
-fn comes_managed(scenario: &mut Scenario, client: &str) {
+fn connect_resumable(scenario: &mut Scenario, client: &str) {
     scenario.come_online(&[client]);
     scenario.enables_sm(client, true);
     scenario.clear();

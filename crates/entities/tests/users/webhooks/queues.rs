@@ -16,7 +16,7 @@ fn numbers(events: &[Value]) -> Vec<u64> {
 }
 
 #[test]
-fn repeat_after_a_crash_has_the_same_id() {
+fn event_resent_after_a_crash_has_the_same_id() {
     let mut scenario = webhook_scenario(&[WebhookEventKind::MessageSent]);
     sends_all(&mut scenario, 0..3);
     let first = scenario.receives(HOOK);
@@ -38,7 +38,7 @@ fn event_never_overtakes_a_lost_one() {
 }
 
 #[test]
-fn events_take_no_room_from_messages() {
+fn events_do_not_use_outbox_capacity_of_messages() {
     let limits =
         stentor_entities::UserLimits { outbox_max: 4, outbox_bytes_max: 4_000, ..Default::default() };
     let mut scenario = Scenario::with_limits(limits);
@@ -108,11 +108,11 @@ fn backlog_outlives_its_webhook_for_a_day() {
     assert_eq!(scenario.receives(HOOK)[0]["data"]["count"], 3);
     scenario.come_online(&[JULIET]);
     sends_all(&mut scenario, 3..4);
-    has_events(&mut scenario, &["3"]);
+    assert_events(&mut scenario, &["3"]);
 }
 
 #[test]
-fn only_a_queue_with_events_answers_at_once() {
+fn only_a_queue_with_events_responds_immediately() {
     let mut scenario = webhook_scenario(&[WebhookEventKind::MessageOffline]);
     sends_all(&mut scenario, 0..1);
     scenario.advance_time(60);

@@ -13,18 +13,18 @@ fn enters(scenario: &mut Scenario, client: &str, nick: &str) {
     );
 }
 
-fn asks(scenario: &mut Scenario, role: &str, content: &str) {
+fn send_muc_request(scenario: &mut Scenario, role: &str, content: &str) {
     let query = format!("<query xmlns='http://jabber.org/protocol/muc#{role}'>{content}</query>");
     scenario.sends(JULIET, &format!("<iq type='set' id='q' to='{ROOM}'>{query}</iq>"));
 }
 
 fn shows_addresses_to(scenario: &mut Scenario, whom: &str) {
     let field = format!("<field var='muc#roomconfig_whois'><value>{whom}</value></field>");
-    asks(scenario, "owner", &format!("<x xmlns='jabber:x:data' type='submit'>{field}</x>"));
+    send_muc_request(scenario, "owner", &format!("<x xmlns='jabber:x:data' type='submit'>{field}</x>"));
 }
 
 fn affiliates(scenario: &mut Scenario, jid: &str, affiliation: &str) {
-    asks(scenario, "admin", &format!("<item jid='{jid}' affiliation='{affiliation}'/>"));
+    send_muc_request(scenario, "admin", &format!("<item jid='{jid}' affiliation='{affiliation}'/>"));
 }
 
 fn says(scenario: &mut Scenario, client: &str, id: &str) {
@@ -44,16 +44,16 @@ fn ball(kinds: &[WebhookEventKind]) -> Scenario {
 }
 
 #[test]
-fn room_has_events_through_destruction_and_return() {
+fn destroyed_and_recreated_room_has_all_lifecycle_events() {
     let mut scenario = ball(&[WebhookEventKind::RoomCreated, WebhookEventKind::RoomDestroyed]);
-    asks(&mut scenario, "owner", "<destroy/>");
+    send_muc_request(&mut scenario, "owner", "<destroy/>");
     // This room is never opened.
     enters(&mut scenario, JULIET, "j");
-    asks(&mut scenario, "owner", "<x xmlns='jabber:x:data' type='cancel'/>");
+    send_muc_request(&mut scenario, "owner", "<x xmlns='jabber:x:data' type='cancel'/>");
     enters(&mut scenario, JULIET, "j");
     shows_addresses_to(&mut scenario, "anyone");
     scenario.loses_forwards = true;
-    asks(&mut scenario, "owner", "<destroy/>");
+    send_muc_request(&mut scenario, "owner", "<destroy/>");
     scenario.loses_forwards = false;
     scenario.crashes();
     let events = scenario.receives(HOOK);
@@ -105,13 +105,13 @@ fn occupant_without_connection_counts_as_absent() {
     const TABLET: &str = "romeo@b.example/tablet";
     let mut scenario = ball(&[WebhookEventKind::RoomMessageOffline]);
     for client in [ROMEO, TABLET] {
-        comes_managed(&mut scenario, client);
+        connect_resumable(&mut scenario, client);
         enters(&mut scenario, client, "r");
     }
     scenario.loses_connection(TABLET);
     says(&mut scenario, ROMEO, "own");
     says(&mut scenario, JULIET, "unacknowledged");
-    has_events(&mut scenario, &[]);
+    assert_events(&mut scenario, &[]);
     scenario.loses_connection(ROMEO);
     says(&mut scenario, JULIET, "asleep");
     let events = scenario.receives(HOOK);
@@ -126,7 +126,7 @@ fn occupant_without_connection_counts_as_absent() {
 #[test]
 fn occupant_lost_in_a_crash_counts_as_absent() {
     let mut scenario = ball(&[WebhookEventKind::RoomMessageOffline]);
-    comes_managed(&mut scenario, ROMEO);
+    connect_resumable(&mut scenario, ROMEO);
     enters(&mut scenario, ROMEO, "r");
     scenario.loses_connection(ROMEO);
     scenario.forgets(ROMEOS);
@@ -143,14 +143,14 @@ fn occupant_lost_in_a_crash_counts_as_absent() {
 }
 
 #[test]
-fn blocked_occupant_causes_no_event_for_sleeper() {
+fn blocked_occupant_causes_no_event_for_detached_stream() {
     let mut scenario = ball(&[WebhookEventKind::RoomMessageOffline]);
-    comes_managed(&mut scenario, ROMEO);
+    connect_resumable(&mut scenario, ROMEO);
     enters(&mut scenario, ROMEO, "r");
     let item = format!("<item jid='{ROOM}/j'/>");
     scenario
         .sends(ROMEO, &format!("<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'>{item}</block></iq>"));
     scenario.loses_connection(ROMEO);
     says(&mut scenario, JULIET, "1");
-    has_events(&mut scenario, &[]);
+    assert_events(&mut scenario, &[]);
 }

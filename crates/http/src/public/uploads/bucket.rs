@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn object_names_have_what_is_known_of_uploads() {
+    fn marker_name_encodes_the_upload_metadata() {
         let file = UploadedFile {
             account: "d'artagnan/ü@example.org".to_owned(),
             name: "a-b_c".to_owned(),

@@ -22,7 +22,7 @@ const QUOTA_EXCEEDED: &str = "the account's share is used up";
 const IS_TOO_OLD: &str = "it is too old";
 pub(super) const ACCOUNT_IS_REMOVED: &str = "its account was removed";
 
-fn failed(error: UploadError) {
+fn log_scan_error(error: UploadError) {
     tracing::error!(target: LOG_TARGET, %error, "could not look for old uploads");
 }
 
@@ -127,7 +127,7 @@ impl UploadManager {
                 for note in notes.collect::<BTreeSet<_>>() {
                     // Without its note, a later full scan deletes the file.
                     if let Err(error) = self.storage.create_note(note).await {
-                        failed(error);
+                        log_scan_error(error);
                     }
                 }
             }
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn oldest_files_are_too_much() {
+    fn oldest_files_exceed_the_quota() {
         let check = |files: &[(&str, u64)], expected: &[&str]| {
             let file = |(name, bytes): &(&str, u64)| UploadedFile {
                 account: "romeo@example.org".to_owned(),

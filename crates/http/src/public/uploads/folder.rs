@@ -306,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_complete_attempt_is_the_file() {
+    fn first_complete_attempt_is_published() {
         let directory = tempfile::tempdir().expect("a folder");
         create_all(directory.path()).expect("a folder");
         let folder =

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_read() {
+    fn responses_are_parsed() {
         let list = "<?xml version='1.0'?><ListBucketResult xmlns='http://s3.amazonaws.com/doc/2006-03-01/'>\
                     <Contents><Key>a/1</Key><Size>3</Size></Contents><Contents><Key>a/&amp;</Key></Contents>";
         let end = "<NextContinuationToken>t/=</NextContinuationToken></ListBucketResult>";

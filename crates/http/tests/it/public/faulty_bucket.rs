@@ -92,7 +92,7 @@ fn respond(mut socket: &TcpStream, state: &Mutex<FakeBucketState>) {
 }
 
 #[test]
-fn passing_faults_do_not_reach_the_user() {
+fn transient_faults_do_not_reach_the_user() {
     let server = FaultyBucket::start();
     let web = on(&server.location(), HOUR);
     for request in ["HEAD /b/files", "PUT /b/owners", "PUT /b/files", "PUT /b/files", "GET /b/files"] {
@@ -122,7 +122,7 @@ fn refused_deletion_does_not_end_the_cleaning() {
 }
 
 #[test]
-fn check_tries_each_right_and_names_the_region() {
+fn check_tests_each_permission_and_reports_the_region() {
     let server = FaultyBucket::start();
     check_bucket(server.bucket.clone()).expect("it can be used");
     assert!(server.state().objects.is_empty());

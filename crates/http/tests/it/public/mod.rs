@@ -174,7 +174,7 @@ fn any_origin_can_read_connection_methods() {
 }
 
 #[test]
-fn chat_page_loads_no_foreign_code() {
+fn chat_page_loads_no_third_party_code() {
     let web = TestWebServer::start();
     web.check("GET /chat/ HTTP/1.1\nHost: example.org", &["404 not found"]);
     let chat = web.folder.path().join("chat");

@@ -94,7 +94,7 @@ fn invitation_page_leads_to_an_app() {
 }
 
 #[test]
-fn fault_does_not_call_an_invitation_used() {
+fn internal_error_is_not_reported_as_expired_invitation() {
     let request = "GET /invite/example.org/unreachable HTTP/1.1\nHost: example.org";
     let page = String::from_utf8(TestWebServer::start().check(request, &["503"])).expect("text");
     assert!(page.contains("Try again later") && !page.contains("expired"), "{page}");

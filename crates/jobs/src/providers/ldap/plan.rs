@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn sudden_loss_of_many_is_held_back() {
+    fn plan_that_disables_too_many_is_held_back() {
         // Enabled accounts, missing people, disabled people, and the changes that stay if the plan is held back.
         for (enabled, missing, disabled, held) in [
             (10, 10, 0, None),

@@ -85,7 +85,7 @@ impl LdapSyncReport {
     /// The report of the last round at a domain.
     pub async fn load_last(context: &JobContext, domain: &str) -> ControlResult<Option<Self>> {
         Ok(context
-            .registry_record::<StoredSyncReport<Self>>(&record(domain))
+            .registry_record::<StoredSyncReport<Self>>(&record_name(domain))
             .await?
             .map(|stored| stored.report))
     }
@@ -93,19 +93,19 @@ impl LdapSyncReport {
     pub(super) async fn store(&self, context: &JobContext, domain: &str) -> ControlResult<()> {
         let value = serde_json::to_string(&StoredSyncReport { v: VERSION, report: self }).unwrap_or_default();
         context
-            .update_registry(registry::RegistryRequest::Write(vec![(record(domain), Some(value))]))
+            .update_registry(registry::RegistryRequest::Write(vec![(record_name(domain), Some(value))]))
             .await
             .map(drop)
     }
 }
 
-fn record(domain: &str) -> String {
+fn record_name(domain: &str) -> String {
     format!("ldap {domain}")
 }
 
 /// Deletes the report of a domain that is being removed. Returns true once there is none.
 pub(crate) async fn erase(runtime_handle: &RuntimeHandle, domain: &str) -> bool {
-    let take = registry::RegistryRequest::Take(vec![record(domain)]).command();
+    let take = registry::RegistryRequest::Take(vec![record_name(domain)]).command();
     matches!(
         runtime_handle.request(registry::key(), take).await,
         Some(CommandReply::Done | CommandReply::NotFound)

@@ -77,7 +77,7 @@ impl<'a> LdapSyncRound<'a> {
         let mut report = LdapSyncReport { ended, milliseconds, error, ..round.report };
         if !options.is_dry_run {
             context.providers.ldap_changes.record(&report);
-            if let Err(error) = record(context, domain, &report).await {
+            if let Err(error) = store_and_log_report(context, domain, &report).await {
                 report.error.get_or_insert(error.message);
             }
         }
@@ -156,7 +156,11 @@ impl<'a> LdapSyncRound<'a> {
 }
 
 /// Stores the report and logs its changes. Problems are logged only if they differ from those of the last round.
-async fn record(context: &JobContext, domain: &str, report: &LdapSyncReport) -> ControlResult<()> {
+async fn store_and_log_report(
+    context: &JobContext,
+    domain: &str,
+    report: &LdapSyncReport,
+) -> ControlResult<()> {
     let LdapSyncReport {
         created, linked, enabled, disabled, groups_changed, groups_removed, problems, ..
     } = report;

@@ -147,9 +147,9 @@ async fn inject_into_database(
 
 /// Stops the servers, and starts them again after `duration`.
 async fn restart(servers: &[&TestbedServer], stop: StopMethod, duration: Millis) -> Result<(), String> {
-    let mut turns = Vec::new();
+    let mut locks = Vec::new();
     for server in servers {
-        turns.push(server.fault_lock().await);
+        locks.push(server.fault_lock().await);
     }
     for server in servers {
         server.stop(stop).await;

@@ -43,13 +43,13 @@ pub(crate) async fn execute(
             }
             continue;
         }
-        let (fault, lasts) = watch::channel(());
+        let (fault, in_progress) = watch::channel(());
         earlier.push((entry.at + entry.duration, fault));
         let testbed = testbed.cloned();
         let traffic = traffic.clone();
         running.spawn_local(async move {
             let result = run_fault(entry, testbed.as_deref(), &traffic).await;
-            drop(lasts);
+            drop(in_progress);
             result
         });
     }

@@ -83,7 +83,7 @@ impl FaultSchedule {
         store: StoreKind,
         length: Millis,
     ) -> Self {
-        let mut split_mix = SplitMix64::new(seed, 0);
+        let mut rng = SplitMix64::new(seed, 0);
         let mut singles: Vec<FaultKind> =
             kinds.iter().copied().filter(|kind| *kind != FaultKind::Several).collect();
         if singles.is_empty() {
@@ -103,21 +103,21 @@ impl FaultSchedule {
         loop {
             if deck.is_empty() {
                 deck = kinds.to_vec();
-                split_mix.shuffle(&mut deck);
+                rng.shuffle(&mut deck);
                 deck.sort_by_key(|kind| *kind == FaultKind::Kill);
             }
             let together = match deck.pop() {
                 Some(FaultKind::Several) => {
-                    split_mix.shuffle(&mut singles);
+                    rng.shuffle(&mut singles);
                     singles.iter().copied().take(3).collect()
                 }
                 Some(kind) => vec![kind],
                 None => return Self(entries),
             };
-            let mut at = now + 100 * split_mix.within(IDLE_GAP);
+            let mut at = now + 100 * rng.within(IDLE_GAP);
             for kind in together {
-                let duration = 100 * split_mix.within(DURATION);
-                let member = 1 + split_mix.below(members);
+                let duration = 100 * rng.within(DURATION);
+                let member = 1 + rng.below(members);
                 if at + 100 * DURATION.start > length {
                     return Self(entries);
                 }
@@ -128,9 +128,9 @@ impl FaultSchedule {
                     duration,
                     member: if kind.has_member() { member } else { 1 },
                 });
-                let is_of_node = store.has_nodes() && FaultKind::database_faults(store).contains(&kind);
-                now = now.max(at + duration + if is_of_node { NODE_RECOVERY } else { 0 });
-                at += 100 * split_mix.within(1..15);
+                let is_node_fault = store.has_nodes() && FaultKind::database_faults(store).contains(&kind);
+                now = now.max(at + duration + if is_node_fault { NODE_RECOVERY } else { 0 });
+                at += 100 * rng.within(1..15);
             }
         }
     }
@@ -161,8 +161,8 @@ impl FaultSchedule {
     }
 
     /// The first fault with this property.
-    pub(crate) fn find(&self, has_it: fn(FaultKind) -> bool) -> Option<FaultKind> {
-        self.0.iter().map(|entry| entry.kind).find(|kind| has_it(*kind))
+    pub(crate) fn find(&self, predicate: fn(FaultKind) -> bool) -> Option<FaultKind> {
+        self.0.iter().map(|entry| entry.kind).find(|kind| predicate(*kind))
     }
 }
 
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seed_decides_a_schedule_that_can_be_read_again() {
+    fn generated_schedule_is_deterministic_and_round_trips() {
         let generate =
             |seed| FaultSchedule::generate(seed, FaultKind::value_variants(), 3, StoreKind::Patroni, 600_000);
         for seed in 0..20 {
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_reported_with_their_line() {
+    fn errors_are_reported_with_their_line() {
         for (text, expected) in [
             ("\n1 kill", "line 2: expected"),
             ("1 kil 2 1", "kil is not a single fault"),

@@ -171,16 +171,16 @@ impl ChaosTestbed {
     /// Restarts servers that exit by themselves. It returns only with an error.
     pub(crate) async fn supervise(&self) -> String {
         /// A server that exits more often will not recover.
-        const ENDS_MAX: usize = 50;
-        let mut ends = 0;
+        const EXITS_MAX: usize = 50;
+        let mut exits = 0;
         loop {
             pause(1_000).await;
             for server in self.servers() {
                 match server.restart_if_exited() {
                     Ok(None) => {}
-                    Ok(Some(ended)) if ends == ENDS_MAX => return ended,
+                    Ok(Some(ended)) if exits == EXITS_MAX => return ended,
                     Ok(Some(ended)) => {
-                        ends += 1;
+                        exits += 1;
                         self.add_remark(ended);
                     }
                     Err(error) => return error,

@@ -179,24 +179,24 @@ impl ProxyNetwork {
         let clock = self.clock;
         let reconnections = self.reconnections.clone();
         let is_federation = matches!(route.to, NetworkEndpoint::Cluster | NetworkEndpoint::OtherServer);
-        let note = move || {
+        let record_reconnection = move || {
             if is_federation {
                 reconnections.lock().push(clock.now());
             }
         };
         self.runtime.spawn(async move {
-            for turn in 0.. {
+            for connection_number in 0.. {
                 let Ok((client, _)) = listener.accept().await else {
                     pause(100).await;
                     continue;
                 };
-                let connection = serve(client, route.clone(), turn, rules.clone());
-                let note = note.clone();
+                let connection = serve(client, route.clone(), connection_number, rules.clone());
+                let record_reconnection = record_reconnection.clone();
                 tokio::spawn(async move {
-                    note();
+                    record_reconnection();
                     // Both sides see an error as the end of their connection.
                     let _ = connection.await;
-                    note();
+                    record_reconnection();
                 });
             }
         });
@@ -246,7 +246,7 @@ impl ProxyNetwork {
 async fn serve(
     mut client: TcpStream,
     route: ProxyRoute,
-    turn: usize,
+    connection_number: usize,
     mut rules: watch::Receiver<ActiveNetworkRules>,
 ) -> io::Result<()> {
     let from = match route.from {
@@ -257,14 +257,14 @@ async fn serve(
             NetworkEndpoint::Member(owner.ok_or(io::ErrorKind::NotFound)? + 1)
         }
     };
-    let there = (from, route.to);
-    let back = (route.to, from);
+    let forward = (from, route.to);
+    let backward = (route.to, from);
     let is_open = |rules: &ActiveNetworkRules| {
-        !rules.has(there, NetworkImpairment::Cut) && !rules.has(back, NetworkImpairment::Cut)
+        !rules.has(forward, NetworkImpairment::Cut) && !rules.has(backward, NetworkImpairment::Cut)
     };
     rules.wait_for(is_open).await.map_err(io::Error::other)?;
     let mut addresses = route.addresses.borrow().clone();
-    let first = turn.checked_rem(addresses.len()).unwrap_or(0);
+    let first = connection_number.checked_rem(addresses.len()).unwrap_or(0);
     addresses.rotate_left(first);
     let mut server = TcpStream::connect(addresses.as_slice()).await?;
     client.set_nodelay(true)?;
@@ -272,8 +272,8 @@ async fn serve(
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = server.split();
     tokio::try_join!(
-        pump(from_client, to_server, there, rules.clone()),
-        pump(from_server, to_client, back, rules)
+        pump(from_client, to_server, forward, rules.clone()),
+        pump(from_server, to_client, backward, rules)
     )
     .map(drop)
 }

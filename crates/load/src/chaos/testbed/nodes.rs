@@ -86,7 +86,7 @@ impl DatabaseCluster {
         duration: Millis,
         (network, members): (&ProxyNetwork, usize),
     ) -> Result<(), String> {
-        let _turn = self.fault_lock.lock().await;
+        let _lock = self.fault_lock.lock().await;
         let node = self.await_node(role, None).await?;
         let frozen = match fault {
             NodeFault::Restart | NodeFault::Kill | NodeFault::Freeze => self.freeze("pids", &node).await?,
@@ -126,7 +126,7 @@ impl DatabaseCluster {
 
     /// Makes a planned change, by this command of the script.
     pub(crate) async fn change(&self, command: &str, duration: Millis) -> Result<(), String> {
-        let _turn = self.fault_lock.lock().await;
+        let _lock = self.fault_lock.lock().await;
         let changed = async {
             self.script.run(command, None).await?;
             self.script.run("ready", None).await.map(drop)
@@ -198,9 +198,9 @@ pub(super) struct DatabaseUrl {
 
 impl DatabaseUrl {
     fn parse(url: &str) -> Option<Self> {
-        let (login, index) = url.split_once('@')?;
+        let (login, location) = url.split_once('@')?;
         let (head, password) = login.rsplit_once(':')?;
-        let (hosts, database) = index.split_once('/')?;
+        let (hosts, database) = location.split_once('/')?;
         let hosts: Vec<SocketAddr> = hosts.split(',').map(|host| host.parse().ok()).collect::<Option<_>>()?;
         let [head, password, database] = [head, password, database].map(str::to_owned);
         (hosts.len() <= HOSTS_MAX).then_some(Self { head, password, hosts, database })

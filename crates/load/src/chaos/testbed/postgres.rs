@@ -135,9 +135,9 @@ impl TestbedPostgres {
         command
     }
 
-    fn client(&self, program: &str, of: &PostgresInstance) -> Command {
+    fn client(&self, program: &str, instance: &PostgresInstance) -> Command {
         let mut command = self.command(program);
-        command.args(["-h", &of.address.ip().to_string(), "-p", &of.address.port().to_string()]);
+        command.args(["-h", &instance.address.ip().to_string(), "-p", &instance.address.port().to_string()]);
         command
     }
 

@@ -188,7 +188,7 @@ impl TestbedServer {
 
     /// Kills the server, discards all data that it has not synced, and starts it again after `duration`.
     pub(crate) async fn cut_power(&self, duration: Millis) -> Result<(), String> {
-        let _turn = self.fault_lock().await;
+        let _lock = self.fault_lock().await;
         let disk = self.disk.as_ref().ok_or("the server has no disk of its own")?;
         let mut process = self.process.take().ok_or("the server does not run")?;
         process.signal(Signal::STOP);
@@ -200,7 +200,7 @@ impl TestbedServer {
 
     /// Starts the server, and drains it when it has been ready for this time.
     pub(crate) async fn run_for(&self, duration: Millis) -> Result<(), String> {
-        let _turn = self.fault_lock().await;
+        let _lock = self.fault_lock().await;
         self.start()?;
         self.wait_ready().await?;
         pause(duration).await;
@@ -209,7 +209,7 @@ impl TestbedServer {
     }
 
     pub(crate) async fn freeze(&self, duration: Millis) -> Result<(), String> {
-        let _turn = self.fault_lock().await;
+        let _lock = self.fault_lock().await;
         let frozen = self
             .process
             .borrow()

@@ -37,7 +37,7 @@ pub(super) struct ArchiveFetcher {
 impl ArchiveFetcher {
     pub(super) fn new(owner: ArchiveOwner) -> Self {
         // Each run has new rooms.
-        let state = if matches!(owner, ArchiveOwner::ChaosRoom(_)) {
+        let state = if matches!(owner, ArchiveOwner::Room(_)) {
             ArchiveReadState::StartFound
         } else {
             ArchiveReadState::FindingStart
@@ -76,8 +76,8 @@ impl ArchiveFetcher {
         self.due = now + RETRY_TIMEOUT;
         self.page.clear();
         let (room, name) = match self.owner {
-            ArchiveOwner::ChaosRoom(room) => (Some(traffic.topology.room_jid(room)), room.to_string()),
-            ArchiveOwner::ChaosAccount(_) | ArchiveOwner::ChaosNode(_) => (None, String::new()),
+            ArchiveOwner::Room(room) => (Some(traffic.topology.room_jid(room)), room.to_string()),
+            ArchiveOwner::Account(_) | ArchiveOwner::Node(_) => (None, String::new()),
         };
         self.query_id = format!("archive{name}-{}", self.queries);
         Some(stanzas::archive_page(room, &self.query_id, &set).iq(&self.query_id))

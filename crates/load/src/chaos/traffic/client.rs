@@ -63,8 +63,8 @@ pub(super) struct ChaosClient {
 
 impl ChaosClient {
     pub(super) fn new(traffic: Rc<TrafficState>, role: DeviceRole) -> Result<Self, String> {
-        let own_archive = (!role.is_phone).then_some(ArchiveOwner::ChaosAccount(role.account));
-        let archives = role.owned_rooms.iter().copied().map(ArchiveOwner::ChaosRoom).chain(own_archive);
+        let own_archive = (!role.is_phone).then_some(ArchiveOwner::Account(role.account));
+        let archives = role.owned_rooms.iter().copied().map(ArchiveOwner::Room).chain(own_archive);
         Ok(Self {
             random: SplitMix64::new(traffic.plan.seed, role.device + 1),
             connection: ResumingConnection::new(traffic.clone(), &role)?,
@@ -128,8 +128,8 @@ impl ChaosClient {
 
     fn end_stream(&mut self) {
         self.traffic.history.borrow_mut().end_stream(self.stream, self.traffic.now());
-        for seat in self.room_sessions.iter_mut() {
-            seat.end_with_stream(&self.traffic);
+        for room_session in self.room_sessions.iter_mut() {
+            room_session.end_with_stream(&self.traffic);
         }
     }
 
@@ -191,13 +191,13 @@ impl ChaosClient {
                 inbox::record_unread(traffic, self.role.account, text);
             }
             ("message", None) => {
-                let stay_in = |room| {
+                let occupant_session_in = |room| {
                     self.room_sessions
                         .iter()
                         .find(|room_session| room_session.room == room)
                         .and_then(RoomSession::occupant_session)
                 };
-                inbox::record(traffic, self.stream, text, stay_in);
+                inbox::record(traffic, self.stream, text, occupant_session_in);
                 for room_session in self.room_sessions.iter_mut() {
                     room_session.on_error(traffic, text);
                 }
@@ -268,10 +268,12 @@ impl ChaosClient {
         });
         match phase {
             TrafficPhase::Create => {
-                let owned =
-                    self.room_sessions.iter_mut().filter(|seat| role.owned_rooms.contains(&seat.room));
-                for seat in owned {
-                    seat.enter_at(Some(now));
+                let owned = self
+                    .room_sessions
+                    .iter_mut()
+                    .filter(|room_session| role.owned_rooms.contains(&room_session.room));
+                for room_session in owned {
+                    room_session.enter_at(Some(now));
                 }
                 let node = role.published_node.map(|node| stanzas::create_node(traffic, node));
                 for query in node.into_iter().chain(enable_push).chain(follow) {
@@ -279,8 +281,8 @@ impl ChaosClient {
                 }
             }
             TrafficPhase::Join => {
-                for seat in self.room_sessions.iter_mut() {
-                    seat.enter_at(Some(now));
+                for room_session in self.room_sessions.iter_mut() {
+                    room_session.enter_at(Some(now));
                 }
                 if let Some(query) = follow {
                     self.requests.add(IqPurpose::Setup, query);
@@ -304,9 +306,9 @@ impl ChaosClient {
                 }
             }
             TrafficPhase::Part if role.device % 3 == 1 => {
-                for seat in &mut self.room_sessions {
-                    seat.end_with_stream(traffic);
-                    seat.enter_at(None);
+                for room_session in &mut self.room_sessions {
+                    room_session.end_with_stream(traffic);
+                    room_session.enter_at(None);
                 }
                 return Some(DisconnectReason::Logout);
             }
@@ -357,21 +359,21 @@ impl ChaosClient {
         let account = self.role.account;
         let topology = &traffic.topology;
         let pacing = traffic.pacing.borrow();
-        let seat = self
+        let room_session = self
             .room_sessions
             .get(self.random.below(self.room_sessions.len()))
-            .filter(|seat| seat.occupant_session().is_some());
+            .filter(|room_session| room_session.occupant_session().is_some());
         let (kind, to) = match (self.random.below(100), self.role.published_node) {
             (0..70, Some(node)) if !self.requests.is_publishing() => {
-                (TrafficKind::Nodes, MessageDestination::ChaosNode(node))
+                (TrafficKind::Nodes, MessageDestination::Node(node))
             }
             (35..45, _) if self.role.subscribed_room.is_some() => {
-                (TrafficKind::Subscribers, MessageDestination::ChaosRoom(self.role.subscribed_room?))
+                (TrafficKind::Subscribers, MessageDestination::Room(self.role.subscribed_room?))
             }
-            (0..45, _) => (TrafficKind::Rooms, MessageDestination::ChaosRoom(seat?.room)),
+            (0..45, _) => (TrafficKind::Rooms, MessageDestination::Room(room_session?.room)),
             (45..53, _) => {
-                let room = seat?.room;
-                let device = self.random.pick(&pacing.readers(MessageDestination::ChaosRoom(room)));
+                let room = room_session?.room;
+                let device = self.random.pick(&pacing.readers(MessageDestination::Room(room)));
                 (
                     TrafficKind::Private,
                     MessageDestination::Occupant {
@@ -407,7 +409,7 @@ impl ChaosClient {
         let traffic = &*self.traffic;
         let number = traffic.history.borrow_mut().record_sent(self.stream, to, now);
         traffic.pacing.borrow_mut().record_sent(to, number);
-        if let MessageDestination::ChaosNode(node) = to {
+        if let MessageDestination::Node(node) = to {
             self.requests.add(IqPurpose::Publication(number), stanzas::publication(traffic, node, number));
         } else if let Some(stanza) = stanzas::message(traffic, number, None, to) {
             self.connection.send_message(number, stanza);
@@ -442,17 +444,18 @@ impl ChaosClient {
 
     fn send_due(&mut self, now: Millis) {
         let traffic = &*self.traffic;
-        for seat in &mut self.room_sessions {
-            if let Some(presence) = seat.take_due(traffic, now) {
+        for room_session in &mut self.room_sessions {
+            if let Some(presence) = room_session.take_due(traffic, now) {
                 self.connection.send(&presence);
             }
-            if seat.occupant_session().is_some() && self.locked_rooms.contains(&seat.room) {
-                self.locked_rooms.retain(|room| *room != seat.room);
-                self.requests.add(IqPurpose::Setup, stanzas::open_room(traffic.topology.room_jid(seat.room)));
+            if room_session.occupant_session().is_some() && self.locked_rooms.contains(&room_session.room) {
+                self.locked_rooms.retain(|room| *room != room_session.room);
+                self.requests
+                    .add(IqPurpose::Setup, stanzas::open_room(traffic.topology.room_jid(room_session.room)));
             }
         }
-        for (stanza, repeated) in self.requests.take_due(now) {
-            if let Some(IqPurpose::Publication(message)) = repeated {
+        for (stanza, retried) in self.requests.take_due(now) {
+            if let Some(IqPurpose::Publication(message)) = retried {
                 traffic.history.borrow_mut().record_resend(message, now);
             }
             self.connection.send(&stanza);

@@ -23,7 +23,7 @@ const SILENCE_TIMEOUT: Millis = 15_000;
 const PING_DELAY: Millis = 2_000;
 
 pub(super) async fn run_component(traffic: Rc<TrafficState>, component: ComponentEndpoint, device: usize) {
-    let mut split_mix = SplitMix64::new(traffic.plan.seed, device + 1);
+    let mut rng = SplitMix64::new(traffic.plan.seed, device + 1);
     for address in component.addresses.iter().cycle() {
         let error = match timeout(Duration::from_millis(SILENCE_TIMEOUT), log_in(&component, *address)).await
         {
@@ -31,7 +31,7 @@ pub(super) async fn run_component(traffic: Rc<TrafficState>, component: Componen
                 let stream = traffic.history.borrow_mut().begin_stream(device, traffic.now());
                 let session =
                     ChaosComponent { traffic: &traffic, domain: &component.domain, device, stream, link };
-                let result = session.work(&mut split_mix).await;
+                let result = session.work(&mut rng).await;
                 traffic.history.borrow_mut().end_stream(stream, traffic.now());
                 let Err(error) = result else { return };
                 error
@@ -79,7 +79,7 @@ struct ChaosComponent<'a> {
 
 impl ChaosComponent<'_> {
     /// Works until the run ends, or the connection is lost.
-    async fn work(mut self, split_mix: &mut SplitMix64) -> Result<(), ClientError> {
+    async fn work(mut self, rng: &mut SplitMix64) -> Result<(), ClientError> {
         let traffic = self.traffic;
         let mut last_read = traffic.now();
         let mut next_message = 0;
@@ -105,8 +105,8 @@ impl ChaosComponent<'_> {
                 && next_message <= now
                 && !has_pinged
             {
-                next_message = now + split_mix.within(1..traffic.plan.interval);
-                self.write(split_mix.below(traffic.plan.accounts), now);
+                next_message = now + rng.within(1..traffic.plan.interval);
+                self.write(rng.below(traffic.plan.accounts), now);
             }
             if let Ok(result) = timeout(Duration::from_millis(50), self.link.progress()).await {
                 result?;

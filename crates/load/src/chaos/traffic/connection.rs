@@ -73,7 +73,7 @@ impl ResumingConnection {
 
     /// Tries the members in turn until one serves the client. Returns `None` if the stream was resumed, and else the
     /// messages that the old stream did not acknowledge.
-    pub(super) async fn log_in(&mut self, split_mix: &mut SplitMix64) -> Option<Vec<UnackedMessage>> {
+    pub(super) async fn log_in(&mut self, rng: &mut SplitMix64) -> Option<Vec<UnackedMessage>> {
         self.waits_since.get_or_insert(self.traffic.now());
         let was_resumable = self.suspended.is_some();
         let mut limit = LOGIN_TIMEOUT;
@@ -91,7 +91,7 @@ impl ResumingConnection {
                     limit = (limit * 3 / 2).min(LOGIN_TIMEOUT_MAX);
                 }
             }
-            pause(split_mix.within(50..250)).await;
+            pause(rng.within(50..250)).await;
         };
         self.link = link;
         self.last_read = self.traffic.now();

@@ -34,7 +34,7 @@ pub(super) fn record(
     let device = history.device_of(stream);
     let account = history.account_of(stream);
     let (occupant_session, archive, reader) = match to {
-        MessageDestination::ChaosRoom(room) => {
+        MessageDestination::Room(room) => {
             (occupant_session_in(room), traffic.topology.room_jid(room), device)
         }
         _ => (None, traffic.topology.account_jid(account), account),
@@ -44,7 +44,7 @@ pub(super) fn record(
         order: 0,
         stream,
         occupant_session,
-        is_carbon: copied.is_some() && !matches!(to, MessageDestination::ChaosRoom(_)),
+        is_carbon: copied.is_some() && !matches!(to, MessageDestination::Room(_)),
         count: element::descendant_attribute(stanza, "counted", "n").and_then(|count| count.parse().ok()),
         is_delayed: element::descendant(text, "delay").is_some(),
         archive_id: archive_id(stanza, archive).map(str::to_owned),
@@ -90,7 +90,7 @@ pub(super) fn record_items(traffic: &TrafficState, node: usize, read: Millis, re
     });
     let entries =
         items.filter_map(|item| number(traffic, item).zip(element::attribute(item, "id").map(str::to_owned)));
-    let archive = ArchiveSnapshot { owner: ArchiveOwner::ChaosNode(node), read, entries: entries.collect() };
+    let archive = ArchiveSnapshot { owner: ArchiveOwner::Node(node), read, entries: entries.collect() };
     traffic.history.borrow_mut().archives.push(archive);
 }
 

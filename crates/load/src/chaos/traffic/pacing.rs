@@ -28,7 +28,7 @@ impl TopicPacer {
         let mut pacing = Self { topics: HashMap::new(), positions: HashMap::new() };
         for node in 0..topology.nodes.len() {
             for reader in topology.subscribers(node).iter() {
-                pacing.join(MessageDestination::ChaosNode(node), reader.account);
+                pacing.join(MessageDestination::Node(node), reader.account);
             }
         }
         pacing

@@ -75,10 +75,10 @@ impl OutstandingIqs {
         });
         let due = self.pending.iter_mut().filter(|request| request.due <= now);
         due.map(|request| {
-            let repeated = request.first_sent.map(|_| request.purpose);
+            let retried = request.first_sent.map(|_| request.purpose);
             request.first_sent.get_or_insert(now);
             request.due = now + RETRY_TIMEOUT;
-            (request.query.iq(&request.id), repeated)
+            (request.query.iq(&request.id), retried)
         })
         .collect()
     }

@@ -94,7 +94,7 @@ impl RoomSession {
             occupant_session.ended = Some(traffic.now());
             occupant_session.removal = removal;
         }
-        traffic.pacing.borrow_mut().leave(MessageDestination::ChaosRoom(self.room), self.device);
+        traffic.pacing.borrow_mut().leave(MessageDestination::Room(self.room), self.device);
         self.state = JoinState::Out { until: Some(until) };
     }
 
@@ -107,7 +107,7 @@ impl RoomSession {
         };
         let now = traffic.now();
         let is_own = nickname == traffic.topology.nickname(self.device);
-        let is_answer = element::attribute(text, "id") == Some(&self.join_id());
+        let is_response = element::attribute(text, "id") == Some(&self.join_id());
         match (element::attribute(text, "type"), self.state) {
             (Some("error"), JoinState::Entering { .. }) => {
                 self.error = format!(" (it got {})", inbox::condition(text));
@@ -123,7 +123,7 @@ impl RoomSession {
             }
             (None, state) => {
                 self.occupants.insert(nickname.to_owned());
-                if is_own && is_answer && matches!(state, JoinState::Entering { .. }) {
+                if is_own && is_response && matches!(state, JoinState::Entering { .. }) {
                     self.begin_session(traffic, now);
                 }
             }
@@ -138,20 +138,21 @@ impl RoomSession {
         if element::attribute(text, "type") != Some("error") {
             return;
         }
-        let is_of_this_stay = |number: usize| {
+        let is_of_this_session = |number: usize| {
             let history = traffic.history.borrow();
             history.messages.get(number).zip(history.occupant_sessions.get(occupant_session)).is_some_and(
                 |(message, occupant_session)| {
                     // The error for a device that has gone can reach another device of its account.
                     history.device_of(message.stream) == self.device
-                        && message.to == MessageDestination::ChaosRoom(self.room)
+                        && message.to == MessageDestination::Room(self.room)
                         && message.sent >= occupant_session.entered
                 },
             )
         };
         let number = element::attribute(text, "id").and_then(|id| parse_label(traffic, id));
         let condition = inbox::condition(text);
-        if matches!(condition, "not-acceptable" | "item-not-found") && number.is_some_and(is_of_this_stay) {
+        if matches!(condition, "not-acceptable" | "item-not-found") && number.is_some_and(is_of_this_session)
+        {
             self.end(traffic, Some(format!("the error {condition} for a message")), traffic.now());
         }
     }
@@ -166,7 +167,7 @@ impl RoomSession {
             ended: None,
             removal: None,
         });
-        traffic.pacing.borrow_mut().join(MessageDestination::ChaosRoom(self.room), self.device);
+        traffic.pacing.borrow_mut().join(MessageDestination::Room(self.room), self.device);
         self.error.clear();
     }
 

@@ -45,23 +45,21 @@ pub(super) fn message(
     to: MessageDestination,
 ) -> Option<String> {
     let topology = &traffic.topology;
-    let (kind, to, mark) = match to {
+    let (kind, to, muc_element) = match to {
         MessageDestination::Chat(to) => ("chat", topology.recipient_jid(to).to_owned(), String::new()),
-        MessageDestination::ChaosRoom(room) => {
-            ("groupchat", topology.room_jid(room).to_owned(), String::new())
-        }
+        MessageDestination::Room(room) => ("groupchat", topology.room_jid(room).to_owned(), String::new()),
         MessageDestination::Occupant { room, device } => (
             "chat",
             format!("{}/{}", topology.room_jid(room), topology.nickname(device)),
             format!("<x xmlns='{MUC}#user'/>"),
         ),
-        MessageDestination::ChaosNode(_) => return None,
+        MessageDestination::Node(_) => return None,
     };
     let label = label(traffic, number);
     let to = escape(&to);
     let from = from.map(|from| format!(" from='{}'", escape(from))).unwrap_or_default();
     Some(format!(
-        "<message type='{kind}' id='{label}' to='{to}'{from}><body>{label}</body>{mark}\
+        "<message type='{kind}' id='{label}' to='{to}'{from}><body>{label}</body>{muc_element}\
          <origin-id xmlns='urn:xmpp:sid:0' id='{label}'/></message>"
     ))
 }

@@ -49,9 +49,9 @@ fn check_entries<'a>(
 ) -> HashMap<usize, Vec<&'a str>> {
     let name = name(history, archive.owner);
     let site = match archive.owner {
-        ArchiveOwner::ChaosAccount(account) => history.topology.account_site(account),
-        ArchiveOwner::ChaosRoom(room) => history.topology.room_site(room),
-        ArchiveOwner::ChaosNode(_) => HostingSite::Cluster,
+        ArchiveOwner::Account(account) => history.topology.account_site(account),
+        ArchiveOwner::Room(room) => history.topology.room_site(room),
+        ArchiveOwner::Node(_) => HostingSite::Cluster,
     };
     let mut ids = HashMap::<usize, Vec<&str>>::new();
     let mut latest = HashMap::new();
@@ -78,14 +78,14 @@ fn check_entries<'a>(
 
 fn is_sent_by_owner(history: &RunHistory, archive: &ArchiveSnapshot, message: &TrackedMessage) -> bool {
     matches!(message.to, MessageDestination::Chat(_))
-        && archive.owner == ArchiveOwner::ChaosAccount(history.account_of(message.stream))
+        && archive.owner == ArchiveOwner::Account(history.account_of(message.stream))
         && message.errors.is_empty()
         && message.acknowledged.is_some_and(|at| at < archive.read)
 }
 
 fn is_among_newest_items(archive: &ArchiveSnapshot, number: usize, message: &TrackedMessage) -> bool {
     let is_newer = archive.entries.first().is_some_and(|(oldest, _)| *oldest < number);
-    matches!((archive.owner, message.to), (ArchiveOwner::ChaosNode(owner), MessageDestination::ChaosNode(node)) if owner == node)
+    matches!((archive.owner, message.to), (ArchiveOwner::Node(owner), MessageDestination::Node(node)) if owner == node)
         && message.acknowledged.is_some_and(|at| at < archive.read)
         && (archive.entries.len() < ITEMS_READ || is_newer)
 }
@@ -99,10 +99,10 @@ fn arrivals_from<'a>(
     message.arrivals.iter().filter(move |arrival| {
         arrival.at < archive.read
             && match (archive.owner, message.to) {
-                (ArchiveOwner::ChaosAccount(account), MessageDestination::Chat(_)) => {
+                (ArchiveOwner::Account(account), MessageDestination::Chat(_)) => {
                     history.account_of(arrival.stream) == account
                 }
-                (ArchiveOwner::ChaosRoom(owner), MessageDestination::ChaosRoom(room)) => owner == room,
+                (ArchiveOwner::Room(owner), MessageDestination::Room(room)) => owner == room,
                 _ => false,
             }
     })
@@ -110,8 +110,8 @@ fn arrivals_from<'a>(
 
 pub(super) fn name(history: &RunHistory, owner: ArchiveOwner) -> &str {
     match owner {
-        ArchiveOwner::ChaosAccount(account) => history.topology.account_jid(account),
-        ArchiveOwner::ChaosRoom(room) => history.topology.room_jid(room),
-        ArchiveOwner::ChaosNode(node) => history.topology.node_name(node),
+        ArchiveOwner::Account(account) => history.topology.account_jid(account),
+        ArchiveOwner::Room(room) => history.topology.room_jid(room),
+        ArchiveOwner::Node(node) => history.topology.node_name(node),
     }
 }

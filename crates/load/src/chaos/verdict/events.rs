@@ -13,11 +13,11 @@ fn due(history: &RunHistory, message: &TrackedMessage) -> Vec<(&'static str, Opt
     let recipient = match message.to {
         MessageDestination::Chat(to) => to.account,
         MessageDestination::Occupant { device, .. } => topology.account_of(device),
-        MessageDestination::ChaosRoom(room) if topology.room_site(room) == HostingSite::Cluster => {
+        MessageDestination::Room(room) if topology.room_site(room) == HostingSite::Cluster => {
             return vec![("room.message", None)];
         }
-        MessageDestination::ChaosRoom(_) => return Vec::new(),
-        MessageDestination::ChaosNode(_) => return vec![("item.published", None)],
+        MessageDestination::Room(_) => return Vec::new(),
+        MessageDestination::Node(_) => return vec![("item.published", None)],
     };
     let sides = [("message.sent", sender), ("message.received", recipient)].into_iter();
     let sides = sides.take(if sender == recipient { 1 } else { 2 });
@@ -40,8 +40,8 @@ pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
         }
         for (kind, account) in due(history, message) {
             let account = account.map(|account| history.topology.account_jid(account));
-            let has_it = arrived.contains(&(kind, Some(number), account));
-            findings.expect(InvariantCheck::Events, has_it, Some(number), || {
+            let has_arrived = arrived.contains(&(kind, Some(number), account));
+            findings.expect(InvariantCheck::Events, has_arrived, Some(number), || {
                 format!("its event {kind} did not arrive")
             });
         }

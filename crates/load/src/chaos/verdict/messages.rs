@@ -12,8 +12,7 @@ use crate::chaos::history::{
 /// lost, but if somebody got it, it counts as accepted.
 pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
     let topology = &history.topology;
-    let of_rooms =
-        history.archives.iter().filter(|archive| matches!(archive.owner, ArchiveOwner::ChaosRoom(_)));
+    let of_rooms = history.archives.iter().filter(|archive| matches!(archive.owner, ArchiveOwner::Room(_)));
     let in_rooms: HashSet<usize> =
         of_rooms.flat_map(|archive| &archive.entries).map(|(number, _)| *number).collect();
     for (number, message) in history.messages.iter().enumerate() {
@@ -22,12 +21,10 @@ pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
             continue;
         }
         let archive = match message.to {
-            MessageDestination::Chat(to) => ArchiveOwner::ChaosAccount(to.account),
-            MessageDestination::Occupant { device, .. } => {
-                ArchiveOwner::ChaosAccount(topology.account_of(device))
-            }
-            MessageDestination::ChaosRoom(room) => ArchiveOwner::ChaosRoom(room),
-            MessageDestination::ChaosNode(node) => {
+            MessageDestination::Chat(to) => ArchiveOwner::Account(to.account),
+            MessageDestination::Occupant { device, .. } => ArchiveOwner::Account(topology.account_of(device)),
+            MessageDestination::Room(room) => ArchiveOwner::Room(room),
+            MessageDestination::Node(node) => {
                 for subscriber in topology.subscribers(node) {
                     let what =
                         || format!("the subscriber {} was not notified", topology.recipient_jid(*subscriber));
@@ -67,15 +64,15 @@ fn check_carbons(history: &RunHistory, findings: &mut CheckFindings) {
                 continue;
             }
             let conversation = (*index, message.stream, to.account);
-            let has_it = message.arrivals.iter().any(|arrival| arrival.stream == *index);
-            if has_it {
+            let has_arrived = message.arrivals.iter().any(|arrival| arrival.stream == *index);
+            if has_arrived {
                 has_later.insert(conversation);
             }
-            let has_it = has_it || message.pages.iter().any(|(_, stream)| stream == index);
+            let has_arrived = has_arrived || message.pages.iter().any(|(_, stream)| stream == index);
             if history.has_lasted(stream.ended) || has_later.contains(&conversation) {
                 let jid = history.topology.device_jid(stream.device);
-                let archive = ArchiveOwner::ChaosAccount(history.account_of(*index));
-                findings.expect_delivery(has_it, number, archive, || {
+                let archive = ArchiveOwner::Account(history.account_of(*index));
+                findings.expect_delivery(has_arrived, number, archive, || {
                     format!("{jid} was online, and did not get it")
                 });
             }
@@ -101,15 +98,15 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
             );
 
             let earlier = message.arrivals.get(..index).unwrap_or_default();
-            let is_repeat = earlier.iter().any(|earlier| is_duplicate(history, earlier, arrival));
+            let is_duplicated = earlier.iter().any(|earlier| is_duplicate(history, earlier, arrival));
             let site = history.topology.account_site(history.topology.account_of(device));
             let is_permitted = || may_duplicate(history, message, site, arrival.at);
-            findings.expect_once(is_repeat, is_permitted, number, || format!("{jid} got it twice"));
+            findings.expect_once(is_duplicated, is_permitted, number, || format!("{jid} got it twice"));
 
             // Messages that were pending for an earlier stream may arrive after newer ones, because the archive shows
             // their order. No archive has notifications.
-            let (latest, reader, is_judged) =
-                if let (MessageDestination::ChaosNode(_), HostingSite::Cluster) = (message.to, site) {
+            let (latest, reader, is_order_checked) =
+                if let (MessageDestination::Node(_), HostingSite::Cluster) = (message.to, site) {
                     let is_first = earlier.iter().all(|earlier| history.device_of(earlier.stream) != device);
                     (&mut latest_of_device, device, is_first)
                 } else {
@@ -117,7 +114,7 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
                     let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
                     (&mut latest, arrival.stream, is_first && ready.is_some_and(|ready| ready < message.sent))
                 };
-            if is_judged && !is_in_room_twice(message) {
+            if is_order_checked && !is_in_room_twice(message) {
                 let before = latest.insert((reader, conversation(message)), (arrival.order, number));
                 let (order, other) = before.unwrap_or_default();
                 let what =
@@ -132,7 +129,7 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
 /// have been there only for the duplicate.
 fn is_in_room_twice(message: &TrackedMessage) -> bool {
     let mut ids = message.arrivals.iter().filter_map(|arrival| arrival.archive_id.as_ref());
-    matches!(message.to, MessageDestination::ChaosRoom(_))
+    matches!(message.to, MessageDestination::Room(_))
         && ids.next().is_some_and(|first| ids.any(|id| id != first))
 }
 
@@ -140,16 +137,16 @@ fn check_errors(history: &RunHistory, number: usize, message: &TrackedMessage, f
     let Some(last) = message.errors.last() else { return };
     let recipient = match message.to {
         MessageDestination::Chat(to) => history.topology.account_site(to.account),
-        MessageDestination::ChaosRoom(room) => history.topology.room_site(room),
+        MessageDestination::Room(room) => history.topology.room_site(room),
         MessageDestination::Occupant { device, .. } => {
             history.topology.account_site(history.topology.account_of(device))
         }
-        MessageDestination::ChaosNode(_) => HostingSite::Cluster,
+        MessageDestination::Node(_) => HostingSite::Cluster,
     };
     // A message that may be duplicated in transit has an outcome for each copy.
-    let may_repeat = may_duplicate(history, message, recipient, last.at);
-    let holds =
-        !is_delivered(history, message) || (may_repeat && !matches!(message.to, MessageDestination::Chat(_)));
+    let may_be_duplicated = may_duplicate(history, message, recipient, last.at);
+    let holds = !is_delivered(history, message)
+        || (may_be_duplicated && !matches!(message.to, MessageDestination::Chat(_)));
     let what = || format!("it was delivered, and its sender got the error {}", last.condition);
     findings.expect(InvariantCheck::DeliveredAndRefused, holds, Some(number), what);
     let what = || format!("its sender got the error {}, and nothing had failed", last.condition);
@@ -157,12 +154,17 @@ fn check_errors(history: &RunHistory, number: usize, message: &TrackedMessage, f
         has_cause(history, message, last.at) || super::scripts::is_rejected(history, number, message);
     findings.expect(InvariantCheck::Refused, has_cause, Some(number), what);
     let on = |stream| message.errors.iter().filter(|error| error.stream == Some(stream)).count();
-    let is_repeat = message
+    let is_duplicated = message
         .errors
         .iter()
         .filter_map(|error| error.stream)
         .any(|stream| on(stream) > 1 + message.resent.len());
-    findings.expect_once(is_repeat, || may_repeat, number, || "its sender got two errors".to_owned());
+    findings.expect_once(
+        is_duplicated,
+        || may_be_duplicated,
+        number,
+        || "its sender got two errors".to_owned(),
+    );
 }
 
 /// Returns whether the message can have been refused by the time `until`: a server had a fault, or the sender or the
@@ -180,9 +182,9 @@ fn has_cause(history: &RunHistory, message: &TrackedMessage, until: Millis) -> b
     let sender = history.device_of(message.stream);
     !history.is_fault_free(message.sent, until)
         || match message.to {
-            MessageDestination::ChaosRoom(room) => has_left(room, sender),
+            MessageDestination::Room(room) => has_left(room, sender),
             MessageDestination::Occupant { room, device } => has_left(room, sender) || has_left(room, device),
-            MessageDestination::Chat(_) | MessageDestination::ChaosNode(_) => false,
+            MessageDestination::Chat(_) | MessageDestination::Node(_) => false,
         }
 }
 
@@ -220,10 +222,10 @@ pub(super) fn may_duplicate(
 ) -> bool {
     let start = history.topology.account_site(history.account_of(message.stream));
     let middle = match message.to {
-        MessageDestination::ChaosRoom(room) | MessageDestination::Occupant { room, .. } => {
+        MessageDestination::Room(room) | MessageDestination::Occupant { room, .. } => {
             history.topology.room_site(room)
         }
-        MessageDestination::Chat(_) | MessageDestination::ChaosNode(_) => start,
+        MessageDestination::Chat(_) | MessageDestination::Node(_) => start,
     };
     let has_reconnected = || {
         history
@@ -252,7 +254,7 @@ pub(super) fn is_delivered(history: &RunHistory, message: &TrackedMessage) -> bo
     let account = match message.to {
         MessageDestination::Chat(to) => to.account,
         MessageDestination::Occupant { device, .. } => history.topology.account_of(device),
-        MessageDestination::ChaosRoom(_) | MessageDestination::ChaosNode(_) => {
+        MessageDestination::Room(_) | MessageDestination::Node(_) => {
             return !message.arrivals.is_empty();
         }
     };
@@ -266,13 +268,13 @@ fn is_for(history: &RunHistory, message: &TrackedMessage, device: usize) -> bool
     match message.to {
         MessageDestination::Chat(to) => is_party(to.account),
         MessageDestination::Occupant { device, .. } => is_party(topology.account_of(device)),
-        MessageDestination::ChaosRoom(room) => {
+        MessageDestination::Room(room) => {
             topology.room_subscribers(room).contains(&topology.account_of(device))
                 || history.occupant_sessions.iter().any(|occupant_session| {
                     occupant_session.device == device && occupant_session.room == room
                 })
         }
-        MessageDestination::ChaosNode(node) => {
+        MessageDestination::Node(node) => {
             topology.subscribers(node).iter().any(|subscriber| topology.is_addressed(device, *subscriber))
         }
     }

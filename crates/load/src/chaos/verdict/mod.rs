@@ -164,7 +164,7 @@ pub(crate) fn evaluate(history: &RunHistory, thresholds: &VerdictThresholds) -> 
         passed: findings.violations.is_empty(),
         deliveries: history.arrivals,
         messages,
-        permitted_repeats: findings.permitted_repeats,
+        permitted_repeats: findings.permitted_duplicates,
         lost_but_archived: count_archived(history, &findings.missed),
         doubled_by_sender: count_resent(history, &findings),
         checks: InvariantCheck::ALL.map(|check| findings.outcome(check, history)).into(),
@@ -197,7 +197,7 @@ struct CheckFindings {
     checked: BTreeMap<InvariantCheck, u64>,
     /// Each with the number of its message, if it concerns one.
     violations: Vec<(InvariantCheck, Option<usize>, String)>,
-    permitted_repeats: u64,
+    permitted_duplicates: u64,
     /// The message of each lost delivery, and the archive in which the client would look for it.
     missed: Vec<(usize, ArchiveOwner)>,
 }
@@ -220,15 +220,15 @@ impl CheckFindings {
     /// Counts a case of [`InvariantCheck::Lost`]. The client can look for the message in `archive`.
     fn expect_delivery(
         &mut self,
-        has_it: bool,
+        has_arrived: bool,
         message: usize,
         archive: ArchiveOwner,
         what: impl FnOnce() -> String,
     ) {
-        if !has_it {
+        if !has_arrived {
             self.missed.push((message, archive));
         }
-        self.expect(InvariantCheck::Lost, has_it, Some(message), what);
+        self.expect(InvariantCheck::Lost, has_arrived, Some(message), what);
     }
 
     /// Counts a case of [`InvariantCheck::Doubled`].
@@ -240,7 +240,7 @@ impl CheckFindings {
         what: impl FnOnce() -> String,
     ) {
         let is_excused = is_duplicate && is_permitted();
-        self.permitted_repeats += u64::from(is_excused);
+        self.permitted_duplicates += u64::from(is_excused);
         self.expect(InvariantCheck::Doubled, !is_duplicate || is_excused, Some(message), what);
     }
 
@@ -280,15 +280,15 @@ fn kind(history: &RunHistory, message: &TrackedMessage) -> &'static str {
             (_, HostingSite::Cluster) => "chats from the other server",
             _ => "chats at the other server",
         },
-        MessageDestination::ChaosRoom(room) if !topology.room_subscribers(room).is_empty() => {
+        MessageDestination::Room(room) if !topology.room_subscribers(room).is_empty() => {
             "rooms with subscribers"
         }
-        MessageDestination::ChaosRoom(room) if topology.room_site(room) == HostingSite::Cluster => {
+        MessageDestination::Room(room) if topology.room_site(room) == HostingSite::Cluster => {
             "rooms of the cluster"
         }
-        MessageDestination::ChaosRoom(_) => "rooms of the other server",
+        MessageDestination::Room(_) => "rooms of the other server",
         MessageDestination::Occupant { .. } => "private messages in rooms",
-        MessageDestination::ChaosNode(_) => "publications",
+        MessageDestination::Node(_) => "publications",
     }
 }
 
@@ -315,8 +315,8 @@ fn count_archived(history: &RunHistory, missed: &[(usize, ArchiveOwner)]) -> u64
 }
 
 fn count_resent(history: &RunHistory, findings: &CheckFindings) -> u64 {
-    let doubles = findings.violations.iter().filter(|(check, ..)| *check == InvariantCheck::Doubled);
-    let messages = doubles.filter_map(|(_, number, _)| history.messages.get((*number)?));
+    let duplicates = findings.violations.iter().filter(|(check, ..)| *check == InvariantCheck::Doubled);
+    let messages = duplicates.filter_map(|(_, number, _)| history.messages.get((*number)?));
     messages.filter(|message| !message.resent.is_empty()).count() as u64
 }
 

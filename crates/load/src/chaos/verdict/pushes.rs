@@ -15,10 +15,8 @@ pub(super) fn check(history: &RunHistory, findings: &mut CheckFindings) {
         let missed = later.take_while(|(_, message)| message.sent < sleep.until).find(|(_, message)| {
             let is_for_account = match message.to {
                 MessageDestination::Chat(to) => to.account == account,
-                MessageDestination::ChaosRoom(room) => {
-                    history.topology.room_subscribers(room).contains(&account)
-                }
-                MessageDestination::Occupant { .. } | MessageDestination::ChaosNode(_) => false,
+                MessageDestination::Room(room) => history.topology.room_subscribers(room).contains(&account),
+                MessageDestination::Occupant { .. } | MessageDestination::Node(_) => false,
             };
             is_for_account
                 && history.account_of(message.stream) != account

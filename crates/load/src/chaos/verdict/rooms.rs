@@ -19,18 +19,18 @@ pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
             .filter(|(_, occupant_session)| occupant_session.room == room)
             .collect();
         let archived = in_order(history, room);
-        let places: HashMap<usize, usize> =
-            archived.iter().enumerate().map(|(place, (number, _))| (*number, place)).collect();
+        let positions: HashMap<usize, usize> =
+            archived.iter().enumerate().map(|(position, (number, _))| (*number, position)).collect();
         let mut reached = HashMap::new();
-        for (place, (_, message)) in archived.iter().enumerate() {
+        for (position, (_, message)) in archived.iter().enumerate() {
             reached.extend(
-                message.arrivals.iter().filter_map(|arrival| Some((arrival.occupant_session?, place))),
+                message.arrivals.iter().filter_map(|arrival| Some((arrival.occupant_session?, position))),
             );
         }
         for (number, message) in history.messages.iter().enumerate() {
-            let place = places.get(&number);
-            if message.to != MessageDestination::ChaosRoom(room)
-                || (message.arrivals.is_empty() && place.is_none())
+            let position = positions.get(&number);
+            if message.to != MessageDestination::Room(room)
+                || (message.arrivals.is_empty() && position.is_none())
             {
                 continue;
             }
@@ -38,14 +38,15 @@ pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
                 .iter()
                 .take_while(|(_, occupant_session)| occupant_session.entered < message.sent)
             {
-                let has_later =
-                    || place.zip(reached.get(index)).is_some_and(|(place, reached)| place <= reached);
+                let has_later = || {
+                    position.zip(reached.get(index)).is_some_and(|(position, reached)| position <= reached)
+                };
                 // Nobody waits for an unacknowledged message, so it can arrive after the last occupant sessions.
                 let first = message.arrivals.iter().map(|arrival| arrival.at).min();
                 let is_late = message.acknowledged.is_none()
                     && first.zip(occupant_session.ended).is_some_and(|(first, ended)| first > ended);
                 if (history.has_lasted(occupant_session.ended) && !is_late) || has_later() {
-                    let has_it = message
+                    let has_arrived = message
                         .arrivals
                         .iter()
                         .any(|arrival| history.device_of(arrival.stream) == occupant_session.device);
@@ -56,7 +57,7 @@ pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
                             history.display_seconds(occupant_session.entered)
                         )
                     };
-                    findings.expect_delivery(has_it, number, ArchiveOwner::ChaosRoom(room), what);
+                    findings.expect_delivery(has_arrived, number, ArchiveOwner::Room(room), what);
                 }
             }
         }
@@ -72,7 +73,7 @@ pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
             let mut devices = HashSet::new();
             for arrival @ MessageArrival { occupant_session, order, stream, .. } in &message.arrivals {
                 let is_new_device = devices.insert(history.device_of(*stream));
-                if !is_new_device || repeats_for_an_earlier_stream(history, message, arrival) {
+                if !is_new_device || is_retransmission_for_earlier_stream(history, message, arrival) {
                     continue;
                 }
                 let Some(occupant_session) = *occupant_session else { continue };
@@ -87,7 +88,7 @@ pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
 
 /// True for a late copy, to a client of another server, of a message from before its login. That server has dropped
 /// the first copy, since the client was offline.
-fn repeats_for_an_earlier_stream(
+fn is_retransmission_for_earlier_stream(
     history: &RunHistory,
     message: &TrackedMessage,
     arrival: &MessageArrival,
@@ -99,7 +100,7 @@ fn repeats_for_an_earlier_stream(
 
 /// The messages of the room's archive, with their numbers. Duplicates are left out, as they have no single position.
 pub(super) fn in_order(history: &RunHistory, room: usize) -> Vec<(usize, &TrackedMessage)> {
-    let archives = history.archives.iter().filter(|archive| archive.owner == ArchiveOwner::ChaosRoom(room));
+    let archives = history.archives.iter().filter(|archive| archive.owner == ArchiveOwner::Room(room));
     let numbers: Vec<usize> =
         archives.flat_map(|archive| &archive.entries).map(|(number, _)| *number).collect();
     let mut seen = HashSet::new();

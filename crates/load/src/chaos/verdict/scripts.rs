@@ -31,7 +31,7 @@ function room_message(message) ask_at(5, message) end
 fn is_scripted(history: &RunHistory, message: &TrackedMessage) -> bool {
     history.has_script
         && history.topology.account_site(history.account_of(message.stream)) == HostingSite::Cluster
-        && !matches!(message.to, MessageDestination::ChaosNode(_))
+        && !matches!(message.to, MessageDestination::Node(_))
 }
 
 /// True if the script refuses the message with this number.

@@ -14,12 +14,12 @@ pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
     for (number, message) in
         history.messages.iter().enumerate().filter(|(_, message)| !message.arrivals.is_empty())
     {
-        let MessageDestination::ChaosRoom(room) = message.to else { continue };
+        let MessageDestination::Room(room) = message.to else { continue };
         for account in history.topology.room_subscribers(room) {
-            let has_it =
+            let has_arrived =
                 message.arrivals.iter().any(|arrival| history.account_of(arrival.stream) == *account);
             let what = || format!("the subscriber {} did not get it", history.topology.account_jid(*account));
-            findings.expect_delivery(has_it, number, ArchiveOwner::ChaosRoom(room), what);
+            findings.expect_delivery(has_arrived, number, ArchiveOwner::Room(room), what);
         }
     }
 }
@@ -51,8 +51,8 @@ pub(super) fn check_unread(history: &RunHistory, findings: &mut CheckFindings) {
     let topology = &history.topology;
     for (account, listed) in &history.unread {
         let is_read_by = |owner| match owner {
-            ArchiveOwner::ChaosRoom(room) => topology.room_subscribers(room).contains(account),
-            other => other == ArchiveOwner::ChaosAccount(*account),
+            ArchiveOwner::Room(room) => topology.room_subscribers(room).contains(account),
+            other => other == ArchiveOwner::Account(*account),
         };
         // A chat has no count to compare if a message arrived while the lists were read.
         let mut expected = BTreeMap::<&str, Option<u64>>::new();
@@ -64,11 +64,11 @@ pub(super) fn check_unread(history: &RunHistory, findings: &mut CheckFindings) {
         for message in entries.filter_map(|(number, _)| history.messages.get(*number)) {
             let sender = history.account_of(message.stream);
             let chat = match message.to {
-                MessageDestination::ChaosRoom(room) => topology.room_jid(room),
+                MessageDestination::Room(room) => topology.room_jid(room),
                 MessageDestination::Chat(to) => {
                     topology.account_jid(if sender == *account { to.account } else { sender })
                 }
-                MessageDestination::Occupant { .. } | MessageDestination::ChaosNode(_) => continue,
+                MessageDestination::Occupant { .. } | MessageDestination::Node(_) => continue,
             };
             let is_late = message.arrivals.iter().any(|arrival| Some(arrival.at) > history.drained);
             let count = expected.entry(chat).or_insert(Some(0));

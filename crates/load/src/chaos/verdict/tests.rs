@@ -46,7 +46,7 @@ fn topology() -> TrafficTopology {
     topology
 }
 
-fn good() -> RunHistory {
+fn valid_history() -> RunHistory {
     let mut history = RunHistory {
         topology: topology(),
         reconnections: Some(Vec::new()),
@@ -71,10 +71,10 @@ fn good() -> RunHistory {
         });
     }
     let owners = [
-        ArchiveOwner::ChaosAccount(ANN),
-        ArchiveOwner::ChaosAccount(BOB),
-        ArchiveOwner::ChaosAccount(REMOTE),
-        ArchiveOwner::ChaosRoom(0),
+        ArchiveOwner::Account(ANN),
+        ArchiveOwner::Account(BOB),
+        ArchiveOwner::Account(REMOTE),
+        ArchiveOwner::Room(0),
     ];
     history.archives = owners.map(|owner| ArchiveSnapshot { owner, read: 1_000, entries: Vec::new() }).into();
     let chat = |account| MessageDestination::Chat(RecipientAddress { account, device: None });
@@ -82,8 +82,8 @@ fn good() -> RunHistory {
         (ANN_LAPTOP, chat(BOB), &[ANN_PHONE, BOB_LAPTOP, BOB_PHONE], &[ANN, BOB]),
         (REMOTE_LAPTOP, chat(BOB), &[5, BOB_LAPTOP, BOB_PHONE], &[REMOTE, BOB]),
         (ANN_LAPTOP, chat(REMOTE), &[ANN_PHONE, REMOTE_LAPTOP, 5], &[ANN, REMOTE]),
-        (ANN_LAPTOP, MessageDestination::ChaosRoom(0), &[ANN_LAPTOP, BOB_LAPTOP], &[ROOM_ARCHIVE]),
-        (ANN_LAPTOP, MessageDestination::ChaosNode(0), &[BOB_PHONE], &[]),
+        (ANN_LAPTOP, MessageDestination::Room(0), &[ANN_LAPTOP, BOB_LAPTOP], &[ROOM_ARCHIVE]),
+        (ANN_LAPTOP, MessageDestination::Node(0), &[BOB_PHONE], &[]),
     ];
     for (sender, to, readers, archives) in script.into_iter().flat_map(|line| [line; 3]) {
         let number = history.record_sent(sender, to, 10);
@@ -99,11 +99,11 @@ fn good() -> RunHistory {
 }
 
 fn arrive(history: &mut RunHistory, message: usize, stream: usize) {
-    let is_said = matches!(history.messages[message].to, MessageDestination::ChaosRoom(_));
+    let is_groupchat = matches!(history.messages[message].to, MessageDestination::Room(_));
     let occupant_session = history
         .occupant_sessions
         .iter()
-        .position(|occupant_session| is_said && occupant_session.device == stream);
+        .position(|occupant_session| is_groupchat && occupant_session.device == stream);
     let archive_id = Some(format!("id{message}"));
     history.record_arrival(
         message,
@@ -163,15 +163,15 @@ fn failed(history: &RunHistory, thresholds: &VerdictThresholds) -> Vec<Invariant
 
 #[track_caller]
 fn check(expected: &[InvariantCheck], inject: impl FnOnce(&mut RunHistory)) {
-    let mut history = good();
+    let mut history = valid_history();
     inject(&mut history);
     assert_eq!(failed(&history, &VerdictThresholds::default()), expected);
 }
 
 #[test]
-fn good_history_passes() {
+fn valid_history_passes() {
     check(&[], |_| {});
-    assert_eq!((missing_deliveries(&good()), wrong_occupants(&good())), (0, 0));
+    assert_eq!((missing_deliveries(&valid_history()), wrong_occupants(&valid_history())), (0, 0));
 }
 
 /// Checks the valid history with all its events, after `inject` has changed them.
@@ -225,8 +225,8 @@ fn losses_are_found() {
 }
 
 #[test]
-fn violations_that_the_xeps_permit_are_counted_apart() {
-    let mut history = good();
+fn violations_that_the_xeps_permit_are_counted_separately() {
+    let mut history = valid_history();
     lose(&mut history, CHAT);
     history.messages[CHAT + 1].arrivals.clear();
     miss(&mut history, CHAT + 2, ANN_PHONE);
@@ -251,7 +251,7 @@ fn refused_or_unacknowledged_message_is_not_lost() {
 }
 
 #[test]
-fn ended_stream_or_stay_may_lack_only_its_last_messages() {
+fn ended_stream_or_occupant_session_may_lack_only_its_last_messages() {
     for (offset, expected) in [(1, &[InvariantCheck::Lost][..]), (2, &[])] {
         check(expected, |history| {
             history.end_stream(BOB_PHONE, 50);
@@ -268,7 +268,7 @@ fn ended_stream_or_stay_may_lack_only_its_last_messages() {
 /// The occupant sessions end after the run has waited for the last messages. The room has one more message, without an
 /// acknowledgement.
 #[test]
-fn ended_stay_may_lack_only_a_later_message() {
+fn ended_occupant_session_may_lack_only_a_later_message() {
     for (arrival, expected) in
         [(Some(960), &[][..]), (Some(940), &[InvariantCheck::Lost]), (None, &[InvariantCheck::Lost])]
     {
@@ -289,7 +289,7 @@ fn ended_stay_may_lack_only_a_later_message() {
 }
 
 #[test]
-fn page_of_the_archive_delivers_a_message() {
+fn archive_page_counts_as_delivery() {
     check(&[], |history| {
         for stream in [BOB_LAPTOP, BOB_PHONE] {
             miss(history, CHAT, stream);
@@ -299,7 +299,7 @@ fn page_of_the_archive_delivers_a_message() {
 }
 
 #[test]
-fn latecomer_misses_nothing() {
+fn messages_before_login_or_join_are_not_due() {
     check(&[], |history| {
         history.streams[BOB_PHONE].ready = Some(10);
         miss(history, CHAT, BOB_PHONE);
@@ -310,7 +310,7 @@ fn latecomer_misses_nothing() {
 }
 
 #[test]
-fn doubles_are_found() {
+fn duplicates_are_found() {
     for (message, stream) in
         [(CHAT, BOB_PHONE), (INCOMING, BOB_PHONE), (GROUPCHAT, BOB_LAPTOP), (ITEM, BOB_PHONE)]
     {
@@ -340,7 +340,7 @@ fn new_stream_may_get_the_same_id_again() {
 }
 
 #[test]
-fn acknowledged_message_comes_again_only_after_a_fault() {
+fn acknowledged_message_may_be_redelivered_only_after_a_fault() {
     for (has_fault, expected) in [(false, &[InvariantCheck::Doubled][..]), (true, &[])] {
         check(expected, |history| {
             history.streams[BOB_PHONE].acknowledged = history.arrivals;
@@ -354,7 +354,7 @@ fn acknowledged_message_comes_again_only_after_a_fault() {
 }
 
 #[test]
-fn notifications_that_waited_keep_their_order() {
+fn offline_notifications_keep_their_order() {
     check(&[InvariantCheck::OutOfOrder], |history| {
         let stream = history.begin_stream(BOB_PHONE, 25);
         miss(history, ITEM, BOB_PHONE);
@@ -372,7 +372,7 @@ fn node_has_each_publication_once_and_in_order() {
     ] {
         let entries = items.iter().map(|item| (ITEM + item, item.to_string())).collect();
         check(expected, |history| {
-            history.archives.push(ArchiveSnapshot { owner: ArchiveOwner::ChaosNode(0), read: 1_000, entries })
+            history.archives.push(ArchiveSnapshot { owner: ArchiveOwner::Node(0), read: 1_000, entries })
         });
     }
 }
@@ -439,7 +439,7 @@ fn error_needs_a_cause() {
 }
 
 #[test]
-fn servers_may_repeat_as_the_manual_says() {
+fn servers_may_retransmit_after_a_fault_or_reconnection() {
     check(&[], |history| {
         kill(history);
         arrive(history, OUTGOING, REMOTE_LAPTOP);
@@ -472,7 +472,7 @@ fn wrong_order_is_found() {
 }
 
 #[test]
-fn repeat_in_a_later_stay_has_no_order() {
+fn duplicate_in_a_later_occupant_session_is_not_out_of_order() {
     check(&[InvariantCheck::Doubled], |history| {
         for arrival in history.messages[GROUPCHAT].arrivals.iter_mut() {
             arrival.occupant_session = None;
@@ -482,9 +482,9 @@ fn repeat_in_a_later_stay_has_no_order() {
 }
 
 #[test]
-fn repeat_for_an_earlier_stream_abroad_has_no_order() {
+fn retransmission_for_an_earlier_remote_stream_is_not_out_of_order() {
     for (began, is_delayed, is_wrong) in [(15, true, false), (15, false, true), (0, true, true)] {
-        let mut history = good();
+        let mut history = valid_history();
         history.streams[REMOTE_LAPTOP].began = began;
         history.streams[REMOTE_LAPTOP].ready = Some(20);
         history.occupant_sessions.push(OccupancyRecord {
@@ -506,8 +506,8 @@ fn repeat_for_an_earlier_stream_abroad_has_no_order() {
 }
 
 #[test]
-fn message_twice_in_a_room_has_no_order() {
-    let mut history = good();
+fn message_archived_twice_in_a_room_is_not_out_of_order() {
+    let mut history = valid_history();
     delay(&mut history, GROUPCHAT, BOB_LAPTOP);
     history.messages[GROUPCHAT].arrivals.last_mut().unwrap().archive_id = Some("again".to_owned());
     history.archives[ROOM_ARCHIVE].entries.push((GROUPCHAT, "again".to_owned()));
@@ -559,9 +559,9 @@ fn wrong_occupants_are_found() {
 }
 
 #[test]
-fn time_to_recover_is_judged_only_on_demand() {
+fn recovery_time_is_checked_only_with_a_limit() {
     check(&[InvariantCheck::Recovery], |history| history.unserved.push((BOB_PHONE, "a login".to_owned())));
-    let mut history = good();
+    let mut history = valid_history();
     history.faults.push(FaultRecord {
         name: "kill".to_owned(),
         is_client_fault: false,
@@ -581,10 +581,10 @@ fn time_to_recover_is_judged_only_on_demand() {
 }
 
 #[test]
-fn too_little_traffic_proves_nothing() {
+fn run_with_too_little_traffic_fails() {
     for (acknowledged_min, expected) in [(15, &[][..]), (16, &[InvariantCheck::Evidence])] {
         assert_eq!(
-            failed(&good(), &VerdictThresholds { acknowledged_min, ..VerdictThresholds::default() }),
+            failed(&valid_history(), &VerdictThresholds { acknowledged_min, ..VerdictThresholds::default() }),
             expected
         );
     }
@@ -601,8 +601,8 @@ fn too_little_traffic_proves_nothing() {
 }
 
 #[test]
-fn violation_shows_the_life_of_its_message() {
-    let mut history = good();
+fn violation_shows_the_trace_of_its_message() {
+    let mut history = valid_history();
     kill(&mut history);
     lose(&mut history, CHAT);
     let expected = [

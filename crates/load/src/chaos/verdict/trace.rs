@@ -19,7 +19,7 @@ pub(super) fn message_trace(history: &RunHistory, number: usize) -> Vec<String> 
         events.push((error.at, format!("{who} gets the error {}", error.condition)));
     }
     for arrival in &message.arrivals {
-        events.push((arrival.at, format!("{} gets {}", client(arrival.stream), form(arrival))));
+        events.push((arrival.at, format!("{} gets {}", client(arrival.stream), describe_arrival(arrival))));
     }
     for (at, stream) in &message.pages {
         events.push((*at, format!("{} gets it in a page of its archive", client(*stream))));
@@ -45,15 +45,15 @@ fn address(history: &RunHistory, to: MessageDestination) -> String {
     let topology = &history.topology;
     match to {
         MessageDestination::Chat(to) => format!("to {}", topology.recipient_jid(to)),
-        MessageDestination::ChaosRoom(room) => format!("to the room {}", topology.room_jid(room)),
+        MessageDestination::Room(room) => format!("to the room {}", topology.room_jid(room)),
         MessageDestination::Occupant { room, device } => {
             format!("to {}/{}", topology.room_jid(room), topology.nickname(device))
         }
-        MessageDestination::ChaosNode(node) => format!("to the node {}", topology.node_name(node)),
+        MessageDestination::Node(node) => format!("to the node {}", topology.node_name(node)),
     }
 }
 
-fn form(arrival: &MessageArrival) -> String {
+fn describe_arrival(arrival: &MessageArrival) -> String {
     let what = if arrival.is_carbon { "a carbon" } else { "it" };
     let delayed = if arrival.is_delayed { ", delayed" } else { "" };
     let id = arrival.archive_id.as_ref().map(|id| format!(", with the id {id}")).unwrap_or_default();
@@ -75,10 +75,11 @@ fn nearby_events(
         events.extend(fault.until.map(|end| (end, format!("-- healed: {}", fault.name))));
     }
     // The occupant sessions that did not get a message of a room, or got it more than once.
-    for (number, occupant_session) in
-        history.occupant_sessions.iter().enumerate().filter(|(_, occupant_session)| {
-            message.to == MessageDestination::ChaosRoom(occupant_session.room)
-        })
+    for (number, occupant_session) in history
+        .occupant_sessions
+        .iter()
+        .enumerate()
+        .filter(|(_, occupant_session)| message.to == MessageDestination::Room(occupant_session.room))
     {
         if message.arrivals.iter().filter(|arrival| arrival.occupant_session == Some(number)).count() != 1 {
             let ending = if occupant_session.removal.is_some() { "is thrown out" } else { "leaves" };
@@ -93,7 +94,7 @@ fn nearby_events(
     let recipient = match message.to {
         MessageDestination::Chat(to) => Some(to.account),
         MessageDestination::Occupant { device, .. } => Some(history.topology.account_of(device)),
-        MessageDestination::ChaosRoom(_) | MessageDestination::ChaosNode(_) => None,
+        MessageDestination::Room(_) | MessageDestination::Node(_) => None,
     };
     for (number, stream) in history.streams.iter().enumerate() {
         if number == message.stream || recipient == Some(history.account_of(number)) {

@@ -17,7 +17,7 @@ struct TestIssuer {
     issuer: Issuer<'static, KeyPair>,
 }
 
-fn authority(name: &str, by: Option<&TestIssuer>, change: impl FnOnce(&mut CertificateParams)) -> TestIssuer {
+fn new_ca(name: &str, by: Option<&TestIssuer>, change: impl FnOnce(&mut CertificateParams)) -> TestIssuer {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
@@ -57,9 +57,9 @@ fn leaf(by: &TestIssuer, names: Vec<SanType>, change: impl FnOnce(&mut Certifica
     params.signed_by(&KeyPair::generate().expect("a key"), &by.issuer).expect("a certificate")
 }
 
-fn trusting(authorities: &[&TestIssuer]) -> RootCertStore {
+fn root_store(issuers: &[&TestIssuer]) -> RootCertStore {
     let mut roots = RootCertStore::empty();
-    for test_issuer in authorities {
+    for test_issuer in issuers {
         roots.add(test_issuer.certificate.der().clone()).expect("an authority");
     }
     roots
@@ -88,8 +88,8 @@ const OTHER: Result<(), &str> = Err("is not for");
 
 #[test]
 fn only_subject_alternative_names_count() {
-    let root = authority("Root", None, |_| {});
-    let roots = trusting(&[&root]);
+    let root = new_ca("Root", None, |_| {});
+    let roots = root_store(&[&root]);
     let table: Vec<NameTestCase> = vec![
         ("the name", vec![dns("example.org")], "example.org", Ok(())),
         ("in capitals", vec![dns("EXAMPLE.org")], "example.org", Ok(())),
@@ -139,8 +139,8 @@ fn only_subject_alternative_names_count() {
 
 #[test]
 fn expired_or_client_certificate_is_refused() {
-    let root = authority("Root", None, |_| {});
-    let roots = trusting(&[&root]);
+    let root = new_ca("Root", None, |_| {});
+    let roots = root_store(&[&root]);
     let usages: [(&str, Vec<Usage>, Result<(), &str>); 5] = [
         ("for servers", vec![Usage::ServerAuth], Ok(())),
         ("for both", vec![Usage::ClientAuth, Usage::ServerAuth], Ok(())),
@@ -163,35 +163,41 @@ fn expired_or_client_certificate_is_refused() {
 }
 
 #[test]
-fn any_path_to_a_trusted_authority_counts() {
-    let root = authority("Root", None, |_| {});
-    let stranger = authority("Stranger", None, |_| {});
-    let between = authority("Between", Some(&root), |_| {});
-    let roots = trusting(&[&root]);
+fn any_path_to_a_trusted_ca_is_accepted() {
+    let root = new_ca("Root", None, |_| {});
+    let unknown_ca = new_ca("Stranger", None, |_| {});
+    let intermediate = new_ca("Between", Some(&root), |_| {});
+    let roots = root_store(&[&root]);
     let untrusted = Err("not signed by an authority");
     let names = || vec![dns("example.org")];
-    let served = leaf(&between, names(), |_| {});
-    check("with its issuer", &roots, &[&served, &between.certificate], "example.org", Ok(()));
+    let served = leaf(&intermediate, names(), |_| {});
+    check("with its issuer", &roots, &[&served, &intermediate.certificate], "example.org", Ok(()));
     check("without its issuer", &roots, &[&served], "example.org", untrusted);
-    let strangers = leaf(&stranger, names(), |_| {});
-    check("a stranger's", &roots, &[&strangers, &stranger.certificate], "example.org", untrusted);
+    let unknown_leaf = leaf(&unknown_ca, names(), |_| {});
+    check("a stranger's", &roots, &[&unknown_leaf, &unknown_ca.certificate], "example.org", untrusted);
     check(
         "with a stranger beside",
         &roots,
-        &[&served, &stranger.certificate, &between.certificate],
+        &[&served, &unknown_ca.certificate, &intermediate.certificate],
         "example.org",
         Ok(()),
     );
-    let old = authority("Old", Some(&root), |params| {
+    let expired_ca = new_ca("Old", Some(&root), |params| {
         params.not_before = date_time_ymd(2001, 1, 1);
         params.not_after = date_time_ymd(2002, 1, 1);
     });
-    let olds = leaf(&old, names(), |_| {});
-    check("an issuer of before", &roots, &[&olds, &old.certificate], "example.org", Err("expired"));
+    let expired_ca_leaf = leaf(&expired_ca, names(), |_| {});
+    check(
+        "an issuer of before",
+        &roots,
+        &[&expired_ca_leaf, &expired_ca.certificate],
+        "example.org",
+        Err("expired"),
+    );
     check(
         "with an old one beside",
         &roots,
-        &[&served, &old.certificate, &between.certificate],
+        &[&served, &expired_ca.certificate, &intermediate.certificate],
         "example.org",
         Ok(()),
     );
@@ -206,9 +212,9 @@ fn any_path_to_a_trusted_authority_counts() {
 /// RFC 5280 4.2.1.10
 #[test]
 fn name_constraints_of_issuers_apply() {
-    let root = authority("Root", None, |_| {});
-    let roots = trusting(&[&root]);
-    let constrained = authority("Constrained", Some(&root), |params| {
+    let root = new_ca("Root", None, |_| {});
+    let roots = root_store(&[&root]);
+    let constrained = new_ca("Constrained", Some(&root), |params| {
         let permitted_subtrees = vec![GeneralSubtree::DnsName("example.org".to_owned())];
         params.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
     });

@@ -24,7 +24,7 @@ pub(super) struct FrameDispatcher {
     /// Frames that could not be read.
     malformed: u64,
     /// When the next warning may be logged.
-    warned: u64,
+    next_warning_at: u64,
 }
 
 impl FrameDispatcher {
@@ -36,7 +36,7 @@ impl FrameDispatcher {
             held: VecDeque::new(),
             reported_version: 0,
             malformed: 0,
-            warned: 0,
+            next_warning_at: 0,
         }
     }
 
@@ -102,8 +102,8 @@ impl FrameDispatcher {
 
     fn malformed(&mut self, now: u64, error: WireError) {
         self.malformed += 1;
-        if now >= self.warned {
-            self.warned = now + WARNING_INTERVAL_MS;
+        if now >= self.next_warning_at {
+            self.next_warning_at = now + WARNING_INTERVAL_MS;
             tracing::warn!(member = self.member.0, %error, "ignored a frame from a member");
         }
     }

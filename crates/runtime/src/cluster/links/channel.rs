@@ -39,7 +39,7 @@ struct LinkChannelState {
     connection: u64,
     accepted: Option<AcceptedLinkStream>,
     /// Events that were not reported yet.
-    take_events: LinkEvents,
+    events: LinkEvents,
 }
 
 /// The next step of a connection.
@@ -54,22 +54,21 @@ impl LinkChannelState {
     fn collect_events(&mut self) {
         while let Some(event) = self.link.as_mut().and_then(Link::poll_event) {
             self.connection += u64::from(matches!(event, LinkEvent::Down(_)));
-            self.take_events.push(event);
+            self.events.push(event);
         }
     }
 
     /// The events since the last call.
-    fn take_events(&mut self) -> LinkEvents {
+    fn events(&mut self) -> LinkEvents {
         self.collect_events();
-        std::mem::take(&mut self.take_events)
+        std::mem::take(&mut self.events)
     }
 }
 
 impl LinkChannel {
     pub(crate) fn new(link: Link, version: WireVersion) -> Self {
         let link = Some(link.with_limits(link_limits()));
-        let state =
-            Mutex::new(LinkChannelState { link, connection: 0, accepted: None, take_events: Vec::new() });
+        let state = Mutex::new(LinkChannelState { link, connection: 0, accepted: None, events: Vec::new() });
         Self { version, arrivals: Mutex::new(None), state, wake: Notify::new() }
     }
 
@@ -172,7 +171,7 @@ impl LinkChannel {
     pub(super) fn poll_disconnected(&self, now: u64) -> Option<LinkStep> {
         let mut state = self.state.lock();
         state.link.as_mut()?.handle_timeout(now);
-        let events = state.take_events();
+        let events = state.events();
         let deadline = state.link.as_ref()?.next_deadline();
         Some(LinkStep { events, deadline })
     }
@@ -228,7 +227,7 @@ impl LinkChannel {
         {
             link.on_disconnected(now);
         }
-        state.take_events()
+        state.events()
     }
 
     /// An arbiter begins to serve the link.
@@ -280,7 +279,7 @@ impl LinkChannel {
             frames.push(received_frame);
         }
         link.handle_timeout(now);
-        Some((state.take_events(), frames))
+        Some((state.events(), frames))
     }
 
     /// Returns the credit of frames that were dispatched, and appends bytes to write, if there is room.

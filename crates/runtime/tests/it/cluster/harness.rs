@@ -122,7 +122,7 @@ impl InProcessCluster {
         let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "0", 0));
         let runtime = Runtime::start(3, joined.membership(), hosts, store, Arc::new(|_| None)).await;
         let runtime = runtime.expect("it starts");
-        runtime.shared().set_member_request_handler(answer);
+        runtime.shared().set_member_request_handler(handle_member_request);
         let handle = joined.run(runtime.shared());
         Ok(InProcessMember { id, handle, runtime })
     }
@@ -167,7 +167,10 @@ pub(crate) async fn settled(members: &[&InProcessMember]) {
 }
 
 /// Responds to a request from another member with the users that are loaded here. An empty request gets no response.
-fn answer(runtime_handle: RuntimeHandle, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> {
+fn handle_member_request(
+    runtime_handle: RuntimeHandle,
+    request: Bytes,
+) -> Pin<Box<dyn Future<Output = Bytes> + Send>> {
     Box::pin(async move {
         if request.is_empty() {
             return std::future::pending().await;

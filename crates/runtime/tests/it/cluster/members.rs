@@ -10,7 +10,7 @@ use stentor_runtime::cluster::{ClusterJoinError, MemberLiveness, MembershipEnded
 use stentor_xmpp::BareJid;
 
 #[actix_rt::test]
-async fn members_share_slots_and_answer_for_each_other() {
+async fn members_share_slots_and_forward_requests() {
     let cluster = InProcessCluster::new();
     let members = cluster.start_members(&["a", "b", "c"]).await;
     let [a, b, c] = members.as_slice() else { panic!("three") };
@@ -145,7 +145,7 @@ async fn store_outage_moves_no_slots() {
 }
 
 #[actix_rt::test]
-async fn each_member_answers_a_question_to_all() {
+async fn each_member_responds_to_a_broadcast_request() {
     let cluster = InProcessCluster::new();
     let members = cluster.start_members(&["a", "b", "c"]).await;
     let [a, b, c] = members.as_slice() else { panic!("three") };
@@ -174,7 +174,7 @@ async fn each_member_answers_a_question_to_all() {
 }
 
 #[actix_rt::test]
-async fn second_member_with_a_name_is_refused() {
+async fn member_with_a_duplicate_name_is_refused() {
     let cluster = InProcessCluster::new();
     let members = cluster.start_members(&["a"]).await;
     let second = cluster.start("a").await.err();

@@ -72,7 +72,7 @@ async fn wait_for_refusal(by: &InProcessMember, kind: &'static str) {
 }
 
 #[actix_rt::test]
-async fn stranger_is_refused_with_the_right_reason() {
+async fn unauthenticated_peer_is_refused_with_the_right_reason() {
     let world = InProcessCluster::new();
     let members = world.start_members(&["a", "b"]).await;
     let [a, b] = members.as_slice() else { panic!("two") };

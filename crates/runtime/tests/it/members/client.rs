@@ -37,7 +37,7 @@ impl SocketlessClient {
         member.runtime.spawn_least_loaded(move |_load| {
             let session = SessionStubActor {
                 user,
-                asking: attach_request,
+                attach_request,
                 key: None,
                 attachment: None,
                 output: sender,
@@ -75,7 +75,7 @@ impl SocketlessClient {
 
 struct SessionStubActor {
     user: EntityKey,
-    asking: AttachRequest,
+    attach_request: AttachRequest,
     key: Option<SessionKey>,
     attachment: Option<Attachment>,
     output: mpsc::UnboundedSender<String>,
@@ -133,7 +133,7 @@ impl SessionStubActor {
             }
             (ToSession::Reattach, own) => {
                 let resend = own.as_ref().map(|own| own.attach(None).expect("no message is under way"));
-                self.send_to_user(resend.unwrap_or_else(|| self.asking.to_event(None)));
+                self.send_to_user(resend.unwrap_or_else(|| self.attach_request.to_event(None)));
                 if let Some(key) = self.key {
                     stentor_runtime::on_reattached(key);
                 }
@@ -151,7 +151,7 @@ impl Actor for SessionStubActor {
 
     fn started(&mut self, context: &mut Self::Context) {
         self.key = stentor_runtime::new_session(context.address().recipient(), Some(&self.user));
-        self.send_to_user(self.asking.to_event(None));
+        self.send_to_user(self.attach_request.to_event(None));
     }
 }
 

@@ -16,7 +16,7 @@ fn user() -> EntityKey {
     EntityKey::User(BareJid::parse("romeo@a.example").expect("a JID"))
 }
 
-async fn ask(member: &PairedMember, command: EntityCommand) -> Option<CommandReply> {
+async fn request(member: &PairedMember, command: EntityCommand) -> Option<CommandReply> {
     member.runtime.handle().request(user(), command).await
 }
 
@@ -27,17 +27,17 @@ fn create() -> EntityCommand {
 const EMPTY: CommandReply = CommandReply::Account { contacts: 0, waiting: 0 };
 
 #[actix_rt::test]
-async fn owner_answers_a_forwarded_question() {
+async fn owner_replies_to_a_forwarded_request() {
     let pair = pair().await;
-    assert_eq!(ask(&pair.b, create()).await, Some(CommandReply::Done));
-    assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
+    assert_eq!(request(&pair.b, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
     assert_eq!(*pair.log.lock().expect("unharmed"), ["event", "reply"]);
 }
 
 #[actix_rt::test]
-async fn waiting_question_follows_a_moved_slot() {
+async fn pending_request_follows_a_moved_slot() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     let slot = user().slot();
     pair.a.runtime.shared().quiesce(&Arc::from([slot]));
     while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(slot)) {}
@@ -63,9 +63,9 @@ async fn waiting_question_follows_a_moved_slot() {
 
 /// If the request were forwarded, its reply would pass through a member that may have left by then.
 #[actix_rt::test]
-async fn waiting_question_returns_to_the_asking_member() {
+async fn pending_request_returns_to_the_requesting_member() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     let slot = user().slot();
     pair.a.runtime.shared().quiesce(&Arc::from([slot]));
     while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(slot)) {}
@@ -86,9 +86,9 @@ async fn waiting_question_returns_to_the_asking_member() {
 }
 
 #[actix_rt::test]
-async fn slot_that_stays_answers_and_keeps_its_sessions() {
+async fn quiesced_slot_that_stays_replies_and_keeps_its_sessions() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     let mut session = SocketlessClient::online(&pair.b, "romeo@a.example", "orchard").await;
     let slots: Arc<[Slot]> = Arc::from([user().slot()]);
     pair.a.runtime.shared().quiesce(&slots);
@@ -113,9 +113,9 @@ async fn slot_that_stays_answers_and_keeps_its_sessions() {
 }
 
 /// Waits until the user has a stream that can be resumed.
-async fn somebody_is_away(member: &PairedMember) {
+async fn wait_for_resumable_stream(member: &PairedMember) {
     loop {
-        let reply = ask(member, EntityCommand::ListSessions).await;
+        let reply = request(member, EntityCommand::ListSessions).await;
         let Some(CommandReply::Sessions(sessions)) = reply else { panic!("no sessions: {reply:?}") };
         if sessions.iter().any(|session| !session.is_connected) {
             return;
@@ -126,7 +126,7 @@ async fn somebody_is_away(member: &PairedMember) {
 #[actix_rt::test]
 async fn resumable_streams_move_with_their_slot() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     let stream = StreamId(7);
     let mut romeo = SocketlessClient::online(&pair.a, "romeo@a.example", "orchard").await;
     romeo.enable_sm(stream).await;
@@ -135,7 +135,7 @@ async fn resumable_streams_move_with_their_slot() {
     home.enable_sm(StreamId(8)).await;
     romeo.receive_until("/home'").await;
     romeo.drop_connection().await;
-    somebody_is_away(&pair.a).await;
+    wait_for_resumable_stream(&pair.a).await;
     home.send("<message to='romeo@a.example/orchard'><body>Farewell</body></message>").await;
 
     let slots: Arc<[Slot]> = Arc::from([user().slot()]);
@@ -167,9 +167,9 @@ enum DisconnectTiming {
 }
 
 /// The user belongs to member A and moves to member B. `of` is the member of the client's session.
-async fn is_cut_off_while_its_slot_moves(of: fn(&MemberPair) -> &PairedMember, when: DisconnectTiming) {
+async fn check_disconnect_during_slot_move(of: fn(&MemberPair) -> &PairedMember, when: DisconnectTiming) {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     let stream = StreamId(7);
     let mut romeo = SocketlessClient::online(of(&pair), "romeo@a.example", "orchard").await;
     romeo.enable_sm(stream).await;
@@ -209,21 +209,21 @@ async fn is_cut_off_while_its_slot_moves(of: fn(&MemberPair) -> &PairedMember, w
 
 #[actix_rt::test]
 async fn stream_cut_during_a_move_can_be_resumed() {
-    is_cut_off_while_its_slot_moves(|pair| &pair.a, DisconnectTiming::Before).await;
-    is_cut_off_while_its_slot_moves(|pair| &pair.b, DisconnectTiming::Before).await;
-    is_cut_off_while_its_slot_moves(|pair| &pair.b, DisconnectTiming::Between).await;
+    check_disconnect_during_slot_move(|pair| &pair.a, DisconnectTiming::Before).await;
+    check_disconnect_during_slot_move(|pair| &pair.b, DisconnectTiming::Before).await;
+    check_disconnect_during_slot_move(|pair| &pair.b, DisconnectTiming::Between).await;
 }
 
 #[actix_rt::test]
 async fn message_of_an_older_table_is_sent_again() {
     let pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     // Member A now owns the slot in a newer epoch. Member B does not know that yet.
     let slot = user().slot();
     let table = change(&change(&pair.table, vec![(slot, B)]), vec![(slot, A)]);
     pair.a.runtime.shared().install_table(&table);
     pair.a.runtime.shared().on_gathered(&Arc::from([slot]));
-    assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
+    assert_eq!(request(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
     let runtime = pair.b.runtime.handle();
     let waiting = actix_rt::spawn(async move { runtime.request(user(), EntityCommand::Describe).await });
     while !pair.log.lock().expect("unharmed").contains(&"returned") {
@@ -237,18 +237,18 @@ async fn message_of_an_older_table_is_sent_again() {
 }
 
 #[actix_rt::test]
-async fn question_over_a_full_link_fails_at_once() {
+async fn request_over_a_full_link_fails_at_once() {
     let pair = pair().await;
     pair.is_full.store(true, Ordering::Release);
-    assert_eq!(ask(&pair.b, create()).await, Some(CommandReply::Failed));
+    assert_eq!(request(&pair.b, create()).await, Some(CommandReply::Failed));
     pair.is_full.store(false, Ordering::Release);
-    assert_eq!(ask(&pair.b, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.b, create()).await, Some(CommandReply::Done));
 }
 
 #[actix_rt::test]
 async fn remote_session_ends_when_its_link_is_full() {
     let pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     pair.is_full.store(true, Ordering::Release);
     let session = SessionKey { member: B, arbiter: 0, serial: 1 };
     let event = EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None });
@@ -256,10 +256,10 @@ async fn remote_session_ends_when_its_link_is_full() {
     pair.a.runtime.shared().dispatch_from_member(B, vec![bind]);
     // Before the second reply, the returned messages have been handled.
     for _ in 0..2 {
-        assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
+        assert_eq!(request(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
     }
     assert_eq!(*pair.log.lock().expect("nobody panics with it"), ["end"]);
-    assert_eq!(ask(&pair.a, EntityCommand::ListSessions).await, Some(CommandReply::Sessions(Vec::new())));
+    assert_eq!(request(&pair.a, EntityCommand::ListSessions).await, Some(CommandReply::Sessions(Vec::new())));
 }
 
 fn juliet() -> EntityKey {

@@ -19,7 +19,7 @@ impl PeerDialer for RecordingDialer {
 
 /// An account with a pending message can be loaded before the dialer is set.
 #[actix_rt::test]
-async fn domain_that_was_called_too_early_is_called_again() {
+async fn domain_dialed_before_the_dialer_is_set_is_dialed_again() {
     let pair = pair().await;
     let domain = BareJid::parse("b.example").expect("a JID");
     let presence = "<presence xmlns='jabber:client' from='romeo@a.example/x' to='juliet@b.example'/>";

@@ -13,7 +13,7 @@ const ROMEO: &str = "romeo@a.example";
 const JULIET: &str = "juliet@a.example";
 const MERCUTIO: &str = "mercutio@a.example";
 
-async fn ask(member: &PairedMember, user: &str, command: EntityCommand) -> Option<CommandReply> {
+async fn request(member: &PairedMember, user: &str, command: EntityCommand) -> Option<CommandReply> {
     let key = EntityKey::User(BareJid::parse(user).expect("a JID"));
     member.runtime.handle().request(key, command).await
 }
@@ -23,12 +23,12 @@ async fn pair_with_contacts() -> MemberPair {
     let pair = pair().await;
     for user in [ROMEO, JULIET, MERCUTIO] {
         let create = EntityCommand::CreateAccount("{\"v\":1}".into());
-        assert_eq!(ask(&pair.a, user, create).await, Some(CommandReply::Done));
+        assert_eq!(request(&pair.a, user, create).await, Some(CommandReply::Done));
     }
     for (user, contact) in [(ROMEO, JULIET), (JULIET, ROMEO), (MERCUTIO, JULIET), (JULIET, MERCUTIO)] {
         let jid = BareJid::parse(contact).expect("a JID");
         let add = EntityCommand::AddContact { jid, name: String::new() };
-        assert_eq!(ask(&pair.a, user, add).await, Some(CommandReply::Done));
+        assert_eq!(request(&pair.a, user, add).await, Some(CommandReply::Done));
     }
     pair
 }
@@ -67,7 +67,7 @@ fn unavailable(received: &[String]) -> Vec<&str> {
 }
 
 #[actix_rt::test]
-async fn contacts_learn_once_which_clients_were_lost() {
+async fn contacts_get_one_unavailable_presence_per_lost_client() {
     let mut pair = pair_with_contacts().await;
     let mut juliet = SocketlessClient::online(&pair.b, JULIET, "balcony").await;
     let mut romeo = SocketlessClient::online(&pair.b, ROMEO, "orchard").await;
@@ -90,7 +90,7 @@ async fn contacts_learn_once_which_clients_were_lost() {
 }
 
 #[actix_rt::test]
-async fn question_to_a_dead_member_fails_at_once() {
+async fn request_to_a_dead_member_fails_at_once() {
     let pair = pair_with_contacts().await;
     pair.dead.store(A.0, Ordering::Relaxed);
     let runtime = pair.b.runtime.handle();
@@ -128,12 +128,12 @@ async fn sessions_of_unreachable_users_end() {
 }
 
 #[actix_rt::test]
-async fn stopping_member_tells_sessions_whether_users_continue() {
+async fn stopping_member_notifies_sessions_whether_they_are_resumable() {
     let pair = pair_with_contacts().await;
     let mut juliet = SocketlessClient::online(&pair.b, JULIET, "balcony").await;
     let mut romeo = SocketlessClient::online(&pair.a, ROMEO, "orchard").await;
     pair.b.runtime.handle().end_sessions().await;
-    juliet.receive_until("Shutdown { user_goes_on: true }").await;
+    juliet.receive_until("Shutdown { is_resumable: true }").await;
     pair.a.runtime.handle().end_sessions().await;
-    romeo.receive_until("Shutdown { user_goes_on: false }").await;
+    romeo.receive_until("Shutdown { is_resumable: false }").await;
 }

@@ -60,7 +60,7 @@ impl ExportFormat {
 
 /// The state of a running export.
 struct ExportRun<'a> {
-    terminal: &'a mut CliSession,
+    cli_session: &'a mut CliSession,
     folder: &'a Path,
     spool: ImportSpool,
     ticker: ProgressTicker,
@@ -95,7 +95,7 @@ fn export(
     let ticker = ProgressTicker::new(cli_session.output);
     let unaudited_address = Some(address.to_string());
     let mut run = ExportRun {
-        terminal: cli_session,
+        cli_session,
         folder,
         spool: ImportSpool::new()?,
         ticker,
@@ -138,7 +138,7 @@ impl ExportRun<'_> {
         let mut accounts: user_list::List =
             serde_json::from_value(json!({ "host": domain })).map_err(|_| unexpected())?;
         loop {
-            let page = call(self.terminal, &accounts)?;
+            let page = call(self.cli_session, &accounts)?;
             for account in page.entries {
                 accounts.after = account.jid.parse::<AccountJid>().ok();
                 self.export_owner(&TransferOwner::Account(account.jid))?;
@@ -149,8 +149,9 @@ impl ExportRun<'_> {
         }
         let mut groups =
             group_list::List { host: Some(domain.clone()), prefix: None, limit: None, after: None };
-        for entry in
-            self.terminal.fetch_all_pages(&mut groups, |list, last| list.after = last.group.parse().ok())?
+        for entry in self
+            .cli_session
+            .fetch_all_pages(&mut groups, |list, last| list.after = last.group.parse().ok())?
         {
             self.export_owner(&TransferOwner::Group(entry.group))?;
         }
@@ -160,7 +161,7 @@ impl ExportRun<'_> {
 
     /// Exports all rooms or nodes that `request` lists, page by page.
     fn export_listed(&mut self, mut request: transfer::ListOwners) -> Result<(), TransferAbortError> {
-        while let owners = call_json::<Vec<TransferOwner>>(self.terminal, &request)?
+        while let owners = call_json::<Vec<TransferOwner>>(self.cli_session, &request)?
             && let Some(TransferOwner::Room(last) | TransferOwner::Node { name: last, .. }) = owners.last()
         {
             request.after = Some(last.clone());
@@ -178,7 +179,7 @@ impl ExportRun<'_> {
                 json: json!((owner, cursor)).to_string(),
                 begins: self.unaudited_address.take(),
             };
-            let page: ExportPage = call_json(self.terminal, &request)?;
+            let page: ExportPage = call_json(self.cli_session, &request)?;
             for location in page.unreadable {
                 self.summary
                     .report
@@ -194,7 +195,7 @@ impl ExportRun<'_> {
             && self.has_files
         {
             let FileResponse::Slots(mut slots) =
-                request_file(self.terminal, &FileRequest::List(account.clone()))?
+                request_file(self.cli_session, &FileRequest::List(account.clone()))?
             else {
                 return Err(unexpected().into());
             };
@@ -228,16 +229,18 @@ impl ExportRun<'_> {
         let mut offset = 0;
         let mut file = create(&path)?;
         loop {
-            let part = match request_file(self.terminal, &FileRequest::Read { slot: slot.clone(), offset })? {
-                FileResponse::Part(part) => STANDARD.decode(part).map_err(|_| unexpected())?,
-                // The file has expired in the meantime, or its upload never finished.
-                _ => {
-                    self.summary
-                        .report
-                        .record_omitted(format!("{owner} {slot}"), "files: it is listed, but does not exist");
-                    return Ok(std::fs::remove_file(&path).map_err(|error| failure(&path, &error))?);
-                }
-            };
+            let part =
+                match request_file(self.cli_session, &FileRequest::Read { slot: slot.clone(), offset })? {
+                    FileResponse::Part(part) => STANDARD.decode(part).map_err(|_| unexpected())?,
+                    // The file has expired in the meantime, or its upload never finished.
+                    _ => {
+                        self.summary.report.record_omitted(
+                            format!("{owner} {slot}"),
+                            "files: it is listed, but does not exist",
+                        );
+                        return Ok(std::fs::remove_file(&path).map_err(|error| failure(&path, &error))?);
+                    }
+                };
             if part.is_empty() {
                 return self.add(owner, 0, TransferRecord::File { slot, path: name });
             }

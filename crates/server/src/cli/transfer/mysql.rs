@@ -50,8 +50,8 @@ fn options(url: &str) -> Result<Opts, &'static str> {
         }
     }
     let host = given.ip_or_hostname().trim_matches(['[', ']']).to_owned();
-    let is_here = socket.is_some() || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
-    let tls = is_tls.unwrap_or(!is_here).then(|| {
+    let is_local = socket.is_some() || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+    let tls = is_tls.unwrap_or(!is_local).then(|| {
         let system = || {
             rustls_native_certs::load_native_certs()
                 .certs

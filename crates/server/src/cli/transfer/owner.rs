@@ -29,7 +29,7 @@ use crate::cli::files::failure;
 
 /// The state of a running import, shared by its threads.
 pub(super) struct ImportRun<'a> {
-    terminal: &'a CliSession,
+    cli_session: &'a CliSession,
     spool: &'a Mutex<ImportSpool>,
     is_dry_run: bool,
     /// True if the server can store the data that a second run needs.
@@ -72,7 +72,7 @@ impl<'a> ImportRun<'a> {
         is_renewable: bool,
     ) -> Self {
         Self {
-            terminal: cli_session,
+            cli_session,
             spool,
             is_dry_run,
             is_renewable,
@@ -117,7 +117,7 @@ impl<'a> ImportRun<'a> {
         let has_files = match OwnerDiff::from_plan(&plan) {
             OwnerDiff::New => self.send_batches(&mut plan, None, domain, &mut advance)?,
             OwnerDiff::Changed(kinds) => {
-                let import = IncrementalImport::new(self.terminal, &mut plan, kinds)?;
+                let import = IncrementalImport::new(self.cli_session, &mut plan, kinds)?;
                 self.send_batches(&mut plan, Some(import), domain, &mut advance)?
             }
             OwnerDiff::Unchanged => {
@@ -163,17 +163,17 @@ impl<'a> ImportRun<'a> {
         let owner = &plan.contents.owner.clone();
         let mut progress = ImportProgress::Stored(0);
         let Some(mut dry_run) = DryRun::new(owner, &domain.hosts) else { return Ok(false) };
-        let mut rehearsed = 0;
-        let mut is_plain = false;
+        let mut dry_run_offset = 0;
+        let mut is_accepted_without_warnings = false;
         // In the other cases, the server has to inspect a batch before passing it to its entity.
         let has_password =
             plan.credentials.as_ref().is_some_and(|credentials| credentials.password.is_some());
-        let is_ready = import.is_none() && !matches!(owner, TransferOwner::Group(_));
+        let can_forward_json = import.is_none() && !matches!(owner, TransferOwner::Group(_));
         while let Some(mut written) = plan.next_batch()? {
             advance(written.size());
             let is_last = written.batch.is_last;
             written.batch.contents = (is_last && self.is_renewable).then(|| imported_contents(plan, domain));
-            let json = (is_ready && !(is_last && has_password)).then(|| written.to_json());
+            let json = (can_forward_json && !(is_last && has_password)).then(|| written.to_json());
             if json.is_none() {
                 written.complete()?;
             }
@@ -181,7 +181,8 @@ impl<'a> ImportRun<'a> {
                 import.reduce(plan, &mut written.batch)?;
             }
             if domain.is_served && !(self.is_dry_run && import.is_some()) {
-                (progress, is_plain) = self.send_batch(owner, (&written.batch, json), progress)?;
+                (progress, is_accepted_without_warnings) =
+                    self.send_batch(owner, (&written.batch, json), progress)?;
             }
             if progress == ImportProgress::Exists {
                 let exists = "everything of it: it exists here already, and was not changed";
@@ -193,15 +194,15 @@ impl<'a> ImportRun<'a> {
             }
             // Later warnings can depend on any record but an archived message.
             let is_archived = |record: &TransferRecord| matches!(record, TransferRecord::Message(message) if !message.is_waiting);
-            if is_plain && (is_last || written.batch.pieces.iter().all(is_archived)) {
+            if is_accepted_without_warnings && (is_last || written.batch.pieces.iter().all(is_archived)) {
                 written.count_archived(owner, &mut self.summary.lock().report);
                 self.record_batch(owner, &written.batch, Vec::new());
                 continue;
             }
             written.complete()?;
             let mut batch = written.batch;
-            batch.from = rehearsed;
-            rehearsed = rehearsed + batch.pieces.len() as u64;
+            batch.from = dry_run_offset;
+            dry_run_offset += batch.pieces.len() as u64;
             // The end of a dry run checks the password, which an incremental import may not have.
             let has_password = matches!(batch.pieces.last(), Some(TransferRecord::Credentials(_)));
             let is_incremental = batch.renewal.take().is_some();
@@ -259,7 +260,7 @@ impl<'a> ImportRun<'a> {
         };
         let json = serde_json::to_string(&(owner, sent)).unwrap_or_default();
         let is_continued = self.is_audited.swap(true, Relaxed);
-        match call_json(self.terminal, &transfer::Import { json, written, is_continued })? {
+        match call_json(self.cli_session, &transfer::Import { json, written, is_continued })? {
             (ImportProgress::Stored(stored), _)
                 if !self.is_dry_run && (batch.is_last || stored <= batch.from) =>
             {
@@ -270,10 +271,10 @@ impl<'a> ImportRun<'a> {
     }
 
     /// Counts the imported records, and reports those that were omitted or changed.
-    fn record_batch(&self, owner: &TransferOwner, batch: &ImportBatch, remarks: Vec<ImportWarning>) {
+    fn record_batch(&self, owner: &TransferOwner, batch: &ImportBatch, warnings: Vec<ImportWarning>) {
         let report = &mut self.summary.lock().report;
         let mut left_out = Vec::new();
-        for ImportWarning { piece: at, text, is_skipped } in remarks {
+        for ImportWarning { piece: at, text, is_skipped } in warnings {
             let Some(piece) = at.and_then(|at| batch.pieces.get(at)) else {
                 report.record_changed(owner, &text);
                 continue;
@@ -334,7 +335,7 @@ impl<'a> ImportRun<'a> {
         let bytes = file.metadata().map_err(failed)?.len();
         let mut offset = 0;
         let end = FileRequest::Read { slot: slot.clone(), offset: bytes };
-        if plan.known.is_some() && request_file(self.terminal, &end)? != FileResponse::Missing {
+        if plan.known.is_some() && request_file(self.cli_session, &end)? != FileResponse::Missing {
             return Ok(bytes);
         }
         self.summary.lock().report.count("files", 1);
@@ -349,7 +350,7 @@ impl<'a> ImportRun<'a> {
             let account = account.clone();
             let slot = slot.clone();
             let request = FileRequest::Write { account, slot, bytes, offset, part: STANDARD.encode(&part) };
-            match request_file(self.terminal, &request)? {
+            match request_file(self.cli_session, &request)? {
                 FileResponse::Stored => return Ok(bytes),
                 _ if part.is_empty() => return Err(failed(ErrorKind::UnexpectedEof.into())),
                 _ => offset += part.len() as u64,

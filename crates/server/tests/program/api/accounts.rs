@@ -53,7 +53,7 @@ fn contacts_and_blocks_reach_the_client() {
 }
 
 #[test]
-fn long_contact_list_comes_in_pages() {
+fn long_contact_list_is_paginated() {
     let api = start();
     let mut juliet = api.online(JULIET);
     for number in 0..501 {

@@ -6,7 +6,7 @@ use stentor_testkit::checked::wait_for;
 use super::{ApiFixture, JULIET, ROMEO, column};
 
 #[test]
-fn settings_are_those_in_force_without_secrets() {
+fn settings_show_effective_values_without_secrets() {
     let api = ApiFixture::start(&[]);
     let login = "provider = 'http'\nhttp.url = 'http://127.0.0.1:9/check?key=hidden'";
     crate::providers::configure(&api.server, login, "[control]\ndrain_seconds = 11\n");
@@ -21,7 +21,7 @@ fn settings_are_those_in_force_without_secrets() {
 }
 
 #[test]
-fn people_are_counted_and_deeds_are_found() {
+fn users_are_counted_and_audit_events_are_filtered() {
     let api = ApiFixture::start(&[]);
     for jid in [JULIET, ROMEO, "boss@example.net"] {
         api.server.ensure_account(jid);

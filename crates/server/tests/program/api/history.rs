@@ -33,7 +33,7 @@ fn search_pages_from_the_newest_message() {
 }
 
 #[test]
-fn retracted_message_leaves_history_search_and_clients() {
+fn retracted_message_is_removed_from_history_search_and_clients() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
     api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));

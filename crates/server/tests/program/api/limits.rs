@@ -26,8 +26,9 @@ fn too_many_requests_stop_only_their_sender() {
     let api = ApiFixture::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "1")]);
     api.call("status", json!({}));
     for (token, usual) in [(api.token(""), 200), ("wrong".to_owned(), 401)] {
-        let answers = (0..100_000).map(|_| api.call_with_token(&token, "status", &json!({})));
-        let (status, refusal) = answers.into_iter().find(|(status, _)| *status != usual).expect("a refusal");
+        let responses = (0..100_000).map(|_| api.call_with_token(&token, "status", &json!({})));
+        let (status, refusal) =
+            responses.into_iter().find(|(status, _)| *status != usual).expect("a refusal");
         assert_eq!((status, &refusal["kind"]), (429, &json!("too-many-requests")));
         api.call("status", json!({}));
     }
@@ -35,10 +36,10 @@ fn too_many_requests_stop_only_their_sender() {
 }
 
 #[test]
-fn least_length_holds_for_every_way() {
+fn minimum_password_length_applies_to_every_interface() {
     let api = ApiFixture::start(&[("STENTOR__AUTH__PASSWORD_LENGTH_MIN", "6")]);
     api.server.ensure_account(JULIET);
-    for (name, password, is_taken) in [("a", "ééééé", false), ("b", "éééééé", true)] {
+    for (name, password, is_accepted) in [("a", "ééééé", false), ("b", "éééééé", true)] {
         let added = api.call_with_token(
             &api.token,
             "user.add",
@@ -59,7 +60,11 @@ fn least_length_holds_for_every_way() {
         let registered =
             choose(&mut TestClient::starttls(&api.server, address("api"), "example.net").0, name);
         let changed = choose(&mut api.online(JULIET), "juliet");
-        assert_eq!([added.0 == 200, table["created"] == 1, registered, changed], [is_taken; 4], "{added:?}");
+        assert_eq!(
+            [added.0 == 200, table["created"] == 1, registered, changed],
+            [is_accepted; 4],
+            "{added:?}"
+        );
     }
     api.stop();
 }

@@ -130,7 +130,7 @@ fn column<'a>(page: &'a Value, field: &str) -> Vec<&'a str> {
 
 /// S185
 #[test]
-fn port_is_off_until_named_and_needs_tls() {
+fn admin_port_is_off_by_default_and_needs_tls() {
     assert_eq!(port(&CheckedServer::start(&[])), None);
     let api = ApiFixture::start(&[("STENTOR__ADMIN__LISTEN", "['0.0.0.0:0']")]);
     let status = request(&api.token, "status", "", "");
@@ -144,7 +144,7 @@ fn port_is_off_until_named_and_needs_tls() {
 }
 
 #[test]
-fn errors_have_a_status_and_a_sentence() {
+fn errors_have_a_status_and_a_message() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
     for (operation, body, status, kind, sentence) in [

@@ -7,7 +7,7 @@ use stentor_testkit::checked::{address, wait_for};
 use stentor_testkit::client::TestClient;
 
 #[test]
-fn node_lives_without_a_client() {
+fn node_is_managed_through_the_api_alone() {
     let api = ApiFixture::start(&[]);
     for jid in [JULIET, ROMEO].iter() {
         api.server.ensure_account(jid);

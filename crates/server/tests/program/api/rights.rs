@@ -47,7 +47,7 @@ fn start() -> ApiFixture {
 
 /// S180
 #[test]
-fn every_route_needs_a_right_token() {
+fn every_route_needs_a_valid_token() {
     let api = start();
     let wrong = format!("{}{}", &api.token[..21], "0".repeat(64));
     for entry in OPERATIONS {
@@ -184,7 +184,7 @@ fn nobody_gains_rights_by_another_account_or_token() {
 #[test]
 fn commands_in_a_client_follow_the_role() {
     let api = start();
-    let ask = |jid: &str, kind: &str, payload: &str| {
+    let send_request = |jid: &str, kind: &str, payload: &str| {
         let mut client = api.online(jid);
         client.send(&format!("<iq type='{kind}' id='asked' to='example.org'>{payload}</iq>"));
         client.read_until("asked");
@@ -194,18 +194,20 @@ fn commands_in_a_client_follow_the_role() {
         "<query xmlns='http://jabber.org/protocol/disco#items' node='http://jabber.org/protocol/commands'/>";
     let run = |jid: &str, node: &str, fields: &str| {
         let form = format!("<x xmlns='jabber:x:data' type='submit'>{fields}</x>");
-        ask(
+        send_request(
             jid,
             "set",
             &format!("<command xmlns='http://jabber.org/protocol/commands' node='{node}'>{form}</command>"),
         )
     };
     let list = "http://jabber.org/protocol/admin#get-registered-users-list";
-    assert!(!ask(ROMEO, "get", items).contains("admin#") && run(ROMEO, list, "").contains("<forbidden"));
+    assert!(
+        !send_request(ROMEO, "get", items).contains("admin#") && run(ROMEO, list, "").contains("<forbidden")
+    );
 
     for role in [AdminRole::Read, AdminRole::Moderate, AdminRole::Administer] {
         api.run(&format!("admin grant {ROMEO} --role {role} --domain example.org"));
-        let menu = ask(ROMEO, "get", items);
+        let menu = send_request(ROMEO, "get", items);
         assert!(menu.contains("urn:stentor:devices#list"), "{menu}");
         for metadata in OPERATIONS.iter().map(|entry| &entry.metadata) {
             let fits = !metadata.is_local
@@ -236,7 +238,7 @@ fn commands_in_a_client_follow_the_role() {
 
 /// S183
 #[test]
-fn every_changed_account_is_compared() {
+fn rights_are_checked_against_every_changed_account() {
     let api = start();
     api.run(&format!("admin grant {ROMEO} --role administer"));
     for name in ["nurse", "leaver"] {
@@ -302,7 +304,7 @@ fn moderator_cannot_hand_an_account_over() {
 
 /// S183
 #[test]
-fn token_ends_with_its_creator() {
+fn token_expires_no_later_than_its_creator() {
     let api = ApiFixture::start(&[]);
     let first = api.call("token.create", json!({ "name": "a", "role": "administer", "days": 2 }));
     let end = |days: Value| {

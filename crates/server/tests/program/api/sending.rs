@@ -28,7 +28,7 @@ fn start() -> ApiFixture {
 }
 
 #[test]
-fn answer_survives_a_kill_and_repeat_is_harmless() {
+fn accepted_request_survives_a_kill_and_retry_is_idempotent() {
     let api = start();
     let requests = [
         ("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "once <&>" })),
@@ -48,12 +48,12 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
                 &request(token, operation, "Idempotency-Key: k\r\n", &input.to_string()),
             )
         };
-        let answers = std::thread::scope(|scope| {
+        let responses = std::thread::scope(|scope| {
             [(); 4].map(|()| scope.spawn(one)).map(|thread| thread.join().unwrap())
         });
-        assert!(answers.iter().all(|(status, _)| matches!(status, 200 | 409)), "{answers:?}");
-        let new: Vec<_> = answers.iter().filter(|(_, response)| response["is_repeat"] == false).collect();
-        assert_eq!(new.len(), 1, "{answers:?}");
+        assert!(responses.iter().all(|(status, _)| matches!(status, 200 | 409)), "{responses:?}");
+        let new: Vec<_> = responses.iter().filter(|(_, response)| response["is_repeat"] == false).collect();
+        assert_eq!(new.len(), 1, "{responses:?}");
         new[0].1["id"].as_str().unwrap().to_owned()
     });
     let api = api.kill_and_restart();
@@ -91,7 +91,7 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
 }
 
 #[test]
-fn clients_get_it_at_once_or_backend_learns_why_not() {
+fn sent_content_is_delivered_at_once_or_returns_an_error() {
     let api = start();
     let mut romeo = api.online(ROMEO);
     romeo.send(&enter("Romeo"));

@@ -57,7 +57,7 @@ fn settings_of_rooms_have_types_and_keep_their_texts() {
 }
 
 #[test]
-fn every_list_is_read_by_one_loop() {
+fn all_lists_have_the_same_pagination() {
     let api = ApiFixture::start(&[]);
     for (jid, group) in [(JULIET, "a@example.org"), (ROMEO, "b@example.org")] {
         api.server.ensure_account(jid);

@@ -32,15 +32,15 @@ fn new_account_gets_the_welcome_of_its_domain() {
     api.server.ensure_account("nurse@example.org");
     drop(romeo);
     let api = api.kill_and_restart();
-    let waiting = |jid| api.call("user.show", json!({ "jid": jid }))["offline_messages"].clone();
-    assert_eq!([JULIET, ROMEO, "ann@example.net", "nurse@example.org"].map(waiting), [1, 0, 0, 0]);
+    let offline_count = |jid| api.call("user.show", json!({ "jid": jid }))["offline_messages"].clone();
+    assert_eq!([JULIET, ROMEO, "ann@example.net", "nurse@example.org"].map(offline_count), [1, 0, 0, 0]);
     let message = &api.call("archive.export", json!({ "jid": JULIET }))["entries"][0];
     assert_eq!([&message["from"], &message["text"]], ["example.org", "Welcome to\n<Verona>"]);
     api.stop();
 }
 
 #[test]
-fn commands_answer_at_the_domain_and_at_the_own_address() {
+fn commands_respond_at_the_domain_and_at_own_address() {
     let api = ApiFixture::start(&[
         ("STENTOR__FEDERATION__ENABLED", "true"),
         ("STENTOR__FEDERATION__LISTEN", "[]"),

@@ -62,10 +62,10 @@ fn tenant_learns_nothing_of_others() {
     assert_eq!(call("message.send", json!({ "from": ANN, "to": "nobody@example.net", "text": "a" })).0, 404);
     for operation in ["user.ban", "user.unban"] {
         let response = |jid| format!("{:?}", call(operation, json!({ "jid": jid }))).replace(jid, "");
-        let answers = [JULIET, ROMEO, "nobody@example.org"].map(response);
+        let responses = [JULIET, ROMEO, "nobody@example.org"].map(response);
         assert!(
-            answers.iter().all(|response| *response == answers[0] && response.starts_with("(200")),
-            "{answers:?}"
+            responses.iter().all(|response| *response == responses[0] && response.starts_with("(200")),
+            "{responses:?}"
         );
         assert!(!api.call("user.show", json!({ "jid": JULIET }))["disabled"].is_string());
     }

@@ -15,7 +15,7 @@ fn archive(numbers: impl Iterator<Item = usize>) -> String {
 }
 
 /// The archived message with this number, as an offline message.
-fn waiting(number: usize) -> String {
+fn offline_item(number: usize) -> String {
     let id = format!(
         r#"{{ name = "stanza-id"; attr = {{ xmlns = "urn:xmpp:sid:0"; by = "juliet@example.org"; id = "old-{number}" }} }};"#
     );
@@ -36,7 +36,7 @@ fn is_disabled(server: &CheckedServer, name: &str) -> bool {
 }
 
 #[test]
-fn messages_come_once_and_in_order() {
+fn messages_are_imported_once_and_in_order() {
     let server = CheckedServer::start(&[]);
     let import = |server: &CheckedServer, last, offline: &[String], options: &[&str]| {
         let files = [
@@ -48,11 +48,19 @@ fn messages_come_once_and_in_order() {
     };
     // Message 206 had reached the offline queue, but not yet the archive. Two messages have the same text, and no id.
     let [gone, twin] = ["gone", "twin"].map(|text| item(text, 1, RECEIVED, ""));
-    import(&server, 205, &[gone, twin.clone(), waiting(3), waiting(4), waiting(206)], &[]);
+    import(&server, 205, &[gone, twin.clone(), offline_item(3), offline_item(4), offline_item(206)], &[]);
     let server = server.kill_and_restart();
 
     // Messages 7 and 204 had been sent to a client that never acknowledged them.
-    let offline = [twin.clone(), twin, waiting(4), waiting(7), waiting(204), waiting(206), waiting(600)];
+    let offline = [
+        twin.clone(),
+        twin,
+        offline_item(4),
+        offline_item(7),
+        offline_item(204),
+        offline_item(206),
+        offline_item(600),
+    ];
     let planned = import(&server, 600, &offline, &["--dry-run"]);
     assert_eq!(import(&server, 600, &offline, &[]), planned);
     assert_eq!(planned["renewed"], 1);
@@ -98,7 +106,7 @@ fn two_runs_give_the_same_as_one() {
     let entry = |key: &str| {
         format!(r#"item({{ name = "a"; attr = {{ xmlns = "urn:k" }}; key = "{key}"; when = 5 }});"#)
     };
-    let said = |last| {
+    let room_archive = |last| {
         let from = r#"from = "hall@rooms.example.org/Mask"; type = "groupchat""#;
         lines((1..=last).map(|number| item(&format!("said-{number}"), number * 100, from, "")))
     };
@@ -153,7 +161,7 @@ fn two_runs_give_the_same_as_one() {
             ),
             room(r#"name = "Hall" }; ["juliet@example.org"] = "owner"; ["c@b"] = "outcast""#),
         ),
-        ("rooms%2eexample%2eorg/muc_log/hall.list", said(20), said(30)),
+        ("rooms%2eexample%2eorg/muc_log/hall.list", room_archive(20), room_archive(30)),
         ("rooms%2eexample%2eorg/config/tomb.dat", room("}"), text("")),
         (
             "pubsub%2eexample%2eorg/pubsub_nodes/news.dat",
@@ -238,7 +246,7 @@ fn clearing(revision: &Value) -> Value {
 }
 
 #[test]
-fn broken_second_run_is_mended() {
+fn interrupted_second_run_is_repaired() {
     let server = CheckedServer::start(&[]);
     let source = prosody(&server, 3);
     run(&server, "import", &[], &source);
@@ -354,7 +362,7 @@ fn level_2_stores_nothing_for_a_second_run() {
 }
 
 #[test]
-fn archive_comes_once_the_domain_has_one() {
+fn archive_is_imported_once_the_domain_enables_it() {
     let server = CheckedServer::start(&[]);
     let file = server.folder().join("stentor.toml");
     let source = prosody(&server, 300);
@@ -369,7 +377,7 @@ fn archive_comes_once_the_domain_has_one() {
 }
 
 #[test]
-fn emptied_account_of_a_directory_is_named() {
+fn emptied_directory_account_is_reported() {
     let server = CheckedServer::start(&[]);
     let roster = "example%2eorg/roster/romeo.dat";
     let source = folder_with(

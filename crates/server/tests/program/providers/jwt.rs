@@ -159,7 +159,7 @@ fn ids_of_two_sources_are_not_compared() {
 }
 
 #[test]
-fn sessions_lapse_unless_the_issuer_is_down() {
+fn sessions_expire_unless_the_issuer_is_down() {
     let server = CheckedServer::start(&[]);
     configure(&server, BY_SECRET, "");
     let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{}", token_for("juliet")));

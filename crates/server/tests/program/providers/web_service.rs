@@ -9,14 +9,14 @@ use stentor_testkit::mock_service::MockService;
 fn start(settings: &str, limits: &str) -> (CheckedServer, MockService) {
     let server = CheckedServer::start(&[]);
     let service = MockService::start();
-    knows_all_but(&service, &[]);
+    allow_all_except(&service, &[]);
     let login =
         format!("provider = 'http'\nhttp.url = '{}'\nhttp.secret_file = 'login.secret'\n", service.url);
     configure(&server, &(login + settings), limits);
     (server, service)
 }
 
-fn knows_all_but(service: &MockService, disabled: &'static [&str]) {
+fn allow_all_except(service: &MockService, disabled: &'static [&str]) {
     service.respond_with(move |request| {
         let body: Value = serde_json::from_str(request.split_once("\n\n")?.1).ok()?;
         let is_right = body["action"] == "status" || body["password"] == PASSWORD;
@@ -38,7 +38,7 @@ fn disabled_person_loses_sessions_and_tokens() {
     assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
     juliet.sync();
 
-    knows_all_but(&service, &["juliet"]);
+    allow_all_except(&service, &["juliet"]);
     assert_contains(&juliet.read_until("</stream:error>"), "the account is disabled");
     romeo.sync();
     assert_contains(
@@ -46,12 +46,12 @@ fn disabled_person_loses_sessions_and_tokens() {
         "failed  the service says no",
     );
 
-    knows_all_but(&service, &[]);
+    allow_all_except(&service, &[]);
     assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
     // She has no session now, so no recheck round queries her.
-    knows_all_but(&service, &["juliet"]);
+    allow_all_except(&service, &["juliet"]);
     assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     drop((juliet, romeo));
     stop(server);
@@ -96,7 +96,7 @@ fn service_without_data_disables_nobody() {
 }
 
 #[test]
-fn outage_is_no_wrong_password() {
+fn outage_does_not_count_as_wrong_password() {
     let (server, service) = start("timeout_seconds = 120", "fruitless_per_minute_max = 10\n");
     service.respond_always(0, "");
     // More than would bar the account and the address.
@@ -107,7 +107,7 @@ fn outage_is_no_wrong_password() {
         &run(&server, &format!("check login {JULIET}")).unwrap_err(),
         "the provider gave no answer",
     );
-    knows_all_but(&service, &[]);
+    allow_all_except(&service, &[]);
     assert_contains(&plain(&server, JULIET, PASSWORD).1, "<success");
     assert_eq!(metric(&server, "logins_total{outcome=\"unavailable\"}"), 12.0);
 
@@ -121,7 +121,7 @@ fn outage_is_no_wrong_password() {
 }
 
 #[test]
-fn hanging_service_holds_up_nobody_else() {
+fn hanging_service_blocks_no_other_login() {
     let (server, service) =
         start("timeout_seconds = 120\ncalls_max = 1", "unauthenticated_per_address_max = 2\n");
     server.ensure_account("romeo@example.org");

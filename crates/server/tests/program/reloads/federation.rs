@@ -15,7 +15,7 @@ pub(super) const ROWS: &[ReloadCase] = &[
     ("federation.blocked", "['capulet.example']", |fixture| offer(fixture).is_none()),
     ("federation.authorities", "['example.net.crt']", |fixture| !is_offered(fixture, "EXTERNAL")),
     ("federation.bidirectional", "false", |fixture| !is_offered(fixture, "<bidi")),
-    ("federation.strangers", "false", unauthenticated_peer_is_ignored),
+    ("federation.strangers", "false", remote_non_contact_is_ignored),
     ("federation.bytes_per_second_max", "1_000", many_messages_arrive_late),
     ("federation.servers", "{ 'capulet.example' = 'OTHER' }", connects_to_the_other_server),
 ];
@@ -51,7 +51,7 @@ fn needs_certificate(fixture: &ReloadFixture, domain: &str) -> bool {
     peer.read_until("</db:result>").contains("A valid certificate is required")
 }
 
-fn unauthenticated_peer_is_ignored(fixture: &ReloadFixture) -> bool {
+fn remote_non_contact_is_ignored(fixture: &ReloadFixture) -> bool {
     let mut romeo = fixture.romeo();
     let mut peer = authenticated_stream(&fixture.server, &certified(fixture), "");
     peer.send(&message("hello"));

@@ -23,8 +23,8 @@ pub(super) const ROWS: &[ReloadCase] = &[
     ("limits.fruitless_per_minute_max", "10", rate_limited_address_is_refused),
     ("limits.resources_max", "1", second_resource_is_refused),
     ("limits.roster_contacts_max", "1", second_contact_is_refused),
-    ("limits.offline_messages_max", "0", message_for_later_is_refused),
-    ("limits.offline_bytes_max", "0", message_for_later_is_refused),
+    ("limits.offline_messages_max", "0", offline_message_is_refused),
+    ("limits.offline_bytes_max", "0", offline_message_is_refused),
     ("limits.nodes_per_account_max", "1", second_node_is_refused),
     ("limits.items_per_minute_max", "1", second_item_is_refused),
     ("limits.registrations_per_hour_max", "1", |fixture| !registers(fixture, "registrations", "newcomer")),
@@ -105,7 +105,7 @@ fn second_contact_is_refused(fixture: &ReloadFixture) -> bool {
     second.contains("type='error'")
 }
 
-fn message_for_later_is_refused(fixture: &ReloadFixture) -> bool {
+fn offline_message_is_refused(fixture: &ReloadFixture) -> bool {
     let mut client = fixture.juliet("writes");
     client.send("<message to='away@example.org' type='chat'><body>later</body></message>");
     fixture.receives(&mut client, "type='error'")

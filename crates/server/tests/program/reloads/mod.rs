@@ -166,7 +166,7 @@ fn closed() -> (Socket, SocketAddr) {
 }
 
 #[test]
-fn reload_puts_each_setting_in_force() {
+fn reload_applies_each_live_setting() {
     let fixture = ReloadFixture::start();
     // She is online all the time, so that the server does not load her account again after a reload.
     let mut juliet = fixture.juliet("stays");

@@ -18,21 +18,21 @@ const LIMITS: &[(&str, &str, &str)] = &[
 
 /// Clients that wait in different stages: before the handshake, before the login, and after it.
 fn waiting(fixture: &ReloadFixture, resource: &str) -> [TestClient; 3] {
-    let begun = || {
+    let open_stream = || {
         let mut client = TestClient::connect_plain(&fixture.server, address("live waiting"));
         client.open_stream();
         client.read_until("</stream:features>");
         client
     };
-    let mut proceeding = begun();
+    let mut proceeding = open_stream();
     proceeding.send("<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>");
     proceeding.read_until("<proceed");
     proceeding.read_until(">");
-    [proceeding, begun(), fixture.juliet(resource)]
+    [proceeding, open_stream(), fixture.juliet(resource)]
 }
 
 #[test]
-fn reload_changes_limits_of_time() {
+fn reload_changes_timeouts() {
     let fixture = ReloadFixture::start();
     let base = with(&fixture.text, "limits.burst_bytes", "10_000");
     let of = |value: fn(&(&'static str, &'static str, &'static str)) -> &'static str| {

@@ -34,7 +34,7 @@ fn has_entries(server: &CheckedServer, expected: [u64; 2]) {
 }
 
 #[test]
-fn lists_follow_their_sources_and_spare_contacts_and_members() {
+fn lists_follow_their_sources_and_exempt_contacts_and_members() {
     let server = start();
     let room = "ball@rooms.example.org";
     server.ensure_account(TYBALT);

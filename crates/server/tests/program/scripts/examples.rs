@@ -35,7 +35,7 @@ fn words_are_masked_and_links_refused() {
 }
 
 #[test]
-fn new_account_reaches_five_strangers() {
+fn new_account_may_message_only_five_non_contacts() {
     let server = start();
     run(&server, &format!("user befriend {JULIET} {ROMEO}")).unwrap();
     install(&server, &example("strangers"), "");
@@ -81,7 +81,7 @@ fn customers_reach_only_staff() {
 }
 
 #[test]
-fn names_are_reserved_and_staff_stays_in_the_office() {
+fn names_are_reserved_and_staff_logs_in_only_from_the_office() {
     let server = start();
     run(&server, &format!("group create staff@example.org {ROMEO}")).unwrap();
     install(&server, &example("office"), &format!("options = {{ office = '{}/32' }}", address("scripts")));
@@ -181,7 +181,7 @@ fn backend_allows_a_room_and_gives_its_settings() {
 }
 
 #[test]
-fn meeting_is_slow_and_ends() {
+fn meeting_room_has_slow_mode_and_expires() {
     let server = start();
     let room = "meeting-1@rooms.example.org";
     install(&server, &example("meetings"), "role = 'moderate'\noptions = { seconds = 3600 }");

@@ -82,7 +82,7 @@ fn listed(server: &CheckedServer) -> Value {
 }
 
 #[test]
-fn refusal_is_one_error_that_the_trace_names() {
+fn refusal_returns_one_error_and_appears_in_the_trace() {
     let server = start();
     install(
         &server,
@@ -110,7 +110,7 @@ fn refusal_is_one_error_that_the_trace_names() {
 }
 
 #[test]
-fn bad_script_ends_in_the_verdict_of_the_settings() {
+fn failing_script_gets_the_configured_verdict() {
     let server = start();
     let mut juliet = online(&server, JULIET);
     let mut romeo = online(&server, ROMEO);
@@ -135,7 +135,7 @@ fn bad_script_ends_in_the_verdict_of_the_settings() {
 }
 
 #[test]
-fn broken_file_is_named_and_the_old_one_stays() {
+fn broken_script_is_reported_and_the_old_one_stays() {
     let server = start();
     install(&server, "function sent() return refuse('First.') end", "");
     write(&server, "function sent()\n  if then\nend", "");
@@ -155,7 +155,7 @@ fn broken_file_is_named_and_the_old_one_stays() {
 }
 
 #[test]
-fn trial_prints_the_verdict_and_the_effects() {
+fn script_try_prints_the_verdict_and_the_effects() {
     let server = start();
     let text = "function sent(m, it)
         m.body = `{m.body} {ask('s', it.age).word} {count('n', 60)}`

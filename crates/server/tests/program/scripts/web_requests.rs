@@ -26,7 +26,7 @@ fn bodies(text: &str) -> Vec<&str> {
 }
 
 #[test]
-fn service_judges_each_message_in_order() {
+fn service_checks_each_message_in_order() {
     let server = start();
     let service = service();
     install(&server, &example("moderation"), &settings(&service, ""));
@@ -66,7 +66,7 @@ fn only_the_sender_waits_and_nothing_is_acknowledged() {
 }
 
 #[test]
-fn time_out_has_the_verdict_of_the_settings() {
+fn timeout_gets_the_configured_verdict() {
     let server = start();
     let service = service();
     let mut juliet = online(&server, JULIET);
@@ -87,7 +87,7 @@ fn time_out_has_the_verdict_of_the_settings() {
 }
 
 #[test]
-fn each_hook_that_decides_can_ask() {
+fn each_deciding_hook_can_query_a_service() {
     let server = start();
     let service = service();
     let room = "ball@rooms.example.org";
@@ -121,7 +121,7 @@ fn each_hook_that_decides_can_ask() {
 }
 
 #[test]
-fn room_goes_on_while_a_private_message_waits() {
+fn room_continues_while_a_private_message_is_pending() {
     const ROOM: &str = "den@rooms.example.org";
     let server = start();
     let service = service();

@@ -251,7 +251,7 @@ fn dead_receiver_has_a_bounded_backlog() {
 }
 
 #[test]
-fn refused_request_is_repeated_after_its_pause() {
+fn refused_request_is_retried_after_the_requested_delay() {
     let receiver =
         MockWebhookReceiver::start(ReceiverBehavior::Rejects("429 Slow Down\r\nRetry-After: 2"), None);
     let server = start(&receiver, "");
@@ -268,7 +268,7 @@ fn refused_request_is_repeated_after_its_pause() {
 }
 
 #[test]
-fn long_answer_counts_by_its_status() {
+fn long_response_is_judged_by_its_status() {
     let server = CheckedServer::start(&[]);
     let service = stentor_testkit::mock_service::MockService::start();
     service.respond_always(200, &"a".repeat(2 << 20));

@@ -89,7 +89,7 @@ fn ids(store: &OrderedBackend<FjallTable>, name: &str) -> Vec<u64> {
 }
 
 #[test]
-fn read_of_a_damaged_block_costs_its_rows() {
+fn damaged_block_loses_only_its_own_rows() {
     let (folder, table) = with_table();
     flip(&table, |bytes| position(bytes, b"b-3-x"));
     let damaged = fs::read(&table).unwrap();
@@ -108,7 +108,7 @@ fn read_of_a_damaged_block_costs_its_rows() {
 }
 
 #[test]
-fn damage_outside_the_rows_costs_nothing() {
+fn damage_outside_the_rows_loses_no_rows() {
     // The type of a block follows its first bytes: 1 is an index, 2 a filter, and 3 the metadata.
     for kind in [Some(1), Some(2), Some(3), None] {
         let (folder, table) = with_table();
@@ -148,7 +148,7 @@ fn table_without_an_intact_row_is_replaced() {
 }
 
 #[test]
-fn commits_go_on_after_a_failed_merge() {
+fn commits_continue_after_a_failed_merge() {
     let (folder, table) = with_table();
     flip(&table, |bytes| position(bytes, b"b-3-x"));
     let store = open(folder.path());

@@ -112,7 +112,7 @@ fn start_and_lists_read_no_idle_account() {
 }
 
 #[test]
-fn ordinary_message_writes_no_mark() {
+fn ordinary_message_writes_no_index_entry() {
     let table = filled(1);
     let mut store = OrderedBackend::open(table.clone()).unwrap();
     let cost = table.count(|| assert_eq!(store.commit(&batch(&["u0@a.org"], 1 << 50)), []));
@@ -148,17 +148,17 @@ fn records_of_a_new_owner_need_no_search() {
 }
 
 #[test]
-fn writer_remembers_only_committed_rows() {
+fn writer_caches_only_committed_rows() {
     let table = filled(1);
     let mut store = OrderedBackend::open(table.clone()).unwrap();
-    let mut is_taken = |ids: &[u64]| {
+    let mut is_accepted = |ids: &[u64]| {
         let sets = ids.iter().flat_map(|id| batch(&["u0@a.org"], (1 << 50) + id).sets).collect();
         store.commit(&WriteBatch { number: 1, sets }).is_empty()
     };
-    assert!(is_taken(&[1]));
-    assert!(!is_taken(&[1]), "the tail has moved");
-    assert!(!is_taken(&[5, 4]));
-    assert!(is_taken(&[2]), "a refused batch moves no tail");
+    assert!(is_accepted(&[1]));
+    assert!(!is_accepted(&[1]), "the tail has moved");
+    assert!(!is_accepted(&[5, 4]));
+    assert!(is_accepted(&[2]), "a refused batch moves no tail");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use stentor_stream::server::{
 use super::pair::{INITIATING, RECEIVING, run_pair, secret};
 
 #[test]
-fn both_directions_begin_with_the_proof_of_identity() {
+fn stream_becomes_bidirectional_after_authentication() {
     let check = |rule, certified, purpose, expected: &[&str]| {
         let actions = run_pair(rule, certified, purpose, false);
         assert_eq!(actions.received, expected);
@@ -67,7 +67,7 @@ fn check(feature: &str, sent: &str, expected: &[&str]) -> String {
 /// S077: the peer may only send for the verified pair of domains. 2.1: some servers offer the feature in the other
 /// namespace.
 #[test]
-fn stanzas_come_back_for_the_verified_pair_alone() {
+fn peer_may_send_only_for_the_verified_domain_pair() {
     let offer = "<bidi xmlns='urn:xmpp:features:bidi'/>";
     let message =
         |from: &str, to: &str| format!("<message id='1' from='{from}' to='{to}'><body>Hi</body></message>");

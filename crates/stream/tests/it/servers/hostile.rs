@@ -62,7 +62,7 @@ fn stanza_before_authentication_is_refused() {
 
 /// S070, XEP-0220 4.1: responses without a request prove nothing.
 #[test]
-fn unsolicited_answers_prove_nothing() {
+fn unsolicited_dialback_responses_prove_nothing() {
     for response in [
         "<db:result from='capulet.example' to='montague.example' type='valid'/>",
         "<db:verify from='capulet.example' to='montague.example' id='1' type='valid'/>",

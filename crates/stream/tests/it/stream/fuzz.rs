@@ -109,7 +109,7 @@ fn check_output(harness: &StreamHarness) {
 
 /// Runs the fuzz body over client input from the transcripts, cut, joined and damaged. Each run uses the same inputs.
 #[test]
-fn seeded() {
+fn mutated_transcript_input_keeps_invariants() {
     let corpus: Vec<Vec<u8>> = super::transcripts::client_lines();
     assert!(corpus.len() > 100);
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;

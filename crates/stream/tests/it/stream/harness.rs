@@ -163,9 +163,9 @@ impl StreamHarness {
         loop {
             let mut out = Vec::new();
             let progress = self.stream.receive(&mut input, &mut out);
-            self.sent(&out);
+            self.record_output(&out);
             match progress {
-                ClientStreamProgress::ClientStreamAction(action) => {
+                ClientStreamProgress::Action(action) => {
                     let is_tls = matches!(action, ClientStreamAction::StartTls { .. });
                     assert!(!is_tls || input.is_empty(), "S030: {} bytes in clear are left", input.len());
                     self.handle_action(action);
@@ -186,7 +186,7 @@ impl StreamHarness {
         self.unread = input.to_vec();
     }
 
-    fn sent(&mut self, out: &[u8]) {
+    fn record_output(&mut self, out: &[u8]) {
         if self.is_websocket {
             self.events.extend(messages(out).map(TranscriptEvent::Sent));
             return;
@@ -319,7 +319,7 @@ impl StreamHarness {
             "fail" => stream.fail(StreamCondition::from_name(argument).expect("a condition"), &mut out),
             _ => panic!("do: {response}?"),
         }
-        self.sent(&out);
+        self.record_output(&out);
         self.pump();
     }
 }

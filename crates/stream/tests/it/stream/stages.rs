@@ -72,7 +72,7 @@ fn stream_knows_its_account() {
 
 /// A response without a pending request changes nothing, in any stage.
 #[test]
-fn answers_without_a_question_are_ignored() {
+fn responses_without_a_request_are_ignored() {
     let responses = [
         "tls",
         "credentials",
@@ -113,7 +113,7 @@ fn answers_without_a_question_are_ignored() {
 
 /// If the stream ends before it can issue a request, the request is dropped.
 #[test]
-fn question_is_dropped_after_the_end() {
+fn request_is_dropped_after_stream_ends() {
     let mut stream_harness = StreamHarness::begin(InitialState::Mechanisms);
     stream_harness
         .feed(b"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>AGp1bGlldAB4</auth>");

@@ -1,14 +1,14 @@
 //! S010: the parsers of common clients.
 
-use super::{framed, ours};
-use crate::programs::{line_of, read, takes};
+use super::{framed, push_element_events};
+use crate::programs::{line_of, parser_accepts, read};
 use crate::support::{HEADER, SeededRng, damage, stanza};
 
 const DOCUMENTS: u64 = 8_000;
 
 /// Checks that this parser reads accepted documents as we do, both in their original form and after we have written
 /// them again.
-fn agrees(parser: &str) {
+fn assert_parser_agrees(parser: &str) {
     let mut documents = Vec::new();
     let mut expected = Vec::new();
     for seed in 0..DOCUMENTS {
@@ -17,11 +17,11 @@ fn agrees(parser: &str) {
         if seed % 5 == 0 {
             damage(&mut seeded_rng, &mut fragment);
         }
-        let Some((element, text)) = framed(&fragment).filter(|(_, text)| takes(parser, text)) else {
+        let Some((element, text)) = framed(&fragment).filter(|(_, text)| parser_accepts(parser, text)) else {
             continue;
         };
         let mut events = Vec::new();
-        ours(element.root(), &mut events);
+        push_element_events(element.root(), &mut events);
         let mut written = String::new();
         element.write_to("", &mut written);
         let line = line_of(&events);
@@ -46,6 +46,6 @@ fn agrees(parser: &str) {
 #[ignore = "needs Java, lxml"]
 fn s010_clients_read_the_same() {
     for parser in crate::programs::PARSERS {
-        agrees(parser);
+        assert_parser_agrees(parser);
     }
 }

@@ -14,18 +14,18 @@ pub(crate) fn stanza(data: &[u8]) {
     while let Ok(Some(frame)) = framer.next(&mut input) {
         let XmlFrame::Element(raw) = frame else { continue };
         match Stanza::from_raw(&raw, ns::CLIENT) {
-            Ok(stanza) => accepted(&stanza),
+            Ok(stanza) => check_accepted(&stanza),
             Err(InvalidStanzaError::Stanza(reply)) => {
                 assert!(reply.is_error() && reply.has_child("error", ns::CLIENT));
-                same_when_read(&reply);
+                assert_exact_round_trip(&reply);
             }
             Err(InvalidStanzaError::Stream(_) | InvalidStanzaError::Drop) => {}
         }
     }
 }
 
-fn accepted(stanza: &Stanza) {
-    let before = same_when_read(stanza);
+fn check_accepted(stanza: &Stanza) {
+    let before = assert_exact_round_trip(stanza);
     for child in stanza.children() {
         assert!(stanza.element(child).is(child.name, child.namespace), "{before}");
     }
@@ -34,19 +34,19 @@ fn accepted(stanza: &Stanza) {
     changed.push(&ElementBuilder::new("delay", "urn:xmpp:delay").attr("stamp", "now").build());
     let count = changed.children().len();
     assert_eq!(count, stanza.children().len() + 1, "{before}");
-    same_when_read(&changed);
+    assert_exact_round_trip(&changed);
     changed.remove(|child| child.is("delay", "urn:xmpp:delay"));
     changed.set_id(stanza.id());
-    same_when_read(&changed);
+    assert_exact_round_trip(&changed);
     if !stanza.has_child("delay", "urn:xmpp:delay") {
         assert_eq!(text(&changed), before);
     }
     changed.remove(|_| true);
     assert_eq!(changed.children().len(), 0, "{before}");
     // Some namespace declarations may be left that are no longer needed.
-    like_when_read(&changed);
+    assert_equivalent_round_trip(&changed);
     if let Some(reply) = stanza.error_reply(StanzaCondition::ServiceUnavailable.into()) {
-        same_when_read(&reply);
+        assert_exact_round_trip(&reply);
     }
     assert_eq!(text(stanza), before);
 }
@@ -56,14 +56,14 @@ fn text(stanza: &Stanza) -> String {
 }
 
 /// Checks that a stanza stays the same when it is written and read again.
-fn same_when_read(stanza: &Stanza) -> String {
-    let (read, written) = like_when_read(stanza);
+fn assert_exact_round_trip(stanza: &Stanza) -> String {
+    let (read, written) = assert_equivalent_round_trip(stanza);
     assert_eq!(text(&read), written);
     written
 }
 
 /// Checks that a stanza has the same header and children when it is written and read again.
-fn like_when_read(stanza: &Stanza) -> (Stanza, String) {
+fn assert_equivalent_round_trip(stanza: &Stanza) -> (Stanza, String) {
     let written = text(stanza);
     let read = Stanza::parse(&written).unwrap_or_else(|error| panic!("{error}: {written}"));
     assert_eq!(read.stanza_type(), stanza.stanza_type(), "{written}");

@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limit_of_nicknames_is_named_once() {
+    fn nickname_limit_is_reported_once() {
         let jid = |text| FullJid::parse(text).expect("an address");
         let client = jid("a@a.example/x");
         let mut occupants = RemoteOccupants::default();

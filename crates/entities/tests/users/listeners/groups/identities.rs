@@ -3,7 +3,11 @@
 use super::*;
 
 fn affiliates(scenario: &mut Scenario, client: &str, affiliation: &str) {
-    orders(scenario, "admin", &format!("<item jid='{}' affiliation='{affiliation}'/>", bare(client)));
+    operator_request(
+        scenario,
+        "admin",
+        &format!("<item jid='{}' affiliation='{affiliation}'/>", bare(client)),
+    );
 }
 
 /// The directory's entry with this id becomes the group `sales`, with one member.
@@ -12,7 +16,7 @@ fn lists(scenario: &mut Scenario, entry: &str, client: &str) {
     let members = people(scenario, &[client]);
     let entry = Some(entry.into());
     let edit = GroupEdit::Put { name, has_room: true, members, is_new: false, imported: None, entry };
-    assert_eq!(asks(scenario, "sales", true, edit), GroupChangeOutcome::Stored(1));
+    assert_eq!(submits_edit(scenario, "sales", true, edit), GroupChangeOutcome::Stored(1));
 }
 
 #[test]
@@ -30,11 +34,11 @@ fn member_without_affiliation_gets_it_back() {
 }
 
 #[test]
-fn destroyed_room_returns_also_through_a_crash() {
+fn destroyed_room_is_recreated_despite_crash() {
     let mut scenario = Scenario::online(&[ANNA, CARL]);
     sets(&mut scenario, "sales", true, &[ANNA]);
     scenario.loses_forwards = true;
-    orders(&mut scenario, "owner", "<destroy/>");
+    operator_request(&mut scenario, "owner", "<destroy/>");
     scenario.restarts();
     scenario.loses_forwards = false;
     scenario.commands(EntityKey::Room(bare(ROOM)), EntityCommand::Flush);
@@ -43,12 +47,12 @@ fn destroyed_room_returns_also_through_a_crash() {
     assert!(enters(&mut scenario, ANNA) && !enters(&mut scenario, CARL));
 
     edits(&mut scenario, "sales", GroupEdit::Configure { name: None, has_room: Some(false) });
-    orders(&mut scenario, "owner", "<destroy/>");
+    operator_request(&mut scenario, "owner", "<destroy/>");
     assert!(!enters(&mut scenario, ANNA));
 }
 
 #[test]
-fn later_group_inherits_no_room() {
+fn recreated_group_does_not_inherit_room() {
     for is_room_late in [false, true] {
         let mut scenario = Scenario::online(&[ANNA, BERT]);
         sets(&mut scenario, "sales", true, &[ANNA]);
@@ -79,7 +83,7 @@ fn only_the_same_entry_gets_its_room_back() {
     for (entry, is_same) in [("1", true), ("2", false)] {
         let mut scenario = Scenario::online(&[ANNA, BERT]);
         lists(&mut scenario, "1", ANNA);
-        asks(&mut scenario, "sales", true, GroupEdit::Delete);
+        submits_edit(&mut scenario, "sales", true, GroupEdit::Delete);
         lists(&mut scenario, entry, BERT);
         assert_eq!(enters(&mut scenario, BERT), is_same);
     }
