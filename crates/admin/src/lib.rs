@@ -1,8 +1,27 @@
 //! Administration: everything that operators and backends can ask of a running server.
 //!
 //! Each request is an [`Operation`]: one struct, and one line in [`OPERATIONS`]. The command line, the HTTP API
-//! and the ad-hoc commands are loops over that table. Every call passes [`AdminContext::dispatch`], which checks the [`Caller`]'s rights and
-//! writes the audit log.
+//! and the ad-hoc commands are loops over that table. Every call passes [`AdminContext::dispatch`], which checks the
+//! [`Caller`]'s rights and writes the audit log.
+//!
+//! # Guarantees
+//!
+//! - Callers from the network must first pass their quota on the member (`quotas.rs`).
+//! - Only the server's own user and root may use the control socket.
+//! - The API port has its own thread, is off until an address is configured, and uses TLS beyond loopback.
+//!
+//! # Folders
+//!
+//! | folder | subject |
+//! |---|---|
+//! | `operations/` | the table of operations, with a file for each group (`docs/decisions/0029-operations.md`) |
+//! | `inputs/` | the types of the operations' fields |
+//! | `cli/` | the commands, which are derived from the table |
+//! | `socket/` | the control socket, through which the commands reach the server |
+//! | `listener/` | the administration port |
+//! | `api/` | the HTTP API |
+//! | `ad_hoc/` | the ad-hoc commands for XMPP clients (XEP-0133) |
+//! | `monitor/` | the recent metrics of each member, and alerts |
 
 mod ad_hoc;
 mod administrators;

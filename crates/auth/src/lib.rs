@@ -17,6 +17,13 @@
 //!
 //! It also generates the keys for server dialback (XEP-0185 1.0). Mechanisms without a salt (DIGEST-MD5, CRAM-MD5)
 //! are not implemented.
+//!
+//! # Guarantees
+//!
+//! - A response never shows whether an account exists.
+//! - Passwords are not stored, and `Debug` never shows them.
+//!
+//! `docs/decisions/0017-sasl.md` explains why the `sasl` crate is only a test oracle.
 
 mod certificate;
 mod channel_binding;

@@ -1,11 +1,15 @@
-//! Entities and their effects, write batches and gates. The crate enforces one rule: an effect is sent only after the
-//! writes on which it depends are durable.
+//! Entities and their effects, write batches and gates.
 //!
 //! An [`Entity`] is a plain struct with no I/O, no clock and no randomness. It takes one [`EntityEvent`] at a time, and
 //! returns [`Effects`]. A [`Shell`] wraps it and enforces one rule: an event's sends wait for its writes, and later
 //! sends wait behind earlier ones. An [`EntitySupervisor`] loads and stops the entity. [`LaneScheduler`] gathers the
 //! writes of many entities into batches. The server runs all of these with actors, and the simulator with a loop.
 //! Neither reimplements any of it.
+//!
+//! # Guarantees
+//!
+//! - Each write set gets exactly one result.
+//! - After a refused write, an entity stays stopped until it is reloaded.
 
 mod attachment;
 mod backoff;

@@ -4,7 +4,7 @@
 //! Windows or with none. A file that cannot be read gives an error with the reason. An error never quotes a file,
 //! which may hold a secret.
 //!
-//! Code that creates a file or a folder syncs its name with the functions here.
+//! Code that creates a file or a folder syncs its name with the functions in `durable.rs`.
 //!
 //! [`unix_time`] reads the wall clock. It is here because most crates that do I/O depend on this one.
 

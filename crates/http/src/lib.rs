@@ -8,6 +8,10 @@
 //! network. An [`OpsSource`] provides its responses. It knows nothing of users, and no label names one.
 //!
 //! The crate `net` handles TLS, WebSocket (RFC 7395) and BOSH sessions (XEP-0124). The crate `admin` has the API.
+//!
+//! The public server also has its own threads, so web requests never delay sessions. A route is one file and one line.
+//! The crate knows no users: a signed permission says what may be uploaded. Uploaded files are in a folder or in an S3
+//! bucket (`docs/decisions/0021-s3.md`). The server for administrators is off until an address is configured.
 
 pub mod browser;
 mod challenges;

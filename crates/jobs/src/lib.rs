@@ -1,6 +1,22 @@
 //! The work that a server does in the background, and the state that this work shares with the operations of `admin`.
 //!
 //! Each kind of work is a `Job`. One loop in `job.rs` runs them all, and keeps the [`JobStatus`] of each.
+//!
+//! The member that owns the slot of a job's address runs the job. Two members can both run it for a while, so each
+//! round must be idempotent.
+//!
+//! # Folders
+//!
+//! `retention.rs` removes expired messages, and `uploads.rs` expired files.
+//!
+//! | folder | subject |
+//! |---|---|
+//! | `domains/` | follows and changes the catalog of domains (`docs/decisions/0028-domains.md`) |
+//! | `certificates/` | follows and changes the stored certificates, and orders them by ACME (`docs/decisions/0032-certificates.md`) |
+//! | `providers/` | calls the login providers, and ends the sessions of users who are disabled there (`docs/decisions/0035-login-providers.md`) |
+//! | `providers/ldap/` | synchronises with an LDAP directory |
+//! | `groups/` | reads and changes groups, also for an LDAP directory and an import |
+//! | `webhooks/` | signs and posts the events of the queues that this member owns, and executes the actions and requests of scripts |
 
 pub mod block_lists;
 pub mod bytestreams;

@@ -1,4 +1,8 @@
 //! `stentor-load`: puts an XMPP server under load, checks each message on arrival, and reports the server's costs.
+//!
+//! The tool shares no code with the server that it measures. In `chaos/`, the traffic records a history, faults act on
+//! processes and proxies, and the verdict is a pure function of the history. `seed/` writes records and log entries by
+//! hand, so it must follow every change of their formats.
 
 mod acks;
 mod archive;

@@ -2,6 +2,9 @@
 //!
 //! A [`LoginProvider`] verifies [`LoginCredentials`], and looks up a user's [`ProviderUserStatus`]. It knows no
 //! accounts and no streams, and caches no result. Its caller limits the time and the number of calls.
+//!
+//! A provider's result is yes, no or unavailable. Every unclear result counts as unavailable. The LDAP library parses
+//! only messages that have passed `ldap/ber.rs`.
 
 mod files;
 mod http;

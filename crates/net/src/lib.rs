@@ -3,6 +3,27 @@
 //! A [`PortListener`] accepts sockets, and places each on the least loaded arbiter. There a [`session`] serves it. A
 //! session only transports: `stentor_stream` has the state machine of the stream, and the user entity keeps
 //! everything that outlives the connection.
+//!
+//! `arrivals.rs` accepts the connections of all public ports, and reads the PROXY header of a load balancer.
+//! Connections to the public HTTP port arrive here too: a WebSocket becomes a session, and everything else goes to the
+//! crate `http` (`docs/decisions/0019-websocket.md`).
+//!
+//! # Logging in
+//!
+//! 1. `stream/src/authentication.rs` runs the SASL exchange of the crate `auth`. It requests the account's keys, which
+//!    `runtime/src/credentials.rs` reads from the store without loading the user entity. Password hashing runs on
+//!    threads for blocking work.
+//! 2. `<bind/>` or `<resume/>` is a request to the user entity (`entities/src/user/sessions/events.rs`). If the
+//!    resource is in use, the newer client gets it, and the older stream ends with `<conflict/>` (RFC 6120 7.7.2.2).
+//! 3. The session moves to the arbiter of its user, and stays there.
+//!
+//! If the domain has a login provider, such as an LDAP directory, `session/providers.rs` calls it instead of reading
+//! keys. The first login stores an account without keys (`entities/src/user/account/external.rs`). Message delivery
+//! never calls a provider.
+//!
+//! In a login storm, logins are admitted in the order of their arrival, between the work for connected clients
+//! (`session/admission.rs`). The queries of all waiting logins go to the store in one statement
+//! (`store/src/readers.rs`). While an arbiter has a backlog, its sessions stop reading (`runtime/src/backlog.rs`).
 
 mod acceptor;
 mod addresses;

@@ -7,6 +7,10 @@
 //!
 //! The mailboxes of actix have no limit, so there is a [`stentor_engine::MailboxGate`] in front of each. Only [`local`]
 //! decides what happens to refused events. A panic in an entity ends that entity, and not its arbiter.
+//!
+//! `driver.rs` executes the decisions of an arbiter. A connection from another member must prove its name with a
+//! certificate from the cluster's authority. A start and a takeover load only the entities that have work to do
+//! (`preload.rs`).
 
 mod backlog;
 mod calls;

@@ -1,4 +1,11 @@
 //! The stentor program: command line, wiring, start and stop.
+//!
+//! | folder | subject |
+//! |---|---|
+//! | `cli/` | the commands that need no running server |
+//! | `cli/transfer/` | the commands for import and export |
+//! | `wiring/` | builds the server's parts from the settings |
+//! | `process/` | logging, systemd and shutdown |
 
 pub mod cli;
 pub mod fuzz;

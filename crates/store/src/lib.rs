@@ -39,6 +39,20 @@
 //!   query's own `limit`. If there are fewer rows, there are no more.
 //!
 //! `ordered/layout.rs` describes the layout of rows. An [`export`](Store::export) does not depend on it.
+//!
+//! # Guarantees
+//!
+//! One conformance suite tests every engine.
+//!
+//! - A batch is durable before it is reported. An entity's writes are applied together or not at all.
+//! - PostgreSQL or MongoDB also keeps the leases and the routing table of a cluster. It applies each batch once, and no
+//!   batch of a removed member (`docs/decisions/0012-postgresql.md`).
+//! - Damage in fjall's files loses only the rows of the damaged block (`ordered/salvage.rs`).
+//! - The cost of an operation never depends on what else is stored. Each list of owners is a range of index entries
+//!   (`IndexEntry`), which change in the owner's commit (`docs/decisions/0024-marks-of-owners.md`).
+//! - An erased log is hidden at once, and deleted in batches. So SQL reads a log only through `log_of()`.
+//!
+//! The stores and backups of each release are kept as test data in `crates/store/tests/golden/`.
 
 mod backend;
 mod check;

@@ -9,7 +9,7 @@
 //! loop {
 //!     match stream.receive(&mut input, &mut output) {
 //!         // Each action is documented at `ClientStreamAction`.
-//!         ClientStreamProgress::ClientStreamAction(action) => self.handle_action(action),
+//!         ClientStreamProgress::Action(action) => self.handle_action(action),
 //!         // Read more, or keep `input` until the response is given.
 //!         ClientStreamProgress::More | ClientStreamProgress::Wait => break,
 //!         ClientStreamProgress::Ended => return self.flush_and_disconnect(),
@@ -34,6 +34,9 @@
 //!
 //! This crate also implements SASL2, Bind 2 and tokens (XEP-0388, XEP-0386, XEP-0484). Streams between servers are in
 //! [`server`]. Compression (XEP-0138) is deliberately never supported.
+//!
+//! The state of a negotiation stage exists only during that stage. Only `framing.rs` knows the difference between TCP
+//! and WebSocket.
 
 mod action;
 mod authentication;

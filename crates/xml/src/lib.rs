@@ -5,6 +5,14 @@
 //! element. It refuses everything that is not well-formed XML 1.0, also in its namespaces, or not allowed on a stream
 //! (RFC 6120 11.1). It returns the original text with an outline. An element that is complete in the input is not
 //! copied, and no element needs an allocation. [`Element`] is a tree, for reading the content of an element.
+//!
+//! # Guarantees
+//!
+//! - Any split of the input gives the same elements.
+//! - Limits are enforced while reading. No function recurses by the depth of the input.
+//!
+//! The framer is written here because it must stop and continue at any byte. quick-xml parses only elements that the
+//! framer has accepted. Tests compare the results with rxml and roxmltree.
 
 mod char_class;
 mod element;

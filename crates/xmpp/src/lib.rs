@@ -1,4 +1,10 @@
 //! XMPP addresses, stanzas, errors, namespaces, and counters of stream management.
+//!
+//! # Guarantees
+//!
+//! - An address is normalised once, when it enters the server, and then compared byte by byte.
+//! - A forwarded stanza declares every namespace that it uses.
+//! - One file writes all stanza errors, and one writes all stream errors.
 pub mod limits;
 pub mod ns;
 

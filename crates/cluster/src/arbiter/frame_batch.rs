@@ -103,9 +103,7 @@ pub fn unpack(frame_payload: FramePayload, items: &mut Vec<ToMember>) {
             let message = |(session, message)| ToMember::Session { owner: None, source, session, message };
             items.extend(outbounds.into_messages().map(message));
         }
-        FramePayload::Reply { request_id, reply } => {
-            items.push(ToMember::Reply(request_id, reply))
-        }
+        FramePayload::Reply { request_id, reply } => items.push(ToMember::Reply(request_id, reply)),
         FramePayload::Returned { target, event, version, .. } => {
             items.push(ToMember::Returned { version, key: target, event });
         }

@@ -47,37 +47,76 @@ fn predicates_have_no_effects() {
     assert_none("a function named is_… or has_… takes something mutable", &broken);
 }
 
-/// The texts in backticks of a page.
-fn quoted(page: &str) -> Vec<&'static str> {
-    let page = texts().iter().find(|text| text.path == page).expect("the page exists");
-    page.content.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2)).collect()
+/// Crates whose documentation names each of their folders.
+const CRATES_WITH_FOLDER_TABLE: &[&str] = &["admin", "entities", "jobs", "server"];
+
+/// The content of a file in the repository.
+fn content_of(path: &str) -> &'static str {
+    &texts().iter().find(|text| text.path == path).expect("the file exists").content
+}
+
+/// The leading `//!` lines of a Rust file.
+fn crate_documentation(path: &str) -> String {
+    let lines: Vec<&str> = content_of(path).lines().map_while(|line| line.strip_prefix("//!")).collect();
+    lines.join("\n")
+}
+
+/// The texts in backticks of a Markdown text, outside its code blocks.
+fn code_spans(markdown: &str) -> impl Iterator<Item = &str> {
+    markdown.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2))
+}
+
+/// True for the `lib.rs` or `main.rs` of a crate in `crates/`.
+fn is_crate_root(path: &str) -> bool {
+    let segments: Vec<&str> = path.split('/').collect();
+    matches!(segments.as_slice(), ["crates", _, "src", "lib.rs" | "main.rs"])
+}
+
+/// True if a code span names a Rust file or a folder.
+fn is_source_path(span: &str) -> bool {
+    !span.contains(' ') && !span.starts_with('/') && (span.ends_with(".rs") || span.ends_with('/'))
+}
+
+/// True if the path of a file or folder in the repository ends with this name.
+fn path_exists(name: &str) -> bool {
+    let suffix = format!("/{name}");
+    texts().iter().any(|text| {
+        let path = format!("/{}", text.path);
+        if suffix.ends_with('/') { path.contains(&suffix) } else { path.ends_with(&suffix) }
+    })
 }
 
 #[test]
 fn pages_for_developers_name_existing_files() {
-    let exists = |name: &str| {
-        let is_match =
-            |path: String| if name.ends_with('/') { path.contains(name) } else { path.ends_with(name) };
-        texts().iter().any(|text| is_match(format!("/{}", text.path)))
-    };
-    let names = ["ARCHITECTURE.md", "docs/develop.md"].into_iter().flat_map(quoted);
-    let paths = names.filter(|name| !name.contains(' ') && (name.ends_with(".rs") || name.ends_with('/')));
-    let broken: Vec<String> = paths.map(|name| format!("/{name}")).filter(|name| !exists(name)).collect();
+    let mut pages: Vec<(&str, String)> = Vec::new();
+    for page in ["ARCHITECTURE.md", "docs/develop.md"] {
+        pages.push((page, content_of(page).to_owned()));
+    }
+    for text in rust_files().filter(|text| is_crate_root(&text.path)) {
+        pages.push((&text.path, crate_documentation(&text.path)));
+    }
+    let mut broken = Vec::new();
+    for (page, markdown) in &pages {
+        let missing = code_spans(markdown).filter(|span| is_source_path(span) && !path_exists(span));
+        broken.extend(missing.map(|name| format!("{page}: {name}")));
+    }
     assert_none("a page names a file or folder that does not exist", &broken);
 }
 
 #[test]
-fn architecture_page_lists_every_folder() {
-    let named = quoted("ARCHITECTURE.md");
-    let below = |path: &'static str| {
-        ["crates/entities/src/", "crates/server/src/", "crates/admin/src/", "crates/jobs/src/"]
-            .iter()
-            .find_map(|prefix| path.strip_prefix(prefix))
-    };
-    let folders: BTreeSet<String> = rust_files()
-        .filter_map(|text| Some(format!("{}/", below(&text.path)?.rsplit_once('/')?.0)))
-        .collect();
-    let broken: Vec<String> =
-        folders.into_iter().filter(|folder| !named.contains(&folder.as_str())).collect();
-    assert_none("ARCHITECTURE.md lacks a folder", &broken);
+fn crate_documentation_lists_every_folder() {
+    let mut broken = Vec::new();
+    for name in CRATES_WITH_FOLDER_TABLE {
+        let source_folder = format!("crates/{name}/src/");
+        let crate_root = format!("{source_folder}lib.rs");
+        let documentation = crate_documentation(&crate_root);
+        let named: BTreeSet<&str> = code_spans(&documentation).collect();
+        let folders: BTreeSet<String> = rust_files()
+            .filter_map(|text| text.path.strip_prefix(&source_folder)?.rsplit_once('/'))
+            .map(|(folder, _)| format!("{folder}/"))
+            .collect();
+        let missing = folders.iter().filter(|folder| !named.contains(folder.as_str()));
+        broken.extend(missing.map(|folder| format!("{crate_root}: {folder}")));
+    }
+    assert_none("the documentation of a crate lacks one of its folders", &broken);
 }

@@ -35,13 +35,8 @@ impl SocketlessClient {
         let (started, address) = tokio::sync::oneshot::channel();
         let user = EntityKey::User(BareJid::parse(user).expect("a JID"));
         member.runtime.spawn_least_loaded(move |_load| {
-            let session = SessionStubActor {
-                user,
-                attach_request,
-                key: None,
-                attachment: None,
-                output: sender,
-            };
+            let session =
+                SessionStubActor { user, attach_request, key: None, attachment: None, output: sender };
             let _ = started.send(session.start());
         });
         Self { session: address.await.expect("it starts"), received }
