@@ -1,6 +1,6 @@
 //! `[[block_list]]`: lists of spammers that third parties maintain.
 
-use super::named::{NamedSection, SectionNameRule};
+use super::named_sections::{NamedSection, SectionNameRule};
 use super::rule::{DomainRule, IntegerRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
 use super::tree::ConfigNode;

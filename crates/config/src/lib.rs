@@ -33,8 +33,8 @@ mod listen;
 mod listeners;
 mod log;
 mod login;
-mod misnamed;
-mod named;
+mod misnamed_variables;
+mod named_sections;
 mod profile;
 mod push_app;
 mod repair;
@@ -82,7 +82,7 @@ pub use limits_section::LimitsConfig;
 pub use listen::{ListenConfig, PublicPort};
 pub use listeners::ListenerInfo;
 pub use log::{LogConfig, LogFormat};
-pub use misnamed::MISNAMED_PREFIX;
+pub use misnamed_variables::MISNAMED_PREFIX;
 pub use profile::{DEFAULT_PROFILE, ProfileConfig};
 pub use push_app::PushAppConfig;
 pub use runtime::RuntimeConfig;
@@ -220,15 +220,21 @@ impl ConfigSection for Config {
         live("s3", &FieldBinding(|config: &mut Self| &mut config.s3, SectionRule)),
         live("federation", &FieldBinding(|config: &mut Self| &mut config.federation, SectionRule)),
         live("components", &FieldBinding(|config: &mut Self| &mut config.components, SectionRule)),
-        live("webhook", &FieldBinding(|config: &mut Self| &mut config.webhooks, named::NamedSectionListRule)),
-        live("script", &FieldBinding(|config: &mut Self| &mut config.scripts, named::NamedSectionListRule)),
+        live(
+            "webhook",
+            &FieldBinding(|config: &mut Self| &mut config.webhooks, named_sections::NamedSectionListRule),
+        ),
+        live(
+            "script",
+            &FieldBinding(|config: &mut Self| &mut config.scripts, named_sections::NamedSectionListRule),
+        ),
         live(
             "block_list",
-            &FieldBinding(|config: &mut Self| &mut config.block_lists, named::NamedSectionListRule),
+            &FieldBinding(|config: &mut Self| &mut config.block_lists, named_sections::NamedSectionListRule),
         ),
         live(
             "push_app",
-            &FieldBinding(|config: &mut Self| &mut config.push_apps, named::NamedSectionListRule),
+            &FieldBinding(|config: &mut Self| &mut config.push_apps, named_sections::NamedSectionListRule),
         ),
         live("bytestreams", &FieldBinding(|config: &mut Self| &mut config.bytestreams, SectionRule)),
         live("calls", &FieldBinding(|config: &mut Self| &mut config.calls, SectionRule)),
@@ -491,7 +497,7 @@ fn read(
         reader.diagnostics.iter().map(|diagnostic| diagnostic.location.clone()).collect();
     reader.is_partial = !broken.is_empty();
     tree::apply_environment(&mut root, environment, &mut reader.diagnostics);
-    misnamed::check(environment, &mut reader.diagnostics);
+    misnamed_variables::check(environment, &mut reader.diagnostics);
     let mut config: Config = reader.read_section(&root, &SourceLocation::Whole);
     config.add_default_profile();
     config.resolve(path.parent().unwrap_or(Path::new("")));

@@ -7,7 +7,7 @@ use stentor_push::{PushApp, PushAppSettings, PushServiceKind};
 use super::Config;
 use super::certificate::FileChecker;
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
-use super::named::{NamedSection, SectionNameRule};
+use super::named_sections::{NamedSection, SectionNameRule};
 use super::rule::{BoolRule, ChoiceRule, ContactUriRule, OptionalRule, PathRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
 use super::tree::{ConfigNode, ConfigTable};

@@ -14,7 +14,7 @@ use super::certificate::{FileChecker, FileSensitivity};
 use super::cluster::is_label;
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::limits::SCRIPT_BYTES_MAX;
-use super::named::{NamedSection, SectionNameRule};
+use super::named_sections::{NamedSection, SectionNameRule};
 use super::rule::{ChoiceRule, IntegerRule, OptionalRule, PathRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};

@@ -12,7 +12,7 @@ use super::certificate::{FileChecker, FileSensitivity};
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::host::change;
 use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
-use super::named::{NamedSection, SectionNameRule};
+use super::named_sections::{NamedSection, SectionNameRule};
 use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListRule, OptionalRule, PathRule};
 use super::setting::{
     ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SettingSpec, ValueRule, live,

@@ -6,10 +6,10 @@ use std::time::Instant;
 use clap::Args;
 
 use crate::check::{SequenceTracker, StanzaTag};
-use crate::common::CommonArgs;
 use crate::element;
 use crate::link::{ClientError, ClientLink, LinkInput};
 use crate::run::{ClientGroup, LoadRun, progress};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 
 /// The number of messages that are in flight while an archive is filled.

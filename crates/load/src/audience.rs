@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use clap::Args;
 
 use crate::check::{ArrivalOrder, SequenceTracker};
-use crate::common::CommonArgs;
 use crate::element::{self, escape};
 use crate::link::{ClientError, ClientLink};
 use crate::resume::ResumeOutcome;
 use crate::room::TargetRoom;
 use crate::run::{ClientGroup, LoadRun};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 use crate::target::{ResumptionPolicy, expect_result};
 

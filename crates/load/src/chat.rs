@@ -4,10 +4,10 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use crate::check::{SequenceTracker, StanzaTag};
-use crate::due::DueTimes;
 use crate::element;
 use crate::link::{ClientError, ClientLink};
 use crate::run::{ClientGroup, LoadRun, progress};
+use crate::send_times::DueTimes;
 use crate::stats::RunStats;
 
 /// The properties of the messages of a run, and how fast they are sent.

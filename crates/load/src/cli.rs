@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::common::{CommonArgs, SecondsArg, interval};
+use crate::shared_options::{CommonArgs, SecondsArg, interval};
 use crate::target::ResumptionPolicy;
 use crate::{
     archive, audience, chaos, delay, directory, failover, joins, nodes, occupants, offline_messages,

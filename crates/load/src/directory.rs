@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use clap::Args;
 
-use crate::common::CommonArgs;
 use crate::element::{self, escape, unescape};
 use crate::link::{ClientError, ClientLink};
 use crate::run::{ClientGroup, LoadRun};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 use crate::target::expect_result;
 

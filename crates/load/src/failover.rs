@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::check::SequenceTracker;
-use crate::due::DueTimes;
 use crate::link::{ClientError, ClientLink};
 use crate::run::{ClientGroup, LoadRun};
+use crate::send_times::DueTimes;
 use crate::stats::RunStats;
 
 use client::FailoverClient;

@@ -7,10 +7,10 @@ use clap::Args;
 use tokio::sync::{OnceCell, watch};
 
 use crate::check::{SequenceTracker, StanzaTag};
-use crate::common::CommonArgs;
 use crate::link::{ClientError, ClientLink};
 use crate::room::{RoomConfigField, TargetRoom};
 use crate::run::{ClientGroup, LoadRun, progress};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 use crate::{element, rooms};
 

@@ -12,10 +12,8 @@ mod chaos;
 mod chat;
 mod check;
 mod cli;
-mod common;
 mod delay;
 mod directory;
-mod due;
 mod element;
 mod failover;
 mod fanout;
@@ -38,8 +36,10 @@ mod run;
 mod scan;
 mod scram;
 mod seed;
+mod send_times;
 mod server_usage;
 mod sessions;
+mod shared_options;
 mod stats;
 mod target;
 mod tls;
@@ -52,7 +52,6 @@ use std::sync::Arc;
 use clap::Parser;
 
 use crate::cli::{LoadCli, LoadCommand, ScenarioCommand};
-use crate::common::CommonArgs;
 use crate::failover::{FailoverReport, FailoverTracker};
 use crate::fanout::{FanoutGroup, SendRate};
 use crate::link::ClientError;
@@ -60,6 +59,7 @@ use crate::mesh::{ContactMesh, RosterSetup};
 use crate::report::LoadReport;
 use crate::run::{ClientGroup, LoadRun, run_groups};
 use crate::sessions::{IdleClients, LoginWorker};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 use crate::target::LoadTarget;
 
@@ -163,7 +163,7 @@ async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
                 accounts: accounts.into(),
                 number: number.into(),
                 workers: common.clients.into(),
-                interval: common::interval(rate, common.clients),
+                interval: shared_options::interval(rate, common.clients),
                 no_links: Vec::new(),
             };
             measure("login", &common, (0..common.clients).map(login_worker).collect(), "login").await

@@ -8,12 +8,12 @@ use tokio::sync::Mutex;
 
 use crate::check::StanzaTag;
 use crate::cli::RateArgs;
-use crate::common::CommonArgs;
 use crate::element;
 use crate::fanout::{FanoutChannel, FanoutGroup, SendRate};
 use crate::link::{ClientError, ClientLink};
 use crate::mesh::ContactMesh;
 use crate::run::LoadRun;
+use crate::shared_options::CommonArgs;
 
 /// The maximum number of requests of one client that are in flight while it creates nodes and subscribes.
 const REQUESTS_IN_FLIGHT_MAX: u32 = 50;

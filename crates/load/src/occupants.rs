@@ -2,12 +2,12 @@
 
 use clap::Args;
 
-use crate::common::CommonArgs;
 use crate::link::{ClientError, ClientLink};
 use crate::mesh::ContactMesh;
 use crate::room::TargetRoom;
 use crate::rooms;
 use crate::run::{ClientGroup, LoadRun, stay_connected};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 
 /// The command line options of this scenario.

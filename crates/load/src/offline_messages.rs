@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::common::CommonArgs;
 use crate::element::escape;
 use crate::link::{ClientError, ClientLink};
 use crate::run::{ClientGroup, LoadRun, WorkQuota};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 use crate::target::expect_result;
 

@@ -4,11 +4,11 @@ use std::time::Instant;
 
 use clap::Args;
 
-use crate::common::CommonArgs;
 use crate::fast::FastCredentials;
 use crate::link::{ClientError, ClientLink};
 use crate::resume::ResumeOutcome;
 use crate::run::{ClientGroup, LoadRun};
+use crate::shared_options::CommonArgs;
 use crate::stats::RunStats;
 use crate::target::ResumptionPolicy;
 

@@ -6,13 +6,13 @@ use clap::Args;
 
 use crate::check::StanzaTag;
 use crate::cli::RateArgs;
-use crate::common::CommonArgs;
 use crate::element;
 use crate::fanout::{FanoutChannel, FanoutGroup, SendRate};
 use crate::link::ClientError;
 use crate::mesh::ContactMesh;
 use crate::room::TargetRoom;
 use crate::run::LoadRun;
+use crate::shared_options::CommonArgs;
 
 /// Text after the stanza tag in each message, so that it is as long as a usual chat message.
 const FILLER: &str = " the quick brown fox jumps over the lazy dog and then it rests for a while";

@@ -46,7 +46,7 @@ impl LoadRun {
     pub(crate) fn new(
         name: &'static str,
         target: LoadTarget,
-        options: &crate::common::CommonArgs,
+        options: &crate::shared_options::CommonArgs,
     ) -> std::io::Result<Self> {
         let mut number = [0; 4];
         getrandom::fill(&mut number).map_err(std::io::Error::other)?;

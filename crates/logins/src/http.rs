@@ -11,7 +11,7 @@ use stentor_outbound::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use stentor_outbound::{HttpClient, Request, StatusCode};
 
 use crate::limits::RESPONSE_BYTES_MAX;
-use crate::steps::quoted;
+use crate::login_trace::quoted;
 use crate::{
     LoginCredentials, LoginSettings, LoginTrace, ProviderIdentity, ProviderLoginError,
     ProviderUnavailableError, ProviderUserStatus, files,

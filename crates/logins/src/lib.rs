@@ -11,16 +11,16 @@ mod http;
 mod jwt;
 pub mod ldap;
 mod limits;
+mod login_trace;
 mod provider;
 mod settings;
-mod steps;
 
 pub use http::{HttpLoginProtocol, HttpLoginProvider, HttpLoginSettings};
 pub use jwt::{JwtProvider, JwtSettings};
 pub use ldap::{LdapProvider, LdapSettings};
+pub use login_trace::LoginTrace;
 pub use provider::{
     LoginCredentials, LoginProvider, ProviderIdentity, ProviderLoginError, ProviderUnavailableError,
     ProviderUserStatus,
 };
 pub use settings::{LoginProviderKind, LoginSettings, is_service_url};
-pub use steps::LoginTrace;

@@ -151,7 +151,7 @@ fn reused_name_opens_no_old_account() {
 #[ignore = "needs OpenLDAP"]
 fn stored_domains_share_a_directory() {
     let users = [("juliet", "JC@s.example"), ("romeo", "rm@t.example")];
-    let users = users.map(|(name, mail)| user_entry_with(name, &format!("mail: {mail}\n")));
+    let users = users.map(|(name, email)| user_entry_with(name, &format!("mail: {email}\n")));
     let slapd = Slapd::start("", &users.concat());
     let settings =
         settings(&slapd, "recheck_seconds = 1", "name_attribute = 'mail'\nname_suffix = '@{domain}'");

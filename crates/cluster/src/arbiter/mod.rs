@@ -8,10 +8,10 @@ mod broadcasts;
 mod driver;
 mod frame_batch;
 mod members;
-mod moving;
 mod releasing;
 mod requests;
 mod routing;
+mod slot_moves;
 mod state;
 mod waiting;
 

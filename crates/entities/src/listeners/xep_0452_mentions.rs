@@ -50,7 +50,7 @@ impl RoomView<'_, MentionListener> {
         for user in mentioned {
             let Some(target) = self.hosts().entity_of(&user.to_jid()) else { continue };
             // If the outbox is full, for example because a server is down, the person finds the message in the archive.
-            if self.mail().is_full(&self.hosts().limits, &target) {
+            if self.delivery().is_full(&self.hosts().limits, &target) {
                 left_out += 1;
                 continue;
             }

@@ -142,7 +142,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         self.room.imported.is_some()
     }
 
-    pub(crate) fn mail(&self) -> &ReliableDelivery {
+    pub(crate) fn delivery(&self) -> &ReliableDelivery {
         &self.room.delivery
     }
 

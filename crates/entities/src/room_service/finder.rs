@@ -2,14 +2,14 @@
 //!
 //! A search examines the *head* of the directory: the first rooms in the requested order, and the rooms whose localpart
 //! is one of the words. In a small directory, that is all. In a large one, it also examines the rooms that the index
-//! has for the rarest word ([`words`]). The index finds words by their beginning.
+//! has for the rarest word ([`search_terms`]). The index finds words by their beginning.
 //!
 //! If even the rarest word has more rooms than one request examines, the result is read in batches. The rooms of the
 //! head come first, and then the others in the order of the index. The last id of a page says where to continue.
 
 use super::RoomListing;
 use super::listing::localpart;
-use super::words::{self, WORDS};
+use super::search_terms::{self, WORDS};
 use super::xep_0433_search::{ChannelSearch, result};
 use crate::directory::{
     DirectoryIndex, LISTINGS, PUBLIC_LISTINGS, parse_listings, query_after, query_between, query_by_names,
@@ -88,7 +88,7 @@ impl RoomFinder {
         index: &DirectoryIndex,
     ) -> Result<Self, StanzaCondition> {
         let locals = || search.words.iter().map(|word| localpart(word));
-        let mut terms: Vec<&str> = locals().flat_map(words::split).collect();
+        let mut terms: Vec<&str> = locals().flat_map(search_terms::split).collect();
         terms.sort_unstable_by_key(|term| (usize::MAX - term.len(), *term));
         terms.dedup();
         terms.truncate(TERMS_MAX);
@@ -239,8 +239,9 @@ impl IndexBatch {
             let Some(listing) = listings.get(room).filter(|listing| search.matches(room, listing)) else {
                 continue;
             };
-            let first =
-                words::indexed_words(room, listing).into_iter().find(|own| own.starts_with(&self.term));
+            let first = search_terms::indexed_words(room, listing)
+                .into_iter()
+                .find(|own| own.starts_with(&self.term));
             if first.is_some_and(|own| own == word) {
                 self.found.push((format!("{POSITION_PREFIX} {} {key}", self.term), listing.clone()));
             }

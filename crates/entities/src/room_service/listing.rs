@@ -1,7 +1,7 @@
 //! The directory entry of a room. The room reports it to its service by reliable delivery.
 
 use super::finder::{RANKED, rank};
-use super::words::{self, WORDS};
+use super::search_terms::{self, WORDS};
 use crate::directory::DirectoryEntry;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ impl DirectoryEntry for RoomListing {
     }
 
     fn indexes(&self, room: &str) -> BTreeMap<(Collection, String), String> {
-        let words = words::indexed_words(room, self)
+        let words = search_terms::indexed_words(room, self)
             .into_iter()
             .map(|word| ((WORDS, format!("{word} {room}")), String::new()));
         words.chain([((RANKED, rank(room, self)), serde_json::json!(self).to_string())]).collect()

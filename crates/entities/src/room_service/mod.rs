@@ -4,7 +4,7 @@
 mod finder;
 mod listing;
 mod requests;
-mod words;
+mod search_terms;
 mod xep_0433_search;
 
 pub(crate) use listing::RoomListing;

@@ -15,9 +15,9 @@ mod pep;
 mod remote;
 mod request;
 mod rooms;
-mod scene;
+mod scenario;
 mod services;
 mod sessions;
 mod webhooks;
 
-use scene::{Scenario, error};
+use scenario::{Scenario, error};

@@ -5,7 +5,7 @@
 //! - `scripts.rs` executes the actions of scripts, which wait in such queues too, and calls their web services.
 //! - `metrics.rs` collects the metrics of this member's workers.
 
-mod absent;
+mod absent_members;
 mod endpoint;
 mod limits;
 mod metrics;

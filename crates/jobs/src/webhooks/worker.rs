@@ -17,7 +17,7 @@ use super::endpoint::WebhookError;
 use super::limits::{
     BATCH_BYTES_MAX, METRICS_REFRESH_INTERVAL, OWNER_CHECK_INTERVAL, QUEUE_RESPONSE_TIMEOUT, RETRY_BACKOFF,
 };
-use super::{WebhookDispatcher, WebhookEndpoints, absent};
+use super::{WebhookDispatcher, WebhookEndpoints, absent_members};
 use crate::job::{Job, is_in_charge};
 use crate::{ControlError, ControlResult, JobContext};
 
@@ -94,7 +94,7 @@ impl WebhookWorker {
         let queries = head.batch_queries(events_max, BATCH_BYTES_MAX);
         let rows = self.webhooks.administration.read(self.key.clone(), queries).await;
         let mut batch = WebhookBatch::from_rows(&self.key, &rows, BATCH_BYTES_MAX, JobContext::now())?;
-        absent::remove_disabled_accounts(&self.webhooks.administration, &mut batch.events).await?;
+        absent_members::remove_disabled_accounts(&self.webhooks.administration, &mut batch.events).await?;
         if batch.events.is_empty() {
             return self.settle(&head, &batch).await.map(Ok);
         }

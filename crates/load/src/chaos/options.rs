@@ -11,7 +11,7 @@ use super::history::Millis;
 use super::testbed::{DiskImage, StoreKind};
 use super::traffic::{self, ComponentEndpoint, ServerEndpoints, TargetServers};
 use super::upgrade::RollingUpgrade;
-use crate::common::{SecondsArg, certificates, resolve};
+use crate::shared_options::{SecondsArg, certificates, resolve};
 
 /// The maximum number of messages in a run. The history keeps about a kilobyte for each.
 const MESSAGES_MAX: f64 = 5_000_000.0;

@@ -16,7 +16,7 @@ use serde_json::Value;
 use stentor_xmpp::prepare_domainpart;
 
 use crate::limits::LEEWAY_SECONDS;
-use crate::steps::quoted;
+use crate::login_trace::quoted;
 use crate::{
     LoginCredentials, LoginProviderKind, LoginSettings, LoginTrace, ProviderIdentity, ProviderLoginError,
     ProviderUnavailableError,

@@ -17,6 +17,8 @@ mod lookalikes;
 mod nodes;
 mod non_contacts;
 mod output;
+#[path = "../../../xml/tests/support/parser_events.rs"]
+mod parser_events;
 mod peers;
 #[path = "../../../xml/tests/support/programs.rs"]
 mod programs;
@@ -25,8 +27,6 @@ mod rooms;
 mod routing;
 #[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;
-#[path = "../../../xml/tests/support/said.rs"]
-mod said;
 mod scan;
 mod secrets;
 mod spoofs;

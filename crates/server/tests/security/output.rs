@@ -5,8 +5,8 @@ use roxmltree::Document;
 use stentor_xml::{Framer, XmlFrame, XmlLimits};
 
 use crate::SecurityCase;
+use crate::parser_events::{ParserEvent, roxmltree, walk};
 use crate::programs::{PARSERS, line_of, parser_accepts, read};
-use crate::said::{ParserEvent, roxmltree, walk};
 use crate::support::{HEADER, SeededRng, damage, stanza};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, address};
 use stentor_testkit::client::TestClient;

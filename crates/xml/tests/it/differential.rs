@@ -4,7 +4,7 @@
 mod clients;
 
 use crate::by_rxml::rxml;
-use crate::said::{ParserEvent, push_text, roxmltree};
+use crate::parser_events::{ParserEvent, push_text, roxmltree};
 use crate::support::{HEADER, SeededRng, damage, stanza};
 use stentor_xml::{Element, ElementContent, ElementRef, Framer, XmlFrame, XmlLimits};
 

@@ -4,10 +4,10 @@
 mod by_rxml;
 mod differential;
 mod fuzz;
+#[path = "../support/parser_events.rs"]
+mod parser_events;
 #[path = "../support/programs.rs"]
 mod programs;
-#[path = "../support/said.rs"]
-mod said;
 mod security;
 #[path = "../support/mod.rs"]
 mod support;

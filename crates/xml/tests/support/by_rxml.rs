@@ -1,6 +1,6 @@
 //! rxml, one of the parsers to compare with.
 
-use crate::said::{ParserEvent, push_text};
+use crate::parser_events::{ParserEvent, push_text};
 use rxml::Parse;
 
 /// A document as rxml reads it. `None` if rxml refuses it.

@@ -1,7 +1,7 @@
 //! The parsers of common clients, as programs: expat and libxml2 through Python, and Java's parser as Smack
 //! configures it. `scripts/install-test-tools` installs what they need.
 
-use super::said::ParserEvent;
+use super::parser_events::ParserEvent;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -4,9 +4,9 @@
 mod by_rxml;
 mod errors;
 mod jids;
+#[path = "../../../xml/tests/support/parser_events.rs"]
+mod parser_events;
 mod precis;
-#[path = "../../../xml/tests/support/said.rs"]
-mod said;
 mod stanzas;
 #[path = "../../../xml/tests/support/mod.rs"]
 mod support;

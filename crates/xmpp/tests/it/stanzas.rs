@@ -5,7 +5,7 @@
 mod fuzz;
 
 use crate::by_rxml::rxml;
-use crate::said::{ParserEvent, roxmltree};
+use crate::parser_events::{ParserEvent, roxmltree};
 use crate::support::{HEADER, SeededRng, damage, stanza as fragment};
 use std::panic::catch_unwind;
 use stentor_xml::{Framer, XmlFrame, XmlLimits};

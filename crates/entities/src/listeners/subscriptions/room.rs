@@ -128,7 +128,7 @@ impl RoomListener for RoomMucSub {
         }
         // An account that has not got its subscription yet would decline it.
         let awaited: BTreeSet<EntityKey> =
-            room.mail().outbox_entries().map(|entry| entry.target.clone()).collect();
+            room.delivery().outbox_entries().map(|entry| entry.target.clone()).collect();
         let query = RoomLogTailNotice { id: last }.to_message(room.jid(), room.jid());
         room.send_all(query, |user, subscriber| {
             subscriber.confirmed < last && !awaited.contains(&EntityKey::User(user.clone()))

@@ -1,6 +1,6 @@
 //! Stored domains: what a closed one refuses, the erasure of its accounts, and tenants.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_engine::{Collection, CommandReply};
 use stentor_entities::{DomainState, RemovalStep, erasure};
 
@@ -8,7 +8,7 @@ const ANNA: &str = "anna@t.example/x";
 const BOB: &str = "bob@b.example/y";
 const REMOVING: DomainState = DomainState::Removing(RemovalStep::Accounts);
 
-fn scenario(clients: &[&str]) -> Scenario {
+fn new_scenario(clients: &[&str]) -> Scenario {
     let mut scenario = Scenario::federated(&[]);
     scenario.stores_domain("t.example", DomainState::Open);
     scenario.come_online(clients);
@@ -28,7 +28,7 @@ fn erases(scenario: &mut Scenario, account: &str) -> usize {
 
 #[test]
 fn accounts_are_erased_only_during_domain_removal() {
-    let mut scenario = scenario(&[ANNA, BOB]);
+    let mut scenario = new_scenario(&[ANNA, BOB]);
     for state in [DomainState::Adding, DomainState::Open, DomainState::Closed, DomainState::Removed] {
         scenario.stores_domain("t.example", state);
         for account in ["anna@t.example", "bob@b.example"] {
@@ -44,7 +44,7 @@ fn accounts_are_erased_only_during_domain_removal() {
 
 #[test]
 fn erasure_waits_until_sent_messages_arrive() {
-    let mut scenario = scenario(&[ANNA, BOB]);
+    let mut scenario = new_scenario(&[ANNA, BOB]);
     scenario.loses_forwards = true;
     scenario.sends(ANNA, &message("bob@b.example", "last"));
     scenario.stores_domain("t.example", REMOVING);
@@ -65,7 +65,7 @@ fn erasure_waits_until_sent_messages_arrive() {
 /// The account is reloaded after each request. Each offline message still causes exactly one error.
 #[test]
 fn offline_messages_bounce_once() {
-    let mut scenario = scenario(&[BOB]);
+    let mut scenario = new_scenario(&[BOB]);
     scenario.account("away@t.example");
     scenario.sends(BOB, &message("away@t.example", "near"));
     scenario.arrives("<message from='romeo@far.example/z' to='away@t.example' type='chat' id='far'><body>far</body></message>");
@@ -89,7 +89,7 @@ fn offline_messages_bounce_once() {
 /// Between its removal and its erasure, the store still lists the account.
 #[test]
 fn half_erased_account_stays_listed() {
-    let mut scenario = scenario(&[ANNA]);
+    let mut scenario = new_scenario(&[ANNA]);
     scenario.stores_domain("t.example", REMOVING);
     assert_eq!(scenario.command("anna@t.example", erasure::erase_all_command()), CommandReply::Exists);
     let listed = |scenario: &Scenario| {
@@ -108,7 +108,7 @@ fn half_erased_account_stays_listed() {
 
 #[test]
 fn closed_domain_returns_errors_to_other_servers() {
-    let mut scenario = scenario(&[ANNA]);
+    let mut scenario = new_scenario(&[ANNA]);
     scenario.stores_domain("t.example", DomainState::Closed);
     scenario.arrives("<message from='romeo@far.example/z' to='anna@t.example' type='chat' id='1'><body>far</body></message>");
     scenario.reaches("far.example");
@@ -119,7 +119,7 @@ fn closed_domain_returns_errors_to_other_servers() {
 /// Another member may already know that the domain is open.
 #[test]
 fn domain_that_is_being_added_is_local() {
-    let mut scenario = scenario(&[BOB]);
+    let mut scenario = new_scenario(&[BOB]);
     scenario.stores_domain("new.example", DomainState::Adding);
     scenario.come_online(&["nina@new.example/x"]);
     scenario.sends(BOB, &message("nina@new.example", "hello"));
@@ -128,7 +128,7 @@ fn domain_that_is_being_added_is_local() {
 
 #[test]
 fn other_tenants_count_as_non_contacts() {
-    let mut scenario = scenario(&[ANNA, BOB, "alice@a.example/z"]);
+    let mut scenario = new_scenario(&[ANNA, BOB, "alice@a.example/z"]);
     scenario.hosts_mut().federation.as_mut().unwrap().accepts_non_contacts = false;
     scenario.reconfigures();
     scenario.sends(ANNA, &message("bob@b.example", "tenant"));

@@ -1,7 +1,7 @@
 //! XEP-0191: the examples of the specification. A blocked person learns nothing about the account, and the account
 //! gets nothing from that person.
 
-use crate::scene::{Scenario, bare, error};
+use crate::scenario::{Scenario, bare, error};
 use stentor_engine::{CommandReply, EntityCommand};
 
 const JULIET: &str = "juliet@a.example/chamber";
@@ -10,7 +10,7 @@ const ROMEO: &str = "romeo@b.example/orchard";
 
 const BLOCK: &str = "<block xmlns='urn:xmpp:blocking'><item jid='romeo@b.example'/></block>";
 
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[JULIET, BALCONY, ROMEO]);
     scenario.befriends("juliet@a.example", "romeo@b.example");
@@ -22,7 +22,7 @@ fn scenario() -> Scenario {
 
 #[test]
 fn block_list_is_stored_and_pushed() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(JULIET, &format!("<iq type='set' id='block1'>{BLOCK}</iq>"));
     scenario.assert_received(JULIET, &["<iq…type='result' id='block1'/>"]);
     scenario.assert_received(BALCONY, &[&format!("<iq to='{BALCONY}' type='set' id='…'>{BLOCK}</iq>")]);
@@ -41,7 +41,7 @@ fn block_list_is_stored_and_pushed() {
 /// 3.3: "the user's server MUST NOT deliver any XML stanzas from the JID", including those received before the block.
 #[test]
 fn earlier_stanzas_of_a_blocked_person_do_not_arrive() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let block = |scenario: &mut Scenario, client: &str| {
         scenario.sends(client, &format!("<iq type='set' id='block1'>{BLOCK}</iq>"));
         scenario.clear();
@@ -96,7 +96,7 @@ fn earlier_stanzas_of_a_blocked_person_do_not_arrive() {
 
 #[test]
 fn subscription_request_is_hidden_while_sender_is_blocked() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.come_online(&["tybalt@b.example/x"]);
     scenario.sends("tybalt@b.example/x", "<presence to='juliet@a.example' type='subscribe'/>");
     assert!(scenario.take(JULIET).concat().contains("type='subscribe'"));
@@ -116,7 +116,7 @@ fn subscription_request_is_hidden_while_sender_is_blocked() {
 #[test]
 fn account_looks_offline_to_a_blocked_client() {
     const GARDEN: &str = "romeo@b.example/garden";
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.come_online(&[GARDEN]);
     let item = format!("<item jid='{ROMEO}'/>");
     scenario.sends(
@@ -164,7 +164,7 @@ fn account_looks_offline_to_a_blocked_remote_client() {
 /// 6: a block never separates the user's own clients, and their messages are archived.
 #[test]
 fn blocking_own_domain_does_not_block_notes_to_self() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let item = "<item jid='a.example'/>";
     scenario.sends(
         JULIET,
@@ -178,7 +178,7 @@ fn blocking_own_domain_does_not_block_notes_to_self() {
 
 #[test]
 fn account_looks_offline_to_a_blocked_person() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(JULIET, &format!("<iq type='set' id='block1'>{BLOCK}</iq>"));
     let gone = scenario.take(ROMEO);
     assert!(gone.len() == 2 && gone.iter().all(|text| text.contains("type='unavailable'")), "{gone:?}");

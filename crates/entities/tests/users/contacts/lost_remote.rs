@@ -1,6 +1,6 @@
 //! Presence on remote servers after the only server of a domain has stopped. They cannot detect that by themselves.
 
-use crate::scene::{Scenario, bare};
+use crate::scenario::{Scenario, bare};
 use stentor_engine::{CommandReply, EntityCommand};
 
 const A: &str = "alice@a.example/x";

@@ -3,6 +3,6 @@
 mod blocking;
 mod lost_remote;
 mod presence;
-mod returned;
+mod remote_recovery;
 mod roster;
 mod subscriptions;

@@ -1,7 +1,7 @@
 //! RFC 6121 2: rosters.
 
 use crate::client::matches;
-use crate::scene::error_with_text;
+use crate::scenario::error_with_text;
 use crate::{Scenario, error};
 use stentor_engine::EntityCommand;
 use stentor_entities::UserLimits;
@@ -234,7 +234,7 @@ fn very_large_roster_is_loaded_whole() {
     let mut scenario = Scenario::new();
     scenario.account("many@a.example");
     for number in 0..20_100 {
-        let jid = crate::scene::bare(&format!("{number}@far.example"));
+        let jid = crate::scenario::bare(&format!("{number}@far.example"));
         scenario.command("many@a.example", EntityCommand::AddContact { jid, name: String::new() });
     }
     scenario.restarts();

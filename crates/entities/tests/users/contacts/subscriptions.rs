@@ -318,7 +318,7 @@ fn request_beyond_a_limit_gets_an_error() {
     scenario.account("star@a.example");
     let mut subscribe = |number: usize, status: &str| {
         let fan = format!("fan{number}@b.example/x");
-        scenario.account(crate::scene::bare(&fan).as_str());
+        scenario.account(crate::scenario::bare(&fan).as_str());
         scenario.connects(&fan);
         scenario.sends(&fan, "<presence/>");
         scenario.sends(

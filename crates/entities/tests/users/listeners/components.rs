@@ -1,6 +1,6 @@
 //! Privileged components (XEP-0356): what they may do with accounts, and what is refused.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_engine::{EntityEvent, EntityKey, FromSession, MemberId, SessionKey};
 use stentor_entities::{ComponentConfig, ComponentPrivileges, IqAccess, PresenceAccess};
 use stentor_xmpp::{BareJid, Stanza};
@@ -10,7 +10,7 @@ const B: &str = "bob@b.example/x";
 const ALICE: &str = "alice@a.example";
 
 /// Two clients, and a component on the host of the first one.
-fn scenario(privileges: ComponentPrivileges) -> Scenario {
+fn new_scenario(privileges: ComponentPrivileges) -> Scenario {
     let mut scenario = Scenario::new();
     let component =
         ComponentConfig { host: "a.example".into(), is_federated: false, privileges, connections_max: 1 };
@@ -43,14 +43,14 @@ fn privileged_component_adds_its_contacts_to_rosters() {
              <item jid='{jid}' subscription='both'/></query></iq>"
         )
     };
-    let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+    let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
     for (jid, subscription) in [("friend@irc.a.example", "both"), ("bob@b.example", "none")] {
         relay(&mut scenario, &set(jid));
         let got = scenario.take(A).concat();
         let item = format!("jid='{jid}' subscription='{subscription}'");
         assert!(got.contains(&item), "{item}: {got}");
     }
-    let mut scenario = self::scenario(ComponentPrivileges::default());
+    let mut scenario = self::new_scenario(ComponentPrivileges::default());
     relay(&mut scenario, &set("friend@irc.a.example"));
     scenario.assert_received(A, &[]);
 }
@@ -68,7 +68,7 @@ fn privileged_component_sends_messages_for_users() {
     for (is_privileged, from, is_sent) in
         [(true, ALICE, true), (true, A, false), (true, "bob@b.example", false), (false, ALICE, false)]
     {
-        let mut scenario = scenario(if is_privileged {
+        let mut scenario = new_scenario(if is_privileged {
             ComponentPrivileges::BRIDGE
         } else {
             ComponentPrivileges::default()
@@ -85,7 +85,7 @@ fn blocking_and_disabling_also_stop_the_component() {
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block></iq>";
     let disable = stentor_entities::protocol::accounts::DisableAccount { reason: None };
     for is_disabled in [false, true] {
-        let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+        let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
         scenario.component_connects();
         if is_disabled {
             let request = stentor_entities::protocol::InternalElement::to_iq(&disable);
@@ -117,7 +117,7 @@ fn component_sends_only_for_server_and_its_accounts() {
         ("b.example", "bob@b.example", "", FORBIDDEN),
         ("bob@b.example", "bob@b.example", "", FORBIDDEN),
     ] {
-        let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+        let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
         scenario.component_connects();
         scenario.sent_to_components();
         scenario.arrives(&format!(
@@ -141,7 +141,7 @@ fn invalid_privileged_iqs_are_forbidden() {
         ("a.example", "jabber:client", "get"),
         ("nobody@a.example", "jabber:client", "get"),
     ] {
-        let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+        let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
         scenario.component_connects();
         scenario.sent_to_components();
         scenario.arrives(&format!(
@@ -173,7 +173,7 @@ fn components_have_the_rights_that_were_granted() {
         (iq_get, "get", "<query xmlns='jabber:iq:roster'/>", "<forbidden"),
         (iq_get, "get", inner, "forwarded"),
     ] {
-        let mut scenario = scenario(privileges);
+        let mut scenario = new_scenario(privileges);
         scenario.component_connects();
         scenario.sent_to_components();
         relay(&mut scenario, &iq(kind, payload));
@@ -187,7 +187,7 @@ fn components_have_the_rights_that_were_granted() {
 fn components_get_the_presence_of_contacts() {
     let presence = "<presence from='bob@b.example/y' to='alice@a.example'/>";
     for (access, expected) in [(PresenceAccess::Contacts, 1), (PresenceAccess::Users, 0)] {
-        let mut scenario = scenario(ComponentPrivileges {
+        let mut scenario = new_scenario(ComponentPrivileges {
             roster: IqAccess::Get,
             presence: access,
             ..ComponentPrivileges::default()
@@ -247,7 +247,7 @@ fn components_upload_files() {
 #[test]
 fn components_receive_read_markers() {
     const NODE: &str = "urn:xmpp:mds:displayed:0";
-    let mut scenario = scenario(ComponentPrivileges::BRIDGE);
+    let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
     scenario.component_connects();
     let item = "<query xmlns='jabber:iq:roster'><item jid='irc.a.example' subscription='both'/></query>";
     relay(&mut scenario, &format!("<iq type='set' id='1' from='irc.a.example' to='{ALICE}'>{item}</iq>"));

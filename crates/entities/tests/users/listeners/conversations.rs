@@ -1,6 +1,6 @@
 //! The list of chats: by XEP-0430, in MongooseIM's form, and for the API.
 
-use crate::scene::{Scenario, key};
+use crate::scenario::{Scenario, key};
 use stentor_engine::{Collection, CommandReply, EntityCommand, FormatLevel, LogId};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
@@ -11,7 +11,7 @@ const BOB: &str = "bob@b.example/desk";
 const CAROL: &str = "carol@a.example/desk";
 const MONGOOSE: &str = "erlang-solutions.com:xmpp:inbox:0";
 
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[ALICE, LAPTOP, BOB, CAROL]);
     scenario
@@ -90,7 +90,7 @@ fn by_api(scenario: &mut Scenario, after: Option<String>) -> ListChatsResponse {
 
 #[test]
 fn each_chat_has_its_last_message_and_its_count() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     assert_eq!(chats(&mut scenario), [""; 0]);
     writes(&mut scenario, BOB, &["b1", "b2"]);
     writes(&mut scenario, CAROL, &["c1"]);
@@ -115,7 +115,7 @@ fn each_chat_has_its_last_message_and_its_count() {
 
 #[test]
 fn chat_list_is_stored_only_after_first_request() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1"]);
     says(&mut scenario, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
     scenario.advance_time(60);
@@ -129,7 +129,7 @@ fn chat_list_is_stored_only_after_first_request() {
 
 #[test]
 fn unread_count_starts_at_read_marker_on_all_devices() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1", "b2", "b3"]);
     let third = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
     writes(&mut scenario, BOB, &["b4"]);
@@ -160,7 +160,7 @@ fn unread_count_starts_at_read_marker_on_all_devices() {
 
 #[test]
 fn first_list_respects_earlier_read_markers() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1"]);
     let first = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
     says(
@@ -175,7 +175,7 @@ fn first_list_respects_earlier_read_markers() {
 
 #[test]
 fn reactions_corrections_and_retractions_are_not_unread() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1", "b2"]);
     says(&mut scenario, BOB, "r", "<reactions xmlns='urn:xmpp:reactions:0' id='x'/><body>like</body>");
     says(&mut scenario, BOB, "c", "<replace xmlns='urn:xmpp:message-correct:0' id='b2'/><body>better</body>");
@@ -214,7 +214,7 @@ fn deleted_and_expired_messages_leave_the_list() {
 
 #[test]
 fn long_archive_is_summarized_in_batches_and_count_caps_at_999() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, CAROL, &["c1"]);
     for number in 0..1_010 {
         writes(&mut scenario, BOB, &[&format!("b{number}")]);
@@ -227,7 +227,7 @@ fn long_archive_is_summarized_in_batches_and_count_caps_at_999() {
 
 #[test]
 fn paging_works_in_both_directions() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1"]);
     writes(&mut scenario, CAROL, &["c1"]);
     scenario.sends(ALICE, "<message type='chat' to='alice@a.example'><body>note</body></message>");
@@ -252,7 +252,7 @@ fn paging_works_in_both_directions() {
 
 #[test]
 fn mongooseim_form_filters_and_orders() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1", "b2"]);
     writes(&mut scenario, CAROL, &["c1"]);
     let (listed, end) = filtered(&mut scenario, &[("order", "asc")]);
@@ -277,7 +277,7 @@ fn mongooseim_form_filters_and_orders() {
 
 #[test]
 fn properties_are_the_same_on_all_devices() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1"]);
     writes(&mut scenario, CAROL, &["c1"]);
     sets(&mut scenario, "bob@b.example", "<read>true</read><box>archive</box><mute>3600</mute>");
@@ -300,7 +300,7 @@ fn properties_are_the_same_on_all_devices() {
 
 #[test]
 fn list_is_private_and_ends_with_its_account() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1"]);
     assert_eq!(chats(&mut scenario), ["b1 1"]);
     scenario.sends(BOB, "<iq type='get' id='q' to='alice@a.example'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");

@@ -1,6 +1,6 @@
 //! XEP-0355 as a transcript: a component handles requests on behalf of its host and the host's accounts.
 
-use crate::scene::{Scenario, bare};
+use crate::scenario::{Scenario, bare};
 use stentor_engine::{EntityEvent, EntityKey, FromSession, MemberId, SessionKey};
 use stentor_entities::{ComponentConfig, ComponentPrivileges, NamespaceDelegation};
 
@@ -13,7 +13,7 @@ const MOOD: &str = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><publish \
 const DONE: &str = "<pubsub xmlns='http://jabber.org/protocol/pubsub'/>";
 
 /// Two clients of a host, and a component to which these namespaces are delegated. It is not connected yet.
-fn scenario(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
+fn new_scenario(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
     let mut scenario = Scenario::new();
     for domain in ["pubsub.c.example", "people.c.example", "other.c.example"] {
         let component =
@@ -31,9 +31,9 @@ fn scenario(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
     scenario
 }
 
-/// Builds a [`scenario`] and connects its components.
+/// Builds a [`new_scenario`] and connects its components.
 fn connected(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
-    let mut scenario = scenario(namespaces, privileges);
+    let mut scenario = new_scenario(namespaces, privileges);
     for domain in ["pubsub.c.example", "people.c.example", "other.c.example"] {
         scenario.binds(domain);
     }
@@ -77,7 +77,7 @@ fn id(stanza: &str) -> &str {
 /// 4.2.
 #[test]
 fn component_learns_its_namespaces() {
-    let mut scenario = scenario(&["urn:xmpp:mam:2", PUBSUB], ComponentPrivileges::default());
+    let mut scenario = new_scenario(&["urn:xmpp:mam:2", PUBSUB], ComponentPrivileges::default());
     scenario.binds("pubsub.c.example");
     assert_eq!(
         scenario.take_component_stanza(),
@@ -147,7 +147,7 @@ fn wrong_reply_becomes_an_error() {
 #[test]
 fn request_fails_without_the_component() {
     let request = format!("<iq id='1' type='set'>{MOOD}</iq>");
-    let mut scenario = scenario(&[PUBSUB], ComponentPrivileges::default());
+    let mut scenario = new_scenario(&[PUBSUB], ComponentPrivileges::default());
     scenario.sends(JULIET, &request);
     let got = scenario.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "it is away: {got}");
@@ -340,7 +340,7 @@ fn discovery_shows_the_features_of_the_component() {
         scenario.advance_time(5);
         let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it does not answer: {got}");
-        let mut scenario = self::scenario(&[PUBSUB], ComponentPrivileges::default());
+        let mut scenario = self::new_scenario(&[PUBSUB], ComponentPrivileges::default());
         scenario.sends(JULIET, &disco_request);
         let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it is away: {got}");

@@ -3,7 +3,7 @@
 mod identities;
 
 use crate::pep::personal_nodes::{comes_online_with_interests, events, publish};
-use crate::scene::{Scenario, bare, key};
+use crate::scenario::{Scenario, bare, key};
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey, FormatLevel};
 use stentor_entities::UserLimits;
 use stentor_entities::groups::{

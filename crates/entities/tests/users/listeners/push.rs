@@ -16,7 +16,7 @@ pub(crate) const ENABLE: &str = "<iq type='set' id='e'><enable xmlns='urn:xmpp:p
     <field var='secret'><value>s3cret</value></field></x></enable></iq>";
 
 /// A phone with a push registration, and a desktop client. Both are connected.
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     let mut scenario = Scenario::online(&[PHONE, DESKTOP, ROMEO, SERVICE]);
     scenario.befriends("juliet@a.example", "romeo@b.example");
     scenario.enables_sm(PHONE, true);
@@ -61,7 +61,7 @@ fn report(scenario: &mut Scenario) -> String {
 
 #[test]
 fn user_is_notified_of_evicted_registration() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     for number in 2..=21 {
         scenario.sends(DESKTOP, &ENABLE.replace("push@", &format!("push{number}@")));
         let got = scenario.take(DESKTOP).concat();
@@ -71,7 +71,7 @@ fn user_is_notified_of_evicted_registration() {
 
 #[test]
 fn thousand_stanzas_wake_a_sleeping_client_once() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.loses_connection(PHONE);
     let mixed = [
         "<composing xmlns='http://jabber.org/protocol/chatstates'/>",
@@ -105,7 +105,7 @@ fn thousand_stanzas_wake_a_sleeping_client_once() {
 
 #[test]
 fn client_that_only_seems_connected_is_woken() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let sent = |scenario: &mut Scenario| scenario.take(PHONE).len() as u32;
     says(&mut scenario, "1", "<body>hi</body>");
     // The first stanza was the response to its registration.
@@ -129,7 +129,7 @@ fn client_that_only_seems_connected_is_woken() {
 
 #[test]
 fn registration_survives_failures_and_restarts() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.loses_connection(PHONE);
     for number in 0..20 {
         says(&mut scenario, &format!("w{number}"), "<body>hi</body>");
@@ -153,7 +153,7 @@ fn registration_survives_failures_and_restarts() {
 
 #[test]
 fn only_hours_of_refusals_turn_push_off() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(PHONE);
     let refused = refusal("cancel", "item-not-found");
     for hour in 0..7 {
@@ -175,7 +175,7 @@ fn only_hours_of_refusals_turn_push_off() {
 
 #[test]
 fn notification_is_retried_until_the_service_accepts() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(PHONE);
     says(&mut scenario, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
     assert_eq!(pushes(&mut scenario, &refusal("wait", "recipient-unavailable")).len(), 1);
@@ -194,7 +194,7 @@ fn notification_is_retried_until_the_service_accepts() {
 
 #[test]
 fn retries_to_unresponsive_service_are_limited() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(PHONE);
     says(&mut scenario, "1", "<body>hi</body>");
     scenario.advance_time(24 * 3_600);
@@ -207,7 +207,7 @@ fn retries_to_unresponsive_service_are_limited() {
 
 #[test]
 fn new_message_wakes_again_after_some_minutes() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(PHONE);
     for (number, expected) in [1, 0, 1].into_iter().enumerate() {
         says(&mut scenario, &number.to_string(), "<body>hi</body>");
@@ -223,7 +223,7 @@ fn says_again(scenario: &mut Scenario, id: &str) {
 
 #[test]
 fn blocked_people_and_muted_chats_wake_nobody() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(
         DESKTOP,
         "<iq type='set' id='m'><pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='urn:xmpp:bookmarks:1'>\
@@ -245,7 +245,7 @@ fn blocked_people_and_muted_chats_wake_nobody() {
 
 #[test]
 fn client_has_one_registration() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     for number in 0..20 {
         scenario.sends(PHONE, &ENABLE.replace("n1", &format!("n{number}")));
     }

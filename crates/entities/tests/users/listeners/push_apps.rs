@@ -1,6 +1,6 @@
 //! Push notifications to the apps that are configured in the settings.
 
-use crate::scene::{Scenario, key};
+use crate::scenario::{Scenario, key};
 use stentor_engine::{Collection, EntityCommand, EntityEvent};
 use stentor_entities::DomainState;
 use stentor_entities::protocol::InternalElement;
@@ -24,7 +24,7 @@ fn registers(scenario: &mut Scenario, client: &str, fields: &[(&str, &str)]) {
 }
 
 /// Alice's phone has registered as an app of MongooseIM does, and is offline.
-fn scenario(has_content: bool) -> Scenario {
+fn new_scenario(has_content: bool) -> Scenario {
     let mut scenario = Scenario::archiving();
     let app = |name: &str, service, domains: &[&str]| PushApp {
         name: name.into(),
@@ -76,7 +76,7 @@ fn settings_decide_whether_push_has_content() {
     for (has_content, expected) in
         [(true, &["bob@b.example 1 1", "bob@b.example 2 2"][..]), (false, &["- - -"])]
     {
-        let mut scenario = scenario(has_content);
+        let mut scenario = new_scenario(has_content);
         writes(&mut scenario, "1");
         writes(&mut scenario, "2");
         assert_eq!(shown(&mut scenario), expected);
@@ -87,7 +87,7 @@ fn settings_decide_whether_push_has_content() {
 
 #[test]
 fn notification_is_retried_after_a_crash() {
-    let mut scenario = scenario(true);
+    let mut scenario = new_scenario(true);
     writes(&mut scenario, "1");
     let first = PushRequest::from_stanza(&scenario.calls.pop().unwrap()).unwrap().notification;
     scenario.restarts();
@@ -103,7 +103,7 @@ fn only_a_gone_device_is_forgotten() {
     for (verdict, stays) in
         [(PushVerdict::Gone, false), (PushVerdict::Misconfigured, true), (PushVerdict::Later(0), true)]
     {
-        let mut scenario = scenario(true);
+        let mut scenario = new_scenario(true);
         writes(&mut scenario, "1");
         for _ in 0..48 {
             responds_to_calls(&mut scenario, verdict);
@@ -117,7 +117,7 @@ fn only_a_gone_device_is_forgotten() {
 
 #[test]
 fn newer_registration_survives_gone_response() {
-    let mut scenario = scenario(false);
+    let mut scenario = new_scenario(false);
     writes(&mut scenario, "1");
     scenario.connects(PHONE);
     registers(&mut scenario, PHONE, &[("app", "android"), ("device_id", "token")]);
@@ -129,7 +129,7 @@ fn newer_registration_survives_gone_response() {
 
 #[test]
 fn retry_delay_from_service_is_honored() {
-    let mut scenario = scenario(true);
+    let mut scenario = new_scenario(true);
     writes(&mut scenario, "1");
     responds_to_calls(&mut scenario, PushVerdict::Later(600_000));
     writes(&mut scenario, "2");
@@ -141,7 +141,7 @@ fn retry_delay_from_service_is_honored() {
 
 #[test]
 fn device_is_unregistered_from_previous_account() {
-    let mut scenario = scenario(true);
+    let mut scenario = new_scenario(true);
     scenario.come_online(&["bob@b.example/phone"]);
     registers(&mut scenario, "bob@b.example/phone", &[("app", "android"), ("device_id", "token")]);
     writes(&mut scenario, "1");
@@ -153,7 +153,7 @@ fn device_is_unregistered_from_previous_account() {
 
 #[test]
 fn wrong_registration_is_refused() {
-    let mut scenario = scenario(true);
+    let mut scenario = new_scenario(true);
     scenario.connects(PHONE);
     for (client, app, expected) in
         [(PHONE, "none", "item-not-found"), (PHONE, "web", "item-not-found"), (BOB, "web", "bad-request")]
@@ -176,7 +176,7 @@ fn says(text: &str) -> String {
 
 #[test]
 fn message_of_a_subscribed_room_is_shown() {
-    let mut scenario = scenario(true);
+    let mut scenario = new_scenario(true);
     scenario.sends(BOB, &subscribe("nick='bob'"));
     scenario.sends(BOB, &subscribe("nick='ann' jid='alice@a.example'"));
     scenario.sends(BOB, &says("1"));
@@ -191,7 +191,7 @@ fn message_of_a_subscribed_room_is_shown() {
 #[test]
 fn room_wakes_no_closed_or_disabled_subscriber() {
     const ANNA: &str = "anna@t.example/phone";
-    let mut scenario = scenario(false);
+    let mut scenario = new_scenario(false);
     scenario.stores_domain("t.example", DomainState::Open);
     scenario.come_online(&[ANNA]);
     registers(&mut scenario, ANNA, &[("app", "android"), ("device_id", "other")]);
@@ -218,7 +218,7 @@ fn room_wakes_no_closed_or_disabled_subscriber() {
 /// ChatSecure names the same `endpoint` on each device.
 #[test]
 fn devices_of_another_service_differ_by_node() {
-    let mut scenario = scenario(false);
+    let mut scenario = new_scenario(false);
     for name in ["one", "two"] {
         let client = format!("alice@a.example/{name}");
         scenario.connects(&client);

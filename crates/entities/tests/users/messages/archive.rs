@@ -1,6 +1,6 @@
 //! XEP-0313, 0059 and 0441: the content of the archive, and how clients page through it.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 
 const ALICE: &str = "alice@a.example/phone";
 const BOB: &str = "bob@b.example/desk";
@@ -254,14 +254,14 @@ fn archived_messages_are_not_loaded() {
     let mut scenario = conversation();
     let open = |scenario: &Scenario, jid: &str| match scenario
         .memory
-        .query(&crate::scene::key(jid), &StoreQuery::LogOpen { limit: 99 })
+        .query(&crate::scenario::key(jid), &StoreQuery::LogOpen { limit: 99 })
     {
         QueryResult::Log(query_result) => query_result.len(),
         query_result => panic!("{query_result:?}"),
     };
     let is_quiet = |scenario: &Scenario, jid: &str| {
         let query = StoreQuery::Record { collection: Collection("log"), key: "quiet".into() };
-        scenario.memory.query(&crate::scene::key(jid), &query) != QueryResult::Record(None)
+        scenario.memory.query(&crate::scenario::key(jid), &query) != QueryResult::Record(None)
     };
     assert_eq!((scenario.log(ALICE).len(), open(&scenario, ALICE)), (10, 0));
     assert!(!is_quiet(&scenario, ALICE), "she may be sending");
@@ -325,7 +325,7 @@ fn sleeping_account_has_no_timer() {
     scenario.drops_idle();
     scenario.command(CAROL, stentor_engine::EntityCommand::Flush);
     scenario.command(CAROL, stentor_engine::EntityCommand::Expire);
-    assert_eq!(scenario.timers_of(&stentor_engine::EntityKey::User(crate::scene::bare(CAROL))), 0);
+    assert_eq!(scenario.timers_of(&stentor_engine::EntityKey::User(crate::scenario::bare(CAROL))), 0);
 }
 
 #[test]

@@ -1,13 +1,13 @@
 //! XEP-0280: copies of messages for the other clients of an account. No copy is missing or duplicated when a stream
 //! or a user entity is lost.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 
 const PHONE: &str = "alice@a.example/phone";
 const DESKTOP: &str = "alice@a.example/desk";
 const BOB: &str = "bob@b.example/home";
 
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[PHONE, DESKTOP, BOB]);
     for client in [PHONE, DESKTOP] {
@@ -37,7 +37,7 @@ fn bodies(scenario: &mut Scenario, client: &str) -> Vec<String> {
 
 #[test]
 fn copy_contains_the_forwarded_message() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(PHONE, &format!("<message to='{BOB}' type='chat' id='1'><body>hi</body></message>"));
     let id = "<stanza-id xmlns='urn:xmpp:sid:0' by='alice@a.example' id='…'/>";
     let copy = format!(
@@ -93,7 +93,7 @@ fn only_eligible_messages_are_copied() {
         ("6.1: a direct invitation", "", direct, true, true),
         ("6.1: private, in a room", "type='chat'", &format!("<body>b</body>{room}"), false, false),
     ] {
-        let mut scenario = scenario();
+        let mut scenario = new_scenario();
         scenario.sends(PHONE, &format!("<message to='{BOB}' {attributes}>{payload}</message>"));
         let copies = scenario.take(DESKTOP);
         assert_eq!(!copies.is_empty(), is_sent, "{section}, sent: {copies:?}");
@@ -107,7 +107,7 @@ fn only_eligible_messages_are_copied() {
 /// 6.1: an error is copied if its message was.
 #[test]
 fn errors_are_copied_like_their_messages() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(
         BOB,
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='alice@a.example'/></block></iq>",
@@ -146,7 +146,7 @@ fn errors_are_copied_like_their_messages() {
 /// 7: no client gets a copy of a message that it gets anyway. 10.1: enabling or disabling copies twice is no error.
 #[test]
 fn each_client_gets_each_message_once() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>both</body></message>");
     scenario.sends(BOB, &format!("<message to='{DESKTOP}' type='chat'><body>desk</body></message>"));
     scenario.sends(DESKTOP, "<message to='alice@a.example' type='chat'><body>own</body></message>");
@@ -163,7 +163,7 @@ fn each_client_gets_each_message_once() {
 /// The user is lost and loaded again, and a stream is lost and resumed. Every copy arrives once and in order.
 #[test]
 fn copies_survive_the_loss_of_user_and_stream() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.enables_sm(DESKTOP, true);
     scenario.enables_sm(PHONE, true);
     let say = |scenario: &mut Scenario, text: &str| {
@@ -184,7 +184,7 @@ fn copies_survive_the_loss_of_user_and_stream() {
 /// A client that reads slowly gets its copies from the log, in the order of the log. Until then they need no memory.
 #[test]
 fn a_slow_client_reads_its_copies_from_the_log() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let mut expected = Vec::new();
     for number in 0..900 {
         let (from, to, prefix) = if number % 3 == 0 { (BOB, DESKTOP, "") } else { (PHONE, BOB, "sent ") };

@@ -1,6 +1,6 @@
 //! A clock that was ahead and is then corrected loses no message and changes no timestamp.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
 
 const A: &str = "alice@a.example/x";

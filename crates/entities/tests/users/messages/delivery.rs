@@ -8,7 +8,7 @@ const TYPES: [&str; 5] = ["normal", "chat", "groupchat", "headline", "error"];
 
 /// The state of Alice's account in a row. Without `account` it does not exist. `x` and `y` are the priorities of two
 /// resources. `-` stands for a resource that is connected but not available.
-fn scenario(account: bool, x: Option<&str>, y: Option<&str>) -> Scenario {
+fn new_scenario(account: bool, x: Option<&str>, y: Option<&str>) -> Scenario {
     let mut scenario = Scenario::online(&[BOB]);
     if account {
         scenario.account("alice@a.example");
@@ -97,7 +97,7 @@ fn message_delivery_follows_rfc_6121() {
             for (payload, is_kept) in
                 [("<body>b</body>", true), ("<no-store xmlns='urn:xmpp:hints'/>", false)]
             {
-                let mut scenario = scenario(*account, *x, *y);
+                let mut scenario = new_scenario(*account, *x, *y);
                 scenario.sends(BOB, &format!("<message to='{to}' type='{kind}' id='1'>{payload}</message>"));
                 let expected = if !is_kept && expected == 'O' { 'S' } else { expected };
                 let actual = outcome(&mut scenario, *x, *y);

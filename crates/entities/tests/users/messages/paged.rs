@@ -1,13 +1,13 @@
 //! Offline messages that a client reads in a page of the archive (XEP-0313 6.1.1). They are not delivered to it again.
 //! They are not lost either if the page does not arrive.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 
 const FAY: &str = "fay@a.example/phone";
 const DAVE: &str = "dave@b.example/desk";
 
 /// Fay was offline when Dave wrote ten messages. Now she is connected, and has not sent presence.
-fn scenario(is_managed: bool) -> Scenario {
+fn new_scenario(is_managed: bool) -> Scenario {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[FAY, DAVE]);
     scenario.closes(FAY);
@@ -48,7 +48,7 @@ fn sends_initial_presence(scenario: &mut Scenario) -> String {
 #[test]
 fn messages_of_a_page_are_not_delivered_again() {
     for (is_managed, is_acknowledged) in [(true, true), (true, false), (false, false)] {
-        let mut scenario = scenario(is_managed);
+        let mut scenario = new_scenario(is_managed);
         reads_page(&mut scenario);
         if is_acknowledged {
             scenario.acks(FAY, 6);
@@ -78,13 +78,13 @@ fn messages_of_a_page_are_not_delivered_again() {
 #[test]
 fn messages_of_a_lost_page_are_delivered() {
     for is_managed in [true, false] {
-        let mut scenario = scenario(is_managed);
+        let mut scenario = new_scenario(is_managed);
         reads_page(&mut scenario);
         scenario.closes(FAY);
         connects(&mut scenario, is_managed);
         assert_eq!(sends_initial_presence(&mut scenario), "0123456789", "managed: {is_managed}");
     }
-    let mut scenario = scenario(true);
+    let mut scenario = new_scenario(true);
     reads_page(&mut scenario);
     scenario.reloads(FAY);
     assert_eq!(sends_initial_presence(&mut scenario), "0123456789", "the server lost the user");
@@ -116,7 +116,7 @@ fn message_that_another_client_has_not_acknowledged_is_not_delivered_again() {
 
 #[test]
 fn resumed_stream_retransmits_only_the_page() {
-    let mut scenario = scenario(true);
+    let mut scenario = new_scenario(true);
     reads_page(&mut scenario);
     scenario.loses_connection(FAY);
     scenario.resumes(FAY, 2);

@@ -19,7 +19,7 @@ fn bodies(scenario: &mut Scenario, client: &str) -> Vec<String> {
 }
 
 /// The phone has a stream that can be resumed, and has not acknowledged two messages.
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     let mut scenario = Scenario::online(&[PHONE, BOB]);
     scenario.enables_sm(PHONE, true);
     writes(&mut scenario, ACCOUNT, "bare");
@@ -37,7 +37,7 @@ fn logs_in(scenario: &mut Scenario) -> Vec<String> {
 
 #[test]
 fn device_that_logs_in_gets_stranded_messages() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.loses_connection(PHONE);
     assert_eq!(logs_in(&mut scenario), ["bare", "full"]);
     scenario.closes(LAPTOP);
@@ -51,7 +51,7 @@ fn device_that_logs_in_gets_stranded_messages() {
 
 #[test]
 fn login_during_dead_connection_keeps_message_order() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     assert_eq!(logs_in(&mut scenario), ["bare"], "the phone seems connected");
     writes(&mut scenario, ACCOUNT, "later");
     scenario.loses_connection(PHONE);
@@ -62,7 +62,7 @@ fn login_during_dead_connection_keeps_message_order() {
 
 #[test]
 fn resumed_stream_gets_no_stranded_message_twice() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.connects(LAPTOP);
     scenario.loses_connection(PHONE);
     scenario.resumes(PHONE, 0);
@@ -72,7 +72,7 @@ fn resumed_stream_gets_no_stranded_message_twice() {
 
 #[test]
 fn client_that_is_available_again_gets_nothing_twice() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(PHONE, "<presence type='unavailable'/>");
     scenario.sends(PHONE, "<presence/>");
     assert_eq!(bodies(&mut scenario, PHONE), [""; 0]);

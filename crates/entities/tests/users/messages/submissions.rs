@@ -1,6 +1,6 @@
 //! Stanzas that a backend submits with an idempotency key.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_engine::CommandReply;
 use stentor_entities::submission::StanzaSubmission;
 

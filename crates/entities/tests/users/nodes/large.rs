@@ -9,7 +9,7 @@ use stentor_entities::{DomainState, RemovalStep, UserLimits, erasure};
 const RELAY: &str = "princely_musings+000@pubsub.a.example";
 
 fn relay() -> EntityKey {
-    EntityKey::Node(crate::scene::bare(RELAY))
+    EntityKey::Node(crate::scenario::bare(RELAY))
 }
 
 /// Hamlet subscribes these people.
@@ -66,7 +66,7 @@ fn relay_passes_on_each_kind_of_notification() {
 #[test]
 fn relay_crash_loses_and_duplicates_nothing() {
     let mut scenario = large(online_scenario(), "normal");
-    scenario.unreachable = Some(crate::scene::key(HORATIO));
+    scenario.unreachable = Some(crate::scenario::key(HORATIO));
     for id in ["a", "b"] {
         publishes(&mut scenario, HAMLET, id, id);
     }
@@ -77,7 +77,7 @@ fn relay_crash_loses_and_duplicates_nothing() {
     scenario.advance_time(20);
     assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["bc", "abc"]);
     assert_eq!(
-        scenario.log_of(&EntityKey::Node(crate::scene::bare("princely_musings@pubsub.a.example"))),
+        scenario.log_of(&EntityKey::Node(crate::scenario::bare("princely_musings@pubsub.a.example"))),
         [""; 0]
     );
 }
@@ -85,7 +85,7 @@ fn relay_crash_loses_and_duplicates_nothing() {
 #[test]
 fn ban_does_not_wait_for_earlier_items() {
     let mut scenario = large(online_scenario(), "normal");
-    scenario.unreachable = Some(crate::scene::key(HORATIO));
+    scenario.unreachable = Some(crate::scenario::key(HORATIO));
     for id in ["a", "b"] {
         publishes(&mut scenario, HAMLET, id, id);
     }
@@ -141,7 +141,7 @@ fn disabled_or_removed_subscriber_does_not_block_relay() {
         scenario.advance_time(20);
         assert_eq!([ANNA, HORATIO].map(|client| items(&mut scenario, client)), ["", "abc"], "{number}");
         assert_eq!(
-            scenario.log_of(&EntityKey::Node(crate::scene::bare("princely_musings@pubsub.a.example"))),
+            scenario.log_of(&EntityKey::Node(crate::scenario::bare("princely_musings@pubsub.a.example"))),
             [""; 0]
         );
     }
@@ -181,7 +181,7 @@ fn publication_costs_the_same_in_large_nodes() {
     let [few, many] = [2_000, 50_000].map(|subscribers| {
         let mut scenario = with_node(&[("notification_type", "normal")]);
         scenario.fills_node(ADDRESS, subscribers);
-        scenario.cost_of(&EntityKey::Node(crate::scene::bare(ADDRESS)), |number| {
+        scenario.cost_of(&EntityKey::Node(crate::scenario::bare(ADDRESS)), |number| {
             let item = format!("<publish node='{NODE}'><item>{}</item></publish>", entry("a"));
             format!("<iq type='set' id='{number}' from='{HAMLET}' to='{SERVICE}'><pubsub xmlns='{NS}'>{item}</pubsub></iq>")
         })

@@ -1,17 +1,17 @@
 //! XEP-0060 as transcripts: nodes at a publish-subscribe service, with the specification's own examples.
 
 mod access;
+mod access_changes;
+mod affiliations;
 mod devices;
-mod homes;
-mod kept;
 mod large;
 mod limits;
-mod losing;
 mod options;
-mod people;
+mod pep_parity;
 mod removal;
+mod requests;
+mod retention;
 mod sessions;
-mod verbs;
 
 use crate::Scenario;
 
@@ -118,7 +118,7 @@ fn entry(text: &str) -> String {
 }
 
 fn subscribes(scenario: &mut Scenario, client: &str) -> Vec<String> {
-    let bare = crate::scene::bare(client);
+    let bare = crate::scenario::bare(client);
     set(scenario, client, "", &format!("<subscribe node='{NODE}' jid='{bare}'/>"))
 }
 
@@ -136,7 +136,7 @@ fn result_iq(to: &str, of: &str, content: &str) -> String {
 
 /// The notification that a subscriber gets for an item.
 fn published(to: &str, id: &str, text: &str) -> String {
-    let bare = crate::scene::bare(to);
+    let bare = crate::scenario::bare(to);
     format!(
         "<message to='{bare}' from='{SERVICE}' type='headline' id='…'><event xmlns='{NS}#event'>\
          <items node='{NODE}'><item id='{id}'>{}</item></items></event></message>",

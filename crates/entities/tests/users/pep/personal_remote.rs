@@ -2,7 +2,7 @@
 
 use super::personal_nodes::{JULIET, publish};
 use crate::Scenario;
-use crate::scene::bare;
+use crate::scenario::bare;
 use stentor_engine::{CommandReply, EntityCommand};
 
 const TUNE: &str = "http://jabber.org/protocol/tune";
@@ -15,7 +15,7 @@ const INFO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'>\
 const HASH: &str = "I/+FzoHNHl/1dVOZ3b6Y/dFPtVk=";
 
 /// Juliet is online, and these people on another server are her contacts.
-fn scenario(contacts: &[String]) -> Scenario {
+fn new_scenario(contacts: &[String]) -> Scenario {
     let mut scenario = Scenario::federated(&[]);
     scenario.account("juliet@a.example");
     for contact in contacts {
@@ -63,7 +63,7 @@ fn notified(scenario: &mut Scenario, node: &str, expected: &[&str]) {
 
 #[test]
 fn remote_clients_get_what_they_want() {
-    let mut scenario = scenario(&["romeo@there.example".into()]);
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
     // 4.3.2, 2: nothing is known about his clients.
     notified(&mut scenario, TUNE, &["romeo@there.example"]);
     scenario.arrives(&presence(ORCHARD, JULIET, "one"));
@@ -96,7 +96,7 @@ fn remote_clients_get_what_they_want() {
 /// 4.3.3, 2 and 4.3.4.
 #[test]
 fn last_item_goes_to_a_new_remote_client() {
-    let mut scenario = scenario(&["romeo@there.example".into()]);
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
     notified(&mut scenario, TUNE, &["romeo@there.example"]);
     notified(&mut scenario, "other", &["romeo@there.example"]);
     // The response to a probe shows a client that was already online.
@@ -120,7 +120,7 @@ fn last_item_goes_to_a_new_remote_client() {
 #[test]
 fn pending_caps_requests_to_remote_clients_are_limited() {
     let contacts: Vec<String> = (0..40).map(|number| format!("c{number}@there.example")).collect();
-    let mut scenario = scenario(&contacts);
+    let mut scenario = new_scenario(&contacts);
     for contact in &contacts {
         scenario.arrives(&presence(&format!("{contact}/x"), JULIET, HASH));
     }
@@ -144,7 +144,7 @@ fn pending_caps_requests_to_remote_clients_are_limited() {
 /// She sees his presence, but he does not see hers.
 #[test]
 fn caps_request_does_not_reveal_hidden_account() {
-    let mut scenario = scenario(&["romeo@there.example".into()]);
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
     scenario.sends(JULIET, "<presence type='unsubscribed' to='romeo@there.example'/>");
     scenario.sent_to_remote();
     scenario.arrives(&presence(ORCHARD, JULIET, "one"));
@@ -154,7 +154,7 @@ fn caps_request_does_not_reveal_hidden_account() {
 /// 4.3.2, 3: a client without an interest in its capabilities can subscribe. One with an interest gets nothing twice.
 #[test]
 fn remote_client_subscribes_to_a_node() {
-    let mut scenario = scenario(&["romeo@there.example".into()]);
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
     scenario.arrives(&presence(STREET, "juliet@a.example", "two"));
     let [street] = caps_requests(&mut scenario).try_into().unwrap();
     responds(&mut scenario, &street, INFO);
@@ -174,7 +174,7 @@ fn remote_client_subscribes_to_a_node() {
 
 #[test]
 fn remote_client_adds_an_interest() {
-    let mut scenario = scenario(&["romeo@there.example".into()]);
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
     notified(&mut scenario, TUNE, &["romeo@there.example"]);
     notified(&mut scenario, "other", &["romeo@there.example"]);
     let both = INFO.replace("</query>", "<feature var='other+notify'/></query>");
@@ -189,7 +189,7 @@ fn remote_client_adds_an_interest() {
 
 #[test]
 fn contact_with_many_clients_gets_everything() {
-    let mut scenario = scenario(&["romeo@there.example".into()]);
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
     for number in 0..21 {
         scenario.arrives(&format!("<presence from='romeo@there.example/{number}' to='{JULIET}'/>"));
     }

@@ -1,6 +1,6 @@
 //! Bursts to another server: the sender is slowed down, and none of its errors is lost.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_entities::{FederationConfig, UserLimits};
 
 const A: &str = "alice@a.example/x";

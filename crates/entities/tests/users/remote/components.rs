@@ -1,6 +1,6 @@
 //! A component (XEP-0114): a remote domain that connects by itself.
 
-use super::scene::RemoteScenario;
+use super::scenario::RemoteScenario;
 use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey};
 use stentor_xmpp::Stanza;
 

@@ -1,6 +1,6 @@
 //! A component that may have three connections.
 
-use super::scene::RemoteScenario;
+use super::scenario::RemoteScenario;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{
     EntityEvent, EntityKey, ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId,

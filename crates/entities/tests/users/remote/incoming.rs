@@ -1,6 +1,6 @@
 //! Stanzas from other servers reach their recipients once and in order, whatever is lost on the way.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_engine::CommandReply;
 use stentor_entities::{InboundDispatch, InboundQueue};
 

@@ -1,6 +1,6 @@
 //! Messages to another domain. Their senders keep them until they are confirmed.
 
-use super::scene::{QUEUE_TIMEOUT, RemoteScenario};
+use super::scenario::{QUEUE_TIMEOUT, RemoteScenario};
 use stentor_engine::{EntityEvent, PeerDisconnect, PeerEvent};
 use stentor_xmpp::Stanza;
 

@@ -7,6 +7,6 @@ mod incoming;
 mod internal;
 mod messages;
 mod offers;
-mod others;
-mod scene;
+mod scenario;
+mod unstored_stanzas;
 mod watchers;

@@ -1,6 +1,6 @@
 //! Tests XEP-0288: sending on streams that the other server opened.
 
-use super::scene::RemoteScenario;
+use super::scenario::RemoteScenario;
 use stentor_engine::{
     EntityCommand, EntityEvent, FromSession, MemberId, PeerDisconnect, RequestId, SessionKey,
 };

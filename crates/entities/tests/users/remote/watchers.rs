@@ -1,6 +1,6 @@
 //! Users who have contacts at a domain that became unreachable. They exchange presence again once it is reachable.
 
-use super::scene::RemoteScenario;
+use super::scenario::RemoteScenario;
 use stentor_engine::{EntityEvent, FromSession, MemberId, PeerDisconnect, SessionKey};
 
 /// A scenario in which Juliet is online, and the remote server knows it. The nurse was online.

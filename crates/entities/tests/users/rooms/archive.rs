@@ -179,7 +179,7 @@ fn each_of_many_retractions_is_done_or_refused() {
     // Errors wait until the connection has taken most of the reflections.
     scenario.flushes(B, 550);
     let refused = scenario.take(B).concat().matches("<resource-constraint").count();
-    let room = EntityKey::Room(crate::scene::bare(R));
+    let room = EntityKey::Room(crate::scenario::bare(R));
     let all = StoreQuery::LogAfter { after: stentor_engine::LogId(0), limit: 1_000 };
     let QueryResult::Log(query_result) = scenario.memory.query(&room, &all) else { panic!("no log") };
     let left =
@@ -237,7 +237,7 @@ fn empty_room_is_not_loaded_at_start() {
     for number in 0..200 {
         scenario.sends(A, &says(&number.to_string()));
     }
-    let key = EntityKey::Room(crate::scene::bare(R));
+    let key = EntityKey::Room(crate::scenario::bare(R));
     let is_quiet = |scenario: &Scenario| {
         let query = StoreQuery::Record { collection: Collection("log"), key: "quiet".into() };
         scenario.memory.query(&key, &query) != QueryResult::Record(None)

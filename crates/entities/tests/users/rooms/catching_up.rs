@@ -3,12 +3,12 @@
 
 use super::{A, B, R, join, said};
 use crate::Scenario;
-use crate::scene::key;
+use crate::scenario::key;
 use stentor_engine::EntityEvent;
 use stentor_xmpp::{Stanza, StanzaCondition};
 
 /// Alice and Bob are in the room, and Bob has got a message there.
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     let mut scenario = Scenario::clustered(&[A, B]);
     scenario.sends(A, &join("ann"));
     super::configures(&mut scenario, A, &[]);
@@ -52,7 +52,7 @@ fn gets_late(scenario: &mut Scenario, client: &str, bodies: &[&str]) {
 /// XEP-0356 has this element for components. In a room, it is content like any other.
 #[test]
 fn privilege_element_in_room_message_is_plain_content() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let privileged = "<privilege xmlns='urn:xmpp:privilege:2'><forwarded xmlns='urn:xmpp:forward:0'>\
                  <message xmlns='jabber:client' to='eve@b.example'/></forwarded></privilege>";
     scenario.sends(A, &format!("<message to='{R}' type='groupchat'><body>2</body>{privileged}</message>"));
@@ -61,7 +61,7 @@ fn privilege_element_in_room_message_is_plain_content() {
 
 #[test]
 fn reloaded_room_sends_unsent_messages() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.room_dies(R);
     scenario.wakes_room(R);
@@ -73,7 +73,7 @@ fn reloaded_room_sends_unsent_messages() {
 
 #[test]
 fn moved_account_requests_undelivered_messages() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.moves("bob@b.example");
     scenario.attaches(B);
@@ -87,7 +87,7 @@ fn moved_account_requests_undelivered_messages() {
 
 #[test]
 fn loss_of_room_and_account_loses_and_duplicates_nothing() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.room_dies(R);
     scenario.moves("bob@b.example");
@@ -120,7 +120,7 @@ fn first_message_survives_a_slow_takeover() {
 /// A room without an archive has removed some of the messages from its log.
 #[test]
 fn client_that_missed_too_much_leaves_the_room() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     for number in 0..1_010 {
         sends_undelivered(&mut scenario, &format!("{number}"));
     }
@@ -131,7 +131,7 @@ fn client_that_missed_too_much_leaves_the_room() {
 
 #[test]
 fn large_messages_are_sent_at_the_clients_pace() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let expected: Vec<String> = (0..80).map(|number| number.to_string()).collect();
     for number in &expected {
         sends_undelivered(&mut scenario, &format!("{number}{}", ".".repeat(20_000)));
@@ -151,7 +151,7 @@ fn large_messages_are_sent_at_the_clients_pace() {
 /// A message that is returned by a slot's former owner is forwarded after later ones.
 #[test]
 fn overtaken_message_arrives_once_and_in_order() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let late = sends_undelivered(&mut scenario, "2");
     scenario.sends(A, &super::says("3"));
     scenario.dispatch(key(B), EntityEvent::Relay(late));
@@ -166,7 +166,7 @@ fn rejected_message_arrives_once_and_in_order() {
         let refusal =
             sends_undelivered(&mut scenario, "2").error_reply(StanzaCondition::ResourceConstraint.into());
         scenario.dispatch(
-            stentor_engine::EntityKey::Room(crate::scene::bare(R)),
+            stentor_engine::EntityKey::Room(crate::scenario::bare(R)),
             EntityEvent::Relay(refusal.unwrap()),
         );
         for body in later {
@@ -180,7 +180,7 @@ fn rejected_message_arrives_once_and_in_order() {
 /// The message was on its way through a third member, so neither the room nor the account has moved.
 #[test]
 fn loss_of_any_member_triggers_catch_up() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     sends_undelivered(&mut scenario, "2");
     scenario.previous_owner_dies("bob@b.example");
     scenario.advance_time(10);
@@ -189,7 +189,7 @@ fn loss_of_any_member_triggers_catch_up() {
 
 #[test]
 fn messages_between_occupant_sessions_are_not_resent() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     super::configures(&mut scenario, A, &[("muc#maxhistoryfetch", "0")]);
     scenario.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
     scenario.sends(A, &super::says("while he is out"));
@@ -203,7 +203,7 @@ fn messages_between_occupant_sessions_are_not_resent() {
 
 #[test]
 fn history_is_not_resent_after_a_takeover() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>";
     scenario.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));
     scenario.sends(B, &join("bob"));

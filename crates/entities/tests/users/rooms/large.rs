@@ -206,7 +206,7 @@ fn message_costs_the_same_in_large_rooms() {
         let says = |number: usize| {
             says(&number.to_string()).replacen("<message ", &format!("<message from='{A}' "), 1)
         };
-        scenario.cost_of(&EntityKey::Room(crate::scene::bare(R)), says)
+        scenario.cost_of(&EntityKey::Room(crate::scenario::bare(R)), says)
     });
     println!("a room with 2,000 occupants: {few:?}; with 50,000: {many:?}");
     assert!(many.effects <= few.effects && many.allocations <= few.allocations + 2);

@@ -1,7 +1,7 @@
 //! Private messages in a room, to a person with two clients there. The room sends a copy to each client. All copies
 //! have the id of the archived one (XEP-0359, XEP-0313).
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 
 const PHONE: &str = "alice@a.example/phone";
 const DESKTOP: &str = "alice@a.example/desk";

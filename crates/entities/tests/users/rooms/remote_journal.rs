@@ -1,6 +1,6 @@
 //! Clients in rooms of other servers miss nothing when the member of their account dies.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_entities::user::collection::STATE;
 
 const A: &str = "alice@a.example/x";

@@ -1,6 +1,6 @@
 //! Clients in rooms of other servers (XEP-0410). The server makes sure that they stay in the room.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_xmpp::StanzaCondition;
 

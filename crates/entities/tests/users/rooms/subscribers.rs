@@ -2,7 +2,7 @@
 
 use super::{A, B, C, R, administers, configures, join, said, says};
 use crate::Scenario;
-use crate::scene::{key, webhook};
+use crate::scenario::{key, webhook};
 use stentor_engine::{EntityCommand, FormatLevel};
 use stentor_entities::webhooks::WebhookEventKind;
 
@@ -27,7 +27,7 @@ fn subscribed(mut scenario: Scenario, config: &[(&str, &str)]) -> Scenario {
     scenario
 }
 
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     subscribed(Scenario::archiving(), &[])
 }
 
@@ -75,7 +75,7 @@ fn chats(scenario: &mut Scenario) -> Vec<String> {
 
 #[test]
 fn subscriber_gets_and_sends_wrapped_messages() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(C, &request("nick='carol'", &["messages", "system", "subject"]));
     let events =
         "<event node='urn:xmpp:mucsub:nodes:messages'/><event node='urn:xmpp:mucsub:nodes:subject'/>";
@@ -117,7 +117,7 @@ fn subscription_is_authorized_like_a_join() {
     check(&[("roomsecret", "toad")], "nick='x'", "<not-authorized");
     check(&[("roomsecret", "toad")], "nick='x' password='toad'", "type='result'");
 
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(C, &join("bob"));
     scenario.assert_received(C, &["…<conflict …"]);
     scenario.sends(A, &request("nick='far' jid='far@far.example'", &["messages"]));
@@ -157,7 +157,7 @@ fn first_subscriber_creates_the_room_and_lists_it() {
 
 #[test]
 fn offline_subscriber_catches_up_without_stored_copies() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(B);
     scenario.advance_time(30);
     let rows = scenario.rows(BOB);
@@ -179,7 +179,7 @@ fn offline_subscriber_catches_up_without_stored_copies() {
 
 #[test]
 fn position_moves_only_by_acknowledgement() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(B);
     logs_in(&mut scenario, B);
     let before = scenario.take(B).len() as u32;
@@ -193,7 +193,7 @@ fn position_moves_only_by_acknowledgement() {
 
 #[test]
 fn takeover_and_resumption_duplicate_nothing() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(B);
     logs_in(&mut scenario, B);
     let before = scenario.take(B).len() as u32;
@@ -210,7 +210,7 @@ fn takeover_and_resumption_duplicate_nothing() {
 
 #[test]
 fn stream_ending_after_a_takeover_passes_nothing_on() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     logs_in(&mut scenario, LAPTOP);
     speaks(&mut scenario, &["1"]);
     scenario.sends(LAPTOP, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
@@ -226,7 +226,7 @@ fn stream_ending_after_a_takeover_passes_nothing_on() {
 
 #[test]
 fn lost_notice_is_retransmitted_after_a_crash() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(A, &request("nick='ann'", &["messages"]));
     scenario.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
     scenario.cut_off = Some((key(BOB), Vec::new()));
@@ -242,7 +242,7 @@ fn lost_notice_is_retransmitted_after_a_crash() {
 
 #[test]
 fn joining_subscriber_switches_delivery_without_gap_or_duplicate() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.closes(B);
     speaks(&mut scenario, &["1"]);
     scenario.connects(B);
@@ -313,7 +313,7 @@ fn ended_subscription_delivers_no_later_message() {
 
 #[test]
 fn next_holder_of_a_name_inherits_no_subscription() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.commands(key(BOB), EntityCommand::RemoveAccount);
     scenario.come_online(&[B]);
     speaks(&mut scenario, &["1"]);
@@ -350,7 +350,7 @@ fn room_subscribes_its_members() {
 
 #[test]
 fn unstored_events_reach_only_connected_clients() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario
         .sends(B, &request("nick='bob'", &["messages", "presence", "subscribers", "config", "affiliations"]));
     let typing = format!(
@@ -383,7 +383,7 @@ fn unstored_events_reach_only_connected_clients() {
 
 #[test]
 fn chat_list_counts_unread_room_messages() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     speaks(&mut scenario, &["1", "2"]);
     assert_eq!(chats(&mut scenario), [format!("{R} 2 2")]);
     scenario.advance_time(1);
@@ -407,7 +407,7 @@ fn chat_list_counts_unread_room_messages() {
 
 #[test]
 fn webhook_names_absent_subscribers() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.has_webhooks(&[webhook("all", &[WebhookEventKind::RoomMessageOffline])]);
     speaks(&mut scenario, &["1"]);
     scenario.sends(B, &says("own"));

@@ -1,7 +1,7 @@
 //! Sessions survive the loss of their user entity. The store rejects a commit, the entity is reloaded, and clients
 //! notice nothing.
 
-use crate::scene::{Scenario, key};
+use crate::scenario::{Scenario, key};
 use stentor_engine::{EntityEvent, FromSession};
 
 const A: &str = "alice@a.example/x";

@@ -1,6 +1,6 @@
 //! Messages that arrive while a client logs in, and concurrent logins.
 
-use crate::scene::key;
+use crate::scenario::key;
 use crate::{Scenario, error};
 use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey};
 use stentor_entities::UserLimits;

@@ -1,6 +1,6 @@
 //! Clients that were available when their cluster member died. Contacts get their unavailable presence once.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 
 const A: &str = "alice@a.example/x";
 const A2: &str = "alice@a.example/y";

@@ -1,7 +1,7 @@
 //! The user's owner dies while an old session does not know yet that its stream has ended or belongs to another
 //! session.
 
-use crate::scene::{Scenario, key};
+use crate::scenario::{Scenario, key};
 use stentor_engine::EntityEvent;
 
 const A: &str = "alice@a.example/x";

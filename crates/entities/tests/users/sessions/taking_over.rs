@@ -1,7 +1,7 @@
 //! A member dies, and another takes over. When the new owner loads a user, it does not know which sessions are
 //! attached.
 
-use crate::scene::{Scenario, key};
+use crate::scenario::{Scenario, key};
 use stentor_engine::{EntityEvent, FromSession, SessionKey};
 
 const A: &str = "alice@a.example/x";

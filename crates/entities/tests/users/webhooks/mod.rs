@@ -6,7 +6,7 @@ mod queues;
 mod rooms;
 
 use crate::Scenario;
-use crate::scene::webhook;
+use crate::scenario::webhook;
 use serde_json::Value;
 use stentor_entities::webhooks::WebhookEventKind;
 

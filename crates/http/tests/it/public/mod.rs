@@ -1,6 +1,6 @@
 //! The public HTTP port, as browsers use it.
 
-mod cleaning;
+mod cleanup;
 mod connections;
 mod faulty_bucket;
 mod files;

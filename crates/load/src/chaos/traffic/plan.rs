@@ -9,8 +9,8 @@ use rustls_pki_types::CertificateDer;
 use crate::chaos::history::{
     ChaosAccount, ChaosDevice, ChaosNode, ChaosRoom, HostingSite, Millis, RecipientAddress, TrafficTopology,
 };
-use crate::common::server_name;
 use crate::scram::ScramKeyCache;
+use crate::shared_options::server_name;
 use crate::target::{LoadTarget, MechanismChoice, ResumptionPolicy};
 use crate::tls::{TrustPolicy, connector};
 

@@ -4,12 +4,12 @@ mod accounts;
 mod chats;
 mod dashboard;
 mod export;
+mod generated_clients;
 mod history;
 mod limits;
 mod nodes;
 mod rights;
 mod sending;
-mod shapes;
 mod standard;
 mod tenants;
 

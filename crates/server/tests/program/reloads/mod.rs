@@ -7,7 +7,7 @@
 mod federation;
 mod hosts;
 mod limits;
-mod times;
+mod timeouts;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -47,19 +47,19 @@ const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.client_crls", "S062 replaces the content of the file in a running server"),
     ("host.see_other_host", "it ends all new streams: moved_host_redirects_new_streams in process.rs"),
     ("host.archive_days", "it needs old messages: jobs.rs"),
-    ("host.upload.file_bytes_max", "it needs the public port: attention.rs"),
-    ("host.upload.account_bytes_max", "it needs the public port: attention.rs"),
+    ("host.upload.file_bytes_max", "it needs the public port: concerns.rs"),
+    ("host.upload.account_bytes_max", "it needs the public port: concerns.rs"),
     ("host.upload.keep_days", "its effect takes a day, and it is read with account_bytes_max"),
-    ("web.uploads_bytes_max", "it needs the public port: attention.rs"),
+    ("web.uploads_bytes_max", "it needs the public port: concerns.rs"),
     ("admin.requests_per_second_max", "it needs the API: api/limits.rs"),
     ("admin.second_factor_required", "it needs the console: console.rs"),
-    ("limits.handshake_seconds_max", "its effect takes time: times.rs"),
-    ("limits.login_seconds_max", "its effect takes time: times.rs"),
-    ("limits.idle_seconds", "its effect takes time: times.rs"),
-    ("limits.answer_seconds_max", "its effect takes time: times.rs"),
-    ("limits.bytes_per_second", "it needs another limit on bursts: times.rs"),
+    ("limits.handshake_seconds_max", "its effect takes time: timeouts.rs"),
+    ("limits.login_seconds_max", "its effect takes time: timeouts.rs"),
+    ("limits.idle_seconds", "its effect takes time: timeouts.rs"),
+    ("limits.answer_seconds_max", "its effect takes time: timeouts.rs"),
+    ("limits.bytes_per_second", "it needs another limit on bursts: timeouts.rs"),
     ("limits.unlimited", "it needs low limits: bots.rs"),
-    ("federation.wait_seconds_max", "its effect takes time: times.rs"),
+    ("federation.wait_seconds_max", "its effect takes time: timeouts.rs"),
     ("federation.private_addresses", "it needs the DNS records of a domain: src/federation.rs"),
     ("cluster.authority", "it needs a cluster: rotation.rs of the cluster tests"),
     ("cluster.certificate", "it needs a cluster: rotation.rs of the cluster tests"),

@@ -1,6 +1,6 @@
 //! Contacts on a remote server that was unreachable and is reachable again (RFC 6121 4.3).
 
-use crate::scene::{Scenario, bare};
+use crate::scenario::{Scenario, bare};
 use stentor_engine::{CommandReply, EntityCommand, PeerDisconnect, PeerEvent};
 use stentor_xmpp::StanzaCondition;
 

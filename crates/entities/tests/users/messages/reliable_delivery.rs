@@ -155,7 +155,7 @@ fn message_beyond_the_quota_is_refused() {
                 format!("<message to='bob@b.example/x' from='alice@a.example' type='error' id='{id}'>");
             scenario.assert_received(
                 B,
-                &[&crate::scene::error_with_text(&head, "cancel", "service-unavailable", "at most")],
+                &[&crate::scenario::error_with_text(&head, "cancel", "service-unavailable", "at most")],
             );
         }
         assert_eq!(scenario.rows("alice@a.example"), rows, "S113: no row");
@@ -184,7 +184,7 @@ fn quota_of_zero_does_not_stop_online_users() {
         let head = "<message to='bob@b.example/x' from='alice@a.example' type='error' id='2'>";
         scenario.assert_received(
             B,
-            &[&crate::scene::error_with_text(head, "cancel", "service-unavailable", "at most")],
+            &[&crate::scenario::error_with_text(head, "cancel", "service-unavailable", "at most")],
         );
         assert_settled(&mut scenario);
     }

@@ -7,7 +7,7 @@ use stentor_xmpp::BareJid;
 
 /// The address of the node's entity.
 fn node() -> BareJid {
-    crate::scene::bare("princely_musings@pubsub.a.example")
+    crate::scenario::bare("princely_musings@pubsub.a.example")
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn notifications_wait_for_absent_subscribers() {
     assert!(got.iter().all(|got| !got.contains("headline")), "{got:#?}");
     scenario.advance_time(60);
     assert_eq!(
-        scenario.log_of(&EntityKey::Node(crate::scene::bare("princely_musings@pubsub.a.example"))),
+        scenario.log_of(&EntityKey::Node(crate::scenario::bare("princely_musings@pubsub.a.example"))),
         Vec::<String>::new()
     );
 }

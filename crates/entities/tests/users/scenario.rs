@@ -3,14 +3,14 @@
 //! A write is durable immediately. Events are delivered in order. Time passes only when a test says so.
 
 mod admin_commands;
-mod alone;
 mod costs;
+mod golden;
 mod hosts;
 mod idle;
-mod moving;
-mod others;
-mod pins;
+mod isolated_room;
+mod remote_servers;
 mod responses;
+mod slot_moves;
 mod stored;
 mod webhooks;
 
@@ -72,7 +72,7 @@ pub(crate) struct Scenario {
     serial: u64,
     batches: u64,
     pub(crate) now: Now,
-    golden: pins::GoldenRecorder,
+    golden: golden::GoldenRecorder,
 }
 
 impl Scenario {
@@ -121,7 +121,7 @@ impl Scenario {
             serial: 0,
             batches: 0,
             now: Now { monotonic: 1_000, unix: START },
-            golden: pins::GoldenRecorder::default(),
+            golden: golden::GoldenRecorder::default(),
         }
     }
 

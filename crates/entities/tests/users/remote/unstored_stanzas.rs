@@ -1,6 +1,6 @@
 //! Presence and requests, which no sender keeps, and the events that end a reconnect pause.
 
-use super::scene::RemoteScenario;
+use super::scenario::RemoteScenario;
 use stentor_engine::{EntityCommand, EntityEvent, PeerDisconnect, RequestId};
 
 const REQUEST: &str =
@@ -232,7 +232,7 @@ fn next_entity_skips_messages_that_have_arrived() {
     let mut scenario = RemoteScenario::new();
     scenario.message(1, None);
     scenario.message(2, Some(1));
-    let target = crate::scene::key("juliet@capulet.example");
+    let target = crate::scenario::key("juliet@capulet.example");
     let id = stentor_engine::LogId(1);
     let outcome = stentor_engine::ForwardOutcome::Accepted;
     scenario.handle(EntityEvent::Confirm(stentor_engine::ForwardConfirmation { id, target, outcome }));

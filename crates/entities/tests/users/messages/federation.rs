@@ -1,6 +1,6 @@
 //! Messages from and to users of other servers.
 
-use crate::scene::Scenario;
+use crate::scenario::Scenario;
 use stentor_engine::PeerEvent;
 use stentor_entities::FederationConfig;
 

@@ -3,12 +3,12 @@
 use super::catching_up::account_is_lost;
 use super::{A, B, R, configures, join, said, says};
 use crate::Scenario;
-use crate::scene::{bare, key};
+use crate::scenario::{bare, key};
 use stentor_engine::{EntityEvent, EntityKey};
 use stentor_xmpp::{Stanza, StanzaCondition};
 
 /// Alice and Bob are in a room of a cluster.
-fn scenario() -> Scenario {
+fn new_scenario() -> Scenario {
     let mut scenario = Scenario::clustered(&[A, B]);
     scenario.sends(A, &join("ann"));
     configures(&mut scenario, A, &[]);
@@ -39,7 +39,7 @@ fn has_left(got: &[String]) -> bool {
 
 #[test]
 fn leave_response_has_the_requests_id() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(B, &leave());
     scenario.assert_received(B, &["<presence …type='unavailable' id='l1'>…<status code='110'/>…"]);
     assert!(!scenario.take(A).concat().contains("'l1'"));
@@ -47,7 +47,7 @@ fn leave_response_has_the_requests_id() {
 
 #[test]
 fn quick_return_survives_a_move_and_leaves_no_ghost() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends_together(B, &[leave(), join("bob")]);
     scenario.room_dies(R);
     scenario.wakes_room(R);
@@ -69,7 +69,7 @@ fn assigned_nickname_survives_a_move() {
 /// Bob logs in again while the room moves. The cluster rejects his old session's leave presence and his join request.
 #[test]
 fn rejected_join_is_retried_with_the_whole_list() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
     scenario.closes(B);
     scenario.connects(B);
@@ -92,7 +92,7 @@ fn rejected_join_is_retried_with_the_whole_list() {
 
 #[test]
 fn late_refusal_of_an_earlier_attempt_is_hidden() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(B, &leave());
     let first = sends_undelivered(&mut scenario, &[join("bob")]).remove(0);
     scenario.advance_time(5);
@@ -107,7 +107,7 @@ fn late_refusal_of_an_earlier_attempt_is_hidden() {
 
 #[test]
 fn join_lost_with_the_account_is_retried() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(B, &leave());
     scenario.clear();
     assert_eq!(sends_undelivered(&mut scenario, &[join("bob")]).len(), 1);
@@ -118,7 +118,7 @@ fn join_lost_with_the_account_is_retried() {
 
 #[test]
 fn lost_leave_is_retried() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     assert_eq!(sends_undelivered(&mut scenario, &[leave()]).len(), 1);
     scenario.advance_time(5);
     assert!(has_left(&scenario.take(A)) && has_left(&scenario.take(B)));
@@ -126,7 +126,7 @@ fn lost_leave_is_retried() {
 
 #[test]
 fn rejected_second_join_keeps_first_occupant_session() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.sends(B, &join("ann"));
     scenario.assert_received(B, &["<presence …type='error'>…<conflict …"]);
     scenario.advance_time(30);
@@ -136,7 +136,7 @@ fn rejected_second_join_keeps_first_occupant_session() {
 
 #[test]
 fn occupant_is_notified_of_missed_room_destruction() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     scenario.send_to_room(R, &destroy(A));
     account_is_lost(&mut scenario);
     let got = scenario.take(B);
@@ -146,7 +146,7 @@ fn occupant_is_notified_of_missed_room_destruction() {
 
 #[test]
 fn private_message_outlives_its_room() {
-    let mut scenario = scenario();
+    let mut scenario = new_scenario();
     let private_message = format!("<message from='{A}' to='{R}/bob' type='chat'><body>psst</body></message>");
     scenario.send_to_room(R, &private_message);
     scenario.send_to_room(R, &destroy(A));
