@@ -4,8 +4,8 @@
 
 #[path = "../../crates/entities/tests/users/request/body.rs"]
 mod body;
-#[path = "../../crates/entities/tests/users/request/scene.rs"]
-mod scene;
+#[path = "../../crates/entities/tests/users/request/scenario.rs"]
+mod scenario;
 #[path = "../../crates/entities/tests/users/request/state.rs"]
 mod state;
 

@@ -21,7 +21,7 @@ impl RestoreBatcher {
     /// Adds a row. This waits if its lane is two batches behind.
     ///
     /// # Errors
-    /// The lane has failed. [`write`] returns the reason.
+    /// The lane has failed. [`write()`] returns the reason.
     pub(crate) fn push(&mut self, row: OwnedRow) -> Result<(), StoreError> {
         let lane = usize::from(row.owner.slot().number()) % self.0.len().max(1);
         let Some(batch) = self.0.get_mut(lane) else { return Ok(()) };

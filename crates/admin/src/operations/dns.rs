@@ -30,7 +30,7 @@ pub struct DnsNameReport {
     pub name: String,
     /// The SRV records of the name, and the servers that each lists. `None` if DNS did not answer.
     pub records: Vec<(String, Option<Vec<String>>)>,
-    /// The same for the records that clients ask for. Empty for a name without accounts.
+    /// The SRV records that clients look up, and the servers that each lists. Empty for a name without accounts.
     #[serde(default)]
     pub client_records: Vec<(String, Option<Vec<String>>)>,
     /// True for rooms and nodes. The server's own users reach them without DNS.

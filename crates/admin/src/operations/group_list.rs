@@ -156,7 +156,7 @@ pub struct Show {
 /// One group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupDetails {
-    /// The same as in a list.
+    /// The fields that `group list` returns for the group.
     #[serde(flatten)]
     pub entry: GroupEntry,
     /// Its members.

@@ -32,7 +32,7 @@ pub struct RoomDefaults {
     pub host: String,
     /// All settings, by the names that `room change` takes.
     pub settings: BTreeMap<String, String>,
-    /// The same, with types.
+    /// The settings as typed JSON values.
     #[serde(default)]
     pub values: RoomValues<true>,
     /// The names of those that an operator has set.

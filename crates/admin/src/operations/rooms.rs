@@ -130,7 +130,7 @@ pub struct RoomDetails {
     pub jid: String,
     /// Its configuration, by the names that `room change` takes.
     pub settings: BTreeMap<String, String>,
-    /// The same, with types.
+    /// The settings as typed JSON values.
     #[serde(default)]
     pub values: RoomValues,
     /// Everybody with an affiliation.
@@ -329,7 +329,7 @@ pub struct Config {
     #[arg(value_name = "NAME=VALUE", required = true)]
     #[serde(default)]
     pub settings: Vec<SettingAssignment>,
-    /// The same, with types.
+    /// The settings as typed JSON values.
     #[arg(skip)]
     #[serde(flatten)]
     #[schemars(description = "")]

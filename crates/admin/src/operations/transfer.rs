@@ -73,7 +73,7 @@ pub struct DomainImportSettings {
     pub contacts_max: usize,
     /// The limit of messages that wait for an account.
     pub waiting_max: usize,
-    /// The same for their bytes.
+    /// The limit for the size of an account's offline messages, in bytes.
     pub waiting_bytes_max: usize,
     /// Days for which uploaded files are kept. `None` if the server has no place for them.
     pub file_days: Option<u64>,

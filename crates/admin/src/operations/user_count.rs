@@ -35,9 +35,9 @@ pub struct AccountCounts {
     pub online: u64,
     /// Those that were active in the last 24 hours.
     pub day: u64,
-    /// The same for 7 days.
+    /// The accounts that were active in the last 7 days.
     pub week: u64,
-    /// The same for 30 days.
+    /// The accounts that were active in the last 30 days.
     pub month: u64,
     /// The disabled ones.
     pub disabled: u64,

@@ -206,7 +206,8 @@ impl Entity for AdminRegistry {
     fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
         match event {
             EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
-                if self.handle_request(request_id, &request, effects).is_none() {
+                let is_handled = self.handle_request(request_id, &request, effects).is_some();
+                if !is_handled {
                     effects.reply(request_id, CommandReply::Failed);
                 }
             }

@@ -1,16 +1,16 @@
 //! A room: XEP-0045 Multi-User Chat, version 1.35.5. Each room is an entity, on the member that owns its slot.
 //!
-//! The room's [`log`] is both its [`history`] and its archive ([`xep_0313_archive`]). Each reader has a position in it,
-//! from which it can [`catch_up`]. The list of occupants is stored ([`occupants`]), so they stay in the room if its
-//! process dies. When a room is loaded again, it asks its occupants whether they are still there ([`probes`]). Messages
-//! of occupants are received by [`ReliableDelivery`], which accepts or rejects each message once.
+//! The room's log is both its history and its archive. Each reader has a position in the log, from which it can catch
+//! up. The list of occupants is stored, so they stay in the room if its process dies. When a room is loaded again, it
+//! probes whether its occupants are still there. Messages of occupants are received by [`ReliableDelivery`], which
+//! accepts or rejects each message once.
 //!
-//! - [`join`] and [`leave`] let clients in and out. [`lists`] sends the list of occupants to an entering
-//!   client.
-//! - [`presence`] sends presence to occupants, and [`messages`] sends messages. In a large room, [`visibility`] decides who
-//!   is shown.
-//! - [`administration`] changes affiliations and roles, [`ownership`] the configuration. [`privileges`] has the
-//!   tables, and [`voice`] says who may speak.
+//! - [`lifecycle`] creates, loads, configures and destroys the room.
+//! - [`occupants`] lets clients join and leave, and sends presence and the list of occupants. In a large room, it
+//!   decides who is visible.
+//! - [`messages`] has the log, the history and the archive, and sends messages.
+//! - [`readers`] tracks the accounts and servers that read the log.
+//! - [`rights`] changes affiliations and roles, has the tables of privileges, and decides who may speak.
 
 mod fact;
 mod lifecycle;

@@ -1,5 +1,5 @@
 //! The facts that an account reports to its listeners. A client is identified by its index among
-//! [`AccountView::clients`](super::Account).
+//! [`AccountView::clients`](super::AccountView::clients).
 
 use super::iq::IqRequest;
 use crate::admin_tasks::reports::UserReport;

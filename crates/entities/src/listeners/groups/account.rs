@@ -1,4 +1,4 @@
-//! The account's side of [groups](crate::groups): it puts their members on its roster, and their rooms among its
+//! The account's side of [groups]: it puts their members on its roster, and their rooms among its
 //! bookmarks.
 
 use crate::groups::{self, account_created_at, account_query};

@@ -1,6 +1,6 @@
 //! The last items of nodes, for a client that has come online (XEP-0163 4.3.4), or has new interests.
 //!
-//! The client's own [`User`] knows which nodes the client is interested in. It sends one request to each contact, and
+//! The client's own [`User`](crate::user::User) knows which nodes the client is interested in. It sends one request to each contact, and
 //! to the account itself, which clients do not see. Each of them responds with the notifications for the client.
 
 use super::{PepView, parse_node, parse_nodes, query, query_all};

@@ -1,11 +1,11 @@
 //! Notifications of a user's nodes (XEP-0163 4.3).
 //!
-//! A contact on this server gets one notification, to the bare JID. The contact's own [`User`] passes it to the
+//! A contact on this server gets one notification, to the bare JID. The contact's own [`User`](crate::user::User) passes it to the
 //! clients that are interested in the node. So nobody needs to know the clients of their contacts, or what these
 //! want. Other servers do not filter notifications, so their users get them by client ([`ContactClients`]).
 //!
 //! A node can also have explicit subscribers, which are notified even if they declared no interest (4.3.2). For a
-//! contact on this server, the notification lists the subscribed addresses, and the contact's [`User`] picks the
+//! contact on this server, the notification lists the subscribed addresses, and the contact's [`User`](crate::user::User) picks the
 //! recipients, so that no client gets it twice.
 //!
 //! [`ContactClients`]: super::xep_0115_contacts::ContactClients

@@ -20,7 +20,7 @@ pub(crate) enum AccessModel {
     Open,
     /// People who see the owner's presence.
     Presence,
-    /// The same people, if they are in an allowed group of the owner's roster.
+    /// People who see the owner's presence and are in an allowed group of the owner's roster.
     Roster,
     /// People whose subscription an owner has approved.
     Authorize,

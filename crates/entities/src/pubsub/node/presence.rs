@@ -1,6 +1,6 @@
 //! Sends the last item to subscribers when they come online (XEP-0060 8.2, `on_sub_and_presence`). The node asks the
 //! accounts of its subscribers to report this. They then send it the presence of each client that becomes available
-//! ([`followed`](crate::user::User::send_presence_to_nodes)).
+//! (`listeners/pep/followed.rs`).
 
 use super::ServiceNode;
 use crate::protocol::InternalElement;

@@ -1,6 +1,6 @@
 //! Nicknames whose presence has changed in the last seconds. If a member dies, some occupants may not have got the
 //! change: those of the room's member, or those whose accounts the member served. So each client that catches up is shown
-//! these nicknames once more ([`catch_up`](crate::room::readers::catch_up)). Only in a cluster.
+//! these nicknames once more (`readers/catch_up.rs`). Only in a cluster.
 
 use crate::room::collection::LEFT;
 use crate::room::{Room, RoomTimer};

@@ -179,18 +179,16 @@ impl Room {
     /// Sends a batch. Returns whether there is more.
     fn send_list_batch(&self, list: &mut OccupantListTransfer, effects: &mut Effects) -> bool {
         let sees_addresses = self.sees_addresses(self.role_of(&list.client, &list.address));
-        let mut count = 0;
         let mut bytes = 0;
         let mut last = None;
         let before = list.last.take();
         let others = self.occupants.visible_after(before.as_deref());
-        for other in others.filter(|other| other.address != list.address) {
+        for (count, other) in others.filter(|other| other.address != list.address).enumerate() {
             if count >= BATCH_SIZE || bytes >= BATCH_BYTES {
                 list.last = last.map(Into::into);
                 return true;
             }
             let presence = self.presence_of(other, &PresenceDetails::default(), sees_addresses, false);
-            count += 1;
             bytes += presence.size();
             last = Some(other.nick());
             self.send_to(&presence, &list.client, effects);

@@ -3,7 +3,7 @@
 //! at most for a moment, so they see nobody who has left.
 //!
 //! The room then reports the end of its log to the account, since the client may have missed messages
-//! ([`catch_up`](crate::room::readers::catch_up)).
+//! (`readers/catch_up.rs`).
 //!
 //! So a room does not remove its occupants when the server stops, and never sends the status code 332 of XEP-0045 11.2.
 //! After a planned restart, clients that resume their streams are still in the room, and so are those of other servers.

@@ -1,6 +1,6 @@
 //! XEP-0191 Blocking Command, version 1.3. A blocked address cannot reach the account, and sees it as offline. Its
 //! stanzas are not archived, copied or forwarded. A block can contain a report to the operator
-//! ([`super::xep_0377_reports`]).
+//! (`listeners/reports/xep_0377_reports.rs`).
 //!
 //! Messages that have arrived before the block, and that no client has, are not delivered any more. They stay in the
 //! archive. Errors for the account's own messages still arrive.

@@ -1,6 +1,6 @@
 //! Body of a fuzz target. The bytes become the content of stanzas from a client.
 
-use super::scene::FuzzScenario;
+use super::scenario::FuzzScenario;
 use super::state::{FuzzSetup, roster_get};
 use stentor_engine::{QueryResult, StoreQuery};
 use stentor_entities::user::{CREDENTIALS, collection};

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod body;
-mod scene;
+mod scenario;
 mod seeded;
 mod state;
 #[allow(dead_code, reason = "of the documents, only the generator and the damage are of use here")]

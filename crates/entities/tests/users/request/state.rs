@@ -1,6 +1,6 @@
 //! The state in which a scenario starts. The first byte of an input chooses it.
 
-use super::scene::FuzzScenario;
+use super::scenario::FuzzScenario;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use stentor_xmpp::Stanza;
