@@ -50,7 +50,7 @@ pub struct TokenRecord {
 }
 
 /// The result of a token login.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum TokenVerdict {
     /// The client has a valid token.
     Valid {

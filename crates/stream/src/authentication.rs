@@ -200,7 +200,7 @@ impl AuthenticationStage {
                 let mut inline = self.inline.take().unwrap_or_default();
                 inline.data = Some(xep_0388::encode(&server_proof));
                 if let Some(client) = &mut inline.client {
-                    client.used = Some((number.into(), inline.token_request.fast == Some(true)));
+                    client.used = Some((number.into(), inline.token_request.fast.unwrap_or(false)));
                 }
                 let old = needs_renewal.then(|| proof.mechanism());
                 Ok(Some(self.succeed(proof.identity().clone(), proof.mechanism(), inline, old, context)))
