@@ -102,8 +102,10 @@ const IMPURE: &[&str] = &[
 ];
 
 /// Packages that look impure by name but are not. The second package of each pair uses the first one in a pure way:
-/// foca takes its random generator from the caller, and `files` uses only the types of certificates.
-const NOT_IMPURE: &[(&str, &str)] = &[("rand", "foca"), ("rustls-pki-types", "stentor-files")];
+/// foca takes its random generator from the caller, and `files` uses only the types of certificates. The
+/// simulator's in-memory store has locks of `parking_lot`, which calls `libc` only to block a thread, as `std` does.
+const NOT_IMPURE: &[(&str, &str)] =
+    &[("rand", "foca"), ("rustls-pki-types", "stentor-files"), ("libc", "parking_lot_core")];
 
 /// Names that may not appear in the source of a pure crate.
 const IMPURE_NAMES: &[&str] = &[
