@@ -50,7 +50,7 @@ fn privileged_component_adds_its_contacts_to_rosters() {
         let item = format!("jid='{jid}' subscription='{subscription}'");
         assert!(got.contains(&item), "{item}: {got}");
     }
-    let mut scenario = self::new_scenario(ComponentPrivileges::default());
+    let mut scenario = new_scenario(ComponentPrivileges::default());
     relay(&mut scenario, &set("friend@irc.a.example"));
     scenario.assert_received(A, &[]);
 }

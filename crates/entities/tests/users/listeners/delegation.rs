@@ -340,7 +340,7 @@ fn discovery_shows_the_features_of_the_component() {
         scenario.advance_time(5);
         let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it does not answer: {got}");
-        let mut scenario = self::new_scenario(&[PUBSUB], ComponentPrivileges::default());
+        let mut scenario = new_scenario(&[PUBSUB], ComponentPrivileges::default());
         scenario.sends(JULIET, &disco_request);
         let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it is away: {got}");
