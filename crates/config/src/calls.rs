@@ -1,5 +1,6 @@
 //! `[calls]`: the STUN and TURN servers for clients (XEP-0215).
 
+use std::fmt;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
@@ -27,6 +28,14 @@ pub struct CallServerConfig {
     pub port: u16,
     /// `udp` or `tcp`.
     pub transport: &'static str,
+}
+
+/// Writes the server's URI.
+impl fmt::Display for CallServerConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { kind, host, port, transport } = self;
+        write!(f, "{kind}:{host}:{port}?transport={transport}")
+    }
 }
 
 const SERVERS: ListRule<CallUriRule> = ListRule { item: CallUriRule, min: 0, max: 16 };
@@ -59,8 +68,7 @@ impl ValueRule<CallServerConfig> for CallUriRule {
     }
 
     fn format_value(&self, value: &CallServerConfig) -> String {
-        let CallServerConfig { kind, host, port, transport } = value;
-        format!("{kind}:{host}:{port}?transport={transport}")
+        value.to_string()
     }
 }
 

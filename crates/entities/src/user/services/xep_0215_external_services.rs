@@ -70,7 +70,8 @@ impl IceServers {
 }
 
 impl IceServer {
-    fn has_passwords(&self) -> bool {
+    /// True for a TURN server, which takes credentials. A STUN server takes none.
+    pub fn has_passwords(&self) -> bool {
         self.kind.starts_with("turn")
     }
 }

@@ -1,7 +1,7 @@
 //! `stentor check calls`: uses each server of `[calls]` as a client would, and explains why one does not work.
 
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use serde::Serialize;
 use stentor_admin::ControlErrorKind;
@@ -35,11 +35,10 @@ pub(in crate::cli) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(
     let expires = stentor_files::unix_time() + CHECK_CREDENTIAL_TTL;
     let credentials = calls.credentials("stentor check calls", expires.as_secs());
     let mut reports = Vec::new();
-    for server in &calls.servers {
-        let IceServer { kind, host, port, transport } = server;
+    for (server, configured) in calls.servers.iter().zip(&config.calls.servers) {
         let result = check_server(server, credentials.as_ref(), output);
         reports.push(ServerReport {
-            server: format!("{kind}:{host}:{port}?transport={transport}"),
+            server: configured.to_string(),
             works: result.is_ok(),
             result: result.unwrap_or_else(|failure| failure),
         });
@@ -91,14 +90,14 @@ fn check_address(
     let explain_error = |error: TurnError| explain(&error, server, credentials.is_some());
     let client = match (server.kind.ends_with('s'), &*server.transport) {
         (true, "udp") => {
-            return Err("DTLS cannot be checked, and browsers lack it. Use transport=tcp".to_owned());
+            return Err("DTLS cannot be checked, and browsers do not support it. Use transport=tcp".to_owned());
         }
         (true, _) => TurnClient::tls(address, &server.host),
         (false, "udp") => TurnClient::udp(address),
         (false, _) => TurnClient::tcp(address),
     };
     let mut client = client.map_err(|error| explain_error(error.into()))?;
-    if !server.kind.starts_with("turn") {
+    if !server.has_passwords() {
         let mapped = client.bind().map_err(explain_error)?;
         return Ok(format!("works, and sees this machine as {}", mapped.ip()));
     }
@@ -110,7 +109,7 @@ fn check_address(
                 .to_owned(),
         );
     }
-    if is_private(relay.address.ip()) {
+    if !stentor_outbound::is_public(relay.address.ip()) {
         let warning = format!(
             "clients on the internet cannot reach the relay at {}. If the machine is behind NAT, pass --public-ip \
              to `stentor setup --calls`, or set external-ip in coturn's configuration",
@@ -146,12 +145,5 @@ fn explain(error: &TurnError, server: &IceServer, has_secret: bool) -> String {
         }
         TurnError::InvalidResponse => format!("{error}. Check that no other program listens on {port}"),
         _ => error.to_string(),
-    }
-}
-
-fn is_private(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(address) => address.is_private() || address.is_loopback() || address.is_link_local(),
-        IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),
     }
 }
