@@ -66,7 +66,7 @@ impl AdminContext {
     /// Reads an account's standing and generation.
     pub(crate) async fn permits(&self, jid: &BareJid) -> OperationResult<GrantValidity> {
         let grant_validity = self.administration.permits(jid).await;
-        grant_validity.ok_or_else(|| ControlError::unavailable("the store did not answer; try again"))
+        grant_validity.ok_or_else(|| ControlError::unavailable("the store did not respond; try again"))
     }
 
     /// True if a grant that an account got at `issued_at` is still valid, such as a login to a page.

@@ -20,7 +20,7 @@ use crate::{
     OperationResult, OperationTarget,
 };
 
-/// What somebody did.
+/// An administrative action, as recorded in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Deed")]
 pub struct AuditEvent {
@@ -28,17 +28,17 @@ pub struct AuditEvent {
     pub by: String,
     /// The name of the operation.
     pub operation: String,
-    /// The account that it was about.
+    /// The affected account.
     pub account: Option<String>,
-    /// The room that it was about.
+    /// The affected room.
     pub room: Option<String>,
-    /// More about its input.
+    /// Details of the operation's input.
     pub detail: Option<String>,
-    /// How it ended.
+    /// The outcome of the operation.
     pub outcome: AuditOutcome,
-    /// The name of what it has created, such as a token's id.
+    /// The name of the object that was created, such as a token's id.
     pub created: Option<String>,
-    /// Why it failed.
+    /// Why the operation failed.
     pub error: Option<String>,
 }
 
@@ -47,11 +47,11 @@ pub struct AuditEvent {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Outcome")]
 pub enum AuditOutcome {
-    /// It still runs, or its member ended meanwhile.
+    /// The operation is still running, or its server stopped before it finished.
     Begun,
-    /// It was carried out.
+    /// The operation succeeded.
     Done,
-    /// It ended with an error.
+    /// The operation failed.
     Failed,
 }
 

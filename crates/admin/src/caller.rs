@@ -10,18 +10,18 @@ use tokio::sync::watch;
 
 use crate::{ControlError, OperationMetadata, OperationResult, RequestPermits, audit};
 
-/// A set of rights. Each role has those of the roles before it.
+/// A set of permissions. Each role includes the permissions of the roles before it.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Role")]
 pub enum AdminRole {
-    /// See the server's state, but no messages
+    /// View the server's state, but not messages
     Read,
-    /// Also invite, disable accounts, end sessions and manage rooms
+    /// Also invite people, disable accounts, close sessions and manage rooms
     Moderate,
-    /// Everything
+    /// Full access
     Administer,
 }
 
@@ -145,8 +145,11 @@ impl Caller {
     /// A login provider's reason, as this caller may see it. It can name the operator's servers and keys.
     pub(crate) fn redact_provider_reason(&self, reason: impl fmt::Display) -> String {
         match self.domain {
-            Some(_) => "the login provider has said no, or has not answered; the server's operator sees why"
-                .to_owned(),
+            Some(_) => {
+                "the login provider rejected the login or did not respond; ask the server's operator, \
+                 who can see the reason"
+                    .to_owned()
+            }
             None => reason.to_string(),
         }
     }

@@ -80,7 +80,9 @@ impl AdminContext {
         let config = self.config();
         let settings = config.scripts.iter().find(|settings| settings.name == script);
         let role = settings.and_then(|settings| AdminRole::from_str(settings.role?, false).ok());
-        let role = role.ok_or_else(|| ControlError::forbidden("the script has no role any more"))?;
+        let role = role.ok_or_else(|| {
+            ControlError::forbidden("the script no longer has a role; set `role` in its [[script]] section")
+        })?;
         let domain = settings.filter(|settings| !settings.domains.is_empty()).map(|_| host);
         if OperationEntry::find(&operation)?.fields().iter().any(|field| field.name == "idempotency_key")
             && let Value::Object(input) = &mut input
@@ -98,7 +100,7 @@ impl AdminContext {
             .map_err(ControlError::bad_request)?;
         if !matches!(self.hosts().entity_of(&to), Some(EntityKey::User(_) | EntityKey::Domain(_))) {
             return Err(ControlError::refused(format!(
-                "{to} is no person whom this server can reach; for a room, call room.post"
+                "{to} is not a user that this server can reach; to post in a room, call room.post"
             )));
         }
         let request = IdempotentRequest::new(EntityKey::User(host), Some(id), &text)?;

@@ -114,7 +114,7 @@ impl AdminContext {
     /// # Errors
     /// It is no member of a cluster.
     pub fn cluster(&self) -> OperationResult<&ClusterHandle> {
-        let message = "this server is not a member of a cluster: its configuration has no [cluster]";
+        let message = "this server is not a member of a cluster: its configuration has no [cluster] section";
         self.cluster.as_ref().ok_or_else(|| ControlError::not_configured(message))
     }
 
@@ -123,7 +123,8 @@ impl AdminContext {
     /// # Errors
     /// The configuration turns them off.
     pub fn federation(&self) -> OperationResult<&FederationManager> {
-        let message = "this server does not connect to others: federation.enabled is false";
+        let message =
+            "federation is disabled on this server; set federation.enabled = true, and restart the server";
         self.federation.as_deref().ok_or_else(|| ControlError::not_configured(message))
     }
 

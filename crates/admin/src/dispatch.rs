@@ -87,7 +87,9 @@ impl AdminContext {
     ) -> OperationResult<()> {
         match self.role_grant(subject).await? {
             Some(grant) if !caller.has_rights(grant.role, grant.domain.as_deref()) => {
-                Err(ControlError::forbidden(format!("{subject} has rights that you do not have")))
+                Err(ControlError::forbidden(format!(
+                    "{subject} has rights that you do not have; ask an administrator who has those rights"
+                )))
             }
             _ => Ok(()),
         }
@@ -108,7 +110,11 @@ impl AdminContext {
     ) -> OperationResult<Value> {
         let audit = PendingAudit::begin(self, metadata, caller, target).await?;
         let result = timeout(metadata.timeout, operation.start(self, caller)).await.unwrap_or_else(|_| {
-            let message = format!("not done after {} seconds", metadata.timeout.as_secs());
+            let message = format!(
+                "the operation timed out after {} seconds and may still complete; check its result \
+                 before you try again",
+                metadata.timeout.as_secs()
+            );
             Err(ControlError::new(ControlErrorKind::TimedOut, message))
         });
         if let Some(audit) = audit {

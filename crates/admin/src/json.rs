@@ -11,8 +11,9 @@ use crate::{ControlError, OperationResult};
 
 /// The fields in a body, which may have a byte-order mark or be in UTF-16. An empty one has none.
 pub(crate) fn read(body: &[u8]) -> OperationResult<Map<String, Value>> {
-    let no_json =
-        |error: &dyn std::error::Error| ControlError::bad_request(format!("the body is not JSON: {error}"));
+    let no_json = |error: &dyn std::error::Error| {
+        ControlError::bad_request(format!("the body is not valid JSON: {error}"))
+    };
     let mut text = Vec::with_capacity(body.len());
     TextReader::new(body).read_to_end(&mut text).map_err(|error| no_json(&error))?;
     if text.is_empty() {
@@ -46,7 +47,7 @@ fn check_shape(text: &[u8]) -> OperationResult<()> {
         }
         if depth > INPUT_DEPTH_MAX {
             return Err(ControlError::bad_request(
-                "the body is nested too deeply: a field has one value, or a list",
+                "the body is nested too deeply: each field must be a single value or a list",
             ));
         }
         if values > INPUT_VALUES_MAX {
@@ -58,7 +59,9 @@ fn check_shape(text: &[u8]) -> OperationResult<()> {
 
 /// The error for an input above [`INPUT_VALUES_MAX`].
 pub(crate) fn too_many_values() -> ControlError {
-    ControlError::bad_request(format!("the input has more than {INPUT_VALUES_MAX} values"))
+    ControlError::bad_request(format!(
+        "the input has more than {INPUT_VALUES_MAX} values; split it into several requests"
+    ))
 }
 
 #[cfg(test)]

@@ -10,11 +10,11 @@ use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, ControlError, Operation, OperationResult, ResultPage};
 
-/// A page of a list. For the next one, pass `next` as `after`.
+/// A page of a list. To get the next page, pass `next` as `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Position")]
 pub struct PageCursor {
-    /// The position of the next page.
+    /// The cursor for the next page.
     pub next: Option<String>,
 }
 
@@ -73,8 +73,9 @@ impl<T: Send> CursorPage<T> {
                 let parts =
                     after.split_once('@').and_then(|(at, host)| Some((at, BareJid::new(None, host).ok()?)));
                 let parts = parts.filter(|(_, host)| scope.is_none_or(|scope| scope == host.as_str()));
-                let (at, host) = parts
-                    .ok_or_else(|| ControlError::refused("`after` must be `next` of an earlier page"))?;
+                let (at, host) = parts.ok_or_else(|| {
+                    ControlError::refused("`after` must be the `next` value of an earlier page")
+                })?;
                 (Some(at).filter(|at| !at.is_empty()), Some(host))
             }
         };

@@ -94,7 +94,7 @@ impl AdminContext {
 
     async fn credential_digest(&self, jid: &BareJid) -> OperationResult<Option<String>> {
         let found = self.services.credentials.credential(jid).await;
-        let found = found.map_err(|_| ControlError::unavailable("the store did not answer; try again"))?;
+        let found = found.map_err(|_| ControlError::unavailable("the store did not respond; try again"))?;
         Ok(found.into_account().map(|credential| digest(&credential.to_json())))
     }
 
@@ -208,7 +208,9 @@ impl AdminContext {
             CallerIdentity::Token { id, .. } => LoginPrincipal::Token(id.clone()),
             CallerIdentity::Account(jid) => self.account_principal(jid).await?,
             CallerIdentity::Operator | CallerIdentity::Owner(_) | CallerIdentity::Script(_) => {
-                return Err(ControlError::forbidden("the operator logs in by a link"));
+                return Err(ControlError::forbidden(
+                    "the operator must log in with a link; `stentor console` prints one",
+                ));
             }
         };
         self.store_login(LOGIN, principal, Some(peer), LOGIN_TTL.as_millis() as u64).await

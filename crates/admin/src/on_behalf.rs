@@ -14,7 +14,9 @@ impl AdminContext {
         let bytes = request.to_bytes();
         let bytes_max = self.config().limits.stanza_bytes_max;
         if bytes.len() as u64 > bytes_max {
-            return Err(ControlError::refused(format!("a stanza has at most {bytes_max} bytes")));
+            return Err(ControlError::refused(format!(
+                "the stanza is too large: the limit is {bytes_max} bytes"
+            )));
         }
         let request = OnBehalfRequest { xml: String::from_utf8_lossy(&bytes).into_owned() };
         match self.send_command(account, EntityCommand::Request(request.to_iq())).await? {
@@ -39,7 +41,7 @@ impl AdminContext {
             StanzaCondition::InternalServerError => ControlErrorKind::Fault,
             _ => ControlErrorKind::Refused,
         };
-        let named = || format!("{} refuses it: {}", to.unwrap_or(account), error.condition.name());
+        let named = || format!("{} refused the request: {}", to.unwrap_or(account), error.condition.name());
         Err(ControlError::new(kind, error.text.clone().unwrap_or_else(named)))
     }
 }

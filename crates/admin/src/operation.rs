@@ -135,7 +135,7 @@ impl OperationMetadata {
     }
 }
 
-/// The operation was carried out, and its writes are on disk.
+/// The operation succeeded, and its changes are on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Done {
     /// Always true.
@@ -155,13 +155,13 @@ pub struct ResultPage<T, P = LastEntryCursor> {
     pub entries: Vec<T>,
     /// True if more entries may follow.
     pub has_more: bool,
-    /// Where the next page begins.
+    /// The cursor for the next page.
     #[serde(flatten)]
     #[schemars(description = "")]
     pub position: P,
 }
 
-/// A page of a list. For the next one, pass the address or name of its last entry as `after`.
+/// A page of a list. To get the next page, pass the address or name of the last entry as `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AfterLast")]
 pub struct LastEntryCursor {}

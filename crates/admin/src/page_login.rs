@@ -98,12 +98,12 @@ impl AdminContext {
             Ok(()) => Ok(true),
             Err(StanzaCondition::NotAuthorized) => Ok(false),
             Err(StanzaCondition::ResourceConstraint) => {
-                Err(ControlError::too_many_requests("too many wrong passwords; try again in some minutes"))
+                Err(ControlError::too_many_requests("too many wrong passwords; try again in a few minutes"))
             }
             Err(StanzaCondition::RemoteServerTimeout) => {
-                Err(ControlError::unavailable("the login provider did not answer; try again"))
+                Err(ControlError::unavailable("the login provider did not respond; try again"))
             }
-            Err(_) => Err(ControlError::unavailable("the store did not answer; try again")),
+            Err(_) => Err(ControlError::unavailable("the store did not respond; try again")),
         }
     }
 }

@@ -109,7 +109,7 @@ impl AdminContext {
         if let Some(domain) = &caller.domain {
             rate_limits.admit_tenant(domain, Instant::now())?;
         }
-        let busy = || ControlError::too_many_requests("too many operations are under way; try again");
+        let busy = || ControlError::too_many_requests("too many operations are in progress; try again");
         let permit = calls.try_acquire(&caller).ok_or_else(busy)?;
         let large_calls = Arc::clone(large_calls);
         let permits = RequestPermits { _permit: permit, large_calls, large: OnceLock::new() };
@@ -159,7 +159,9 @@ pub async fn read_body(
             return Ok(None);
         }
         if bytes.len() > SMALL_BODY_BYTES_MAX && take_large().is_none() {
-            return Err(ControlError::too_many_requests("too many large inputs are under way; try again"));
+            return Err(ControlError::too_many_requests(
+                "too many large requests are in progress; try again",
+            ));
         }
     }
     Ok(Some(bytes))

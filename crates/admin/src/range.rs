@@ -23,7 +23,9 @@ impl AddressRange {
     ) -> OperationResult<Self> {
         let prefix = prefix.unwrap_or_default().trim().to_lowercase();
         if prefix.len() > PREFIX_BYTES_MAX || prefix.contains(char::is_control) {
-            return Err(ControlError::bad_request("no address begins with this prefix"));
+            return Err(ControlError::bad_request(
+                "no address begins with this prefix; check it for invalid characters",
+            ));
         }
         let mut start = prefix.clone();
         let last = start.pop().and_then(|last| (' '..last).next_back());

@@ -89,7 +89,8 @@ impl ApiRateLimits {
 
     /// Counts a request of a caller who is limited to this domain.
     pub(crate) fn admit_tenant(&self, domain: &str, now: Instant) -> OperationResult<()> {
-        let message = "this domain has sent too many requests; the setting is admin.requests_per_second_max";
+        let message =
+            "this domain has sent too many requests; slow down, or raise admin.requests_per_second_max";
         self.tenants
             .lock()
             .try_charge(domain.to_owned(), now)
@@ -98,7 +99,7 @@ impl ApiRateLimits {
 
     /// Counts a request to the page of an account. It does not use the quota of the domain's administrators.
     pub(crate) fn admit_owner(&self, account: &BareJid, now: Instant) -> OperationResult<()> {
-        let message = "this account has sent too many requests";
+        let message = "this account has sent too many requests; try again later";
         self.owners
             .lock()
             .try_charge(account.clone(), now)
@@ -107,7 +108,7 @@ impl ApiRateLimits {
 
     /// Counts a password that a caller tries for another person.
     pub(crate) fn admit_login_check(&self, holder: String, now: Instant) -> OperationResult<()> {
-        let message = "too many logins were tried; try again";
+        let message = "too many login attempts; try again later";
         self.login_checks
             .lock()
             .try_charge(holder, now)
@@ -120,9 +121,14 @@ impl ApiRateLimits {
         let mut tokens = self.tokens.lock();
         if !tokens.paid_at.contains_key(&name) {
             let is_spent = self.addresses.lock().is_exhausted(&address, now);
-            return if is_spent { Err("too many wrong tokens have come from your address") } else { Ok(()) };
+            return if is_spent {
+                Err("too many wrong tokens have come from your address; check the token, and try again later")
+            } else {
+                Ok(())
+            };
         }
-        let message = "this token has sent too many requests; the setting is admin.requests_per_second_max";
+        let message =
+            "this token has sent too many requests; slow down, or raise admin.requests_per_second_max";
         tokens.try_charge(name, now).ok_or(message)
     }
 

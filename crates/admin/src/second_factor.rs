@@ -78,7 +78,8 @@ fn matching_step(secret: &str, typed: &str, now: u64) -> Option<u64> {
 
 fn wrong_code_error() -> ControlError {
     ControlError::forbidden(
-        "the code is wrong, or was used; type the one that your authenticator app shows now, or a recovery code",
+        "the code is wrong, or was already used; enter the current code from your authenticator \
+             app, or a recovery code",
     )
 }
 
@@ -109,7 +110,9 @@ impl AdminContext {
             .map_err(ControlError::not_configured)?;
         let step = matching_step(secret, typed, Self::now()).ok_or_else(wrong_code_error)?;
         if self.totp_secret(jid).await?.is_some() {
-            return Err(ControlError::conflict("this account has a second factor"));
+            return Err(ControlError::conflict(
+                "this account has a second factor already; remove it before you set up another",
+            ));
         }
         let totp_secret =
             serde_json::json!(TotpSecret { v: VERSION, secret: secret.to_owned(), since: Self::now() });

@@ -49,7 +49,7 @@ impl IdempotentRequest {
         let Some(key) = key else { return Ok(Self { entity, receipt: None }) };
         if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
             return Err(ControlError::bad_request(format!(
-                "an idempotency key has 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes"
+                "an idempotency key must be 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes long"
             )));
         }
         let input = serde_json::to_string(input).map_err(ControlError::internal)?;
@@ -73,7 +73,9 @@ impl IdempotentRequest {
             Some(SubmissionReceipt { digest, id, .. }) if digest == *input => {
                 Ok(Some(SubmissionResult { id, is_repeat: true }))
             }
-            _ => Err(ControlError::refused("this idempotency key was used for another request")),
+            _ => {
+                Err(ControlError::refused("this idempotency key was used for another request; use a new key"))
+            }
         }
     }
 
@@ -97,7 +99,9 @@ impl IdempotentRequest {
         let bytes = stanza.to_bytes();
         let bytes_max = context.config().limits.stanza_bytes_max;
         if bytes.len() as u64 > bytes_max {
-            return Err(ControlError::refused(format!("a stanza has at most {bytes_max} bytes")));
+            return Err(ControlError::refused(format!(
+                "the stanza is too large: the limit is {bytes_max} bytes"
+            )));
         }
         let stanza = String::from_utf8_lossy(&bytes).into_owned();
         let submission = StanzaSubmission {
@@ -134,7 +138,7 @@ impl Drop for IdempotentRequest {
 }
 
 fn in_flight_error() -> ControlError {
-    ControlError::conflict("a request with this idempotency key is under way; try again")
+    ControlError::conflict("a request with this idempotency key is in progress; try again")
 }
 
 /// Returns the names of the receipts that have expired.
@@ -148,9 +152,9 @@ fn expired(records: &[StoredRecord], now: u64) -> Vec<String> {
 fn to_control_error(error: StanzaError) -> ControlError {
     let (kind, text) = match error.condition {
         StanzaCondition::ItemNotFound => (ControlErrorKind::NotFound, "there is no such node"),
-        StanzaCondition::Conflict => (ControlErrorKind::Conflict, "it exists already"),
-        StanzaCondition::ResourceConstraint => (ControlErrorKind::Unavailable, "a limit is reached"),
-        StanzaCondition::Forbidden => (ControlErrorKind::Refused, "the account may not do this"),
+        StanzaCondition::Conflict => (ControlErrorKind::Conflict, "it already exists"),
+        StanzaCondition::ResourceConstraint => (ControlErrorKind::Unavailable, "a limit was reached"),
+        StanzaCondition::Forbidden => (ControlErrorKind::Refused, "the account is not allowed to do this"),
         _ => (ControlErrorKind::Refused, "it was refused"),
     };
     ControlError::new(kind, error.text.unwrap_or_else(|| format!("{text} ({})", error.condition.name())))

@@ -86,7 +86,9 @@ impl AdminContext {
         let start = self.domain_start_time(token.domain.as_deref()).await?;
         let expired: Vec<_> = expired.filter(|token| token.is_expired() || token.created < start).collect();
         if others.len() - expired.len() >= TOKENS_MAX {
-            let message = format!("the server and each domain can have {TOKENS_MAX} tokens: revoke some");
+            let message = format!(
+                "the limit of {TOKENS_MAX} tokens for the server or the domain is reached: revoke some"
+            );
             return Err(ControlError::refused(message));
         }
         let value = serde_json::to_string(token).map_err(ControlError::internal)?;

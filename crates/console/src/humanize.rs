@@ -15,7 +15,7 @@ pub(crate) fn rounded(value: f64) -> String {
 
 /// A number of things: `1 room`, `2 rooms`.
 pub(crate) fn count(value: u64, thing: &str) -> String {
-    format!("{} {thing}{}", number(value), if value == 1 { "" } else { "s" })
+    stentor_admin::cli::plural(number(value), thing)
 }
 
 /// A duration in its largest unit.

@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn invalid_text_is_refused_with_the_name_of_its_field() {
-        let expected = ControlError::bad_request("after: \"example.org\": an account is written name@domain");
+        let expected = ControlError::bad_request("after: \"example.org\": write an account as name@domain");
         assert_eq!(parse_optional::<AccountJid>("after", "example.org"), Err(expected));
     }
 

@@ -90,13 +90,13 @@ impl RunningServer {
                 self.connections.jobs.keystore.request_rescan();
                 wiring::warn_of_certificates(&self.config(), &self.connections.jobs.keystore);
                 if let Some(warning) = pending_warning {
-                    tracing::warn!(warning, "the reload waits for other members");
+                    tracing::warn!(warning, "the reload is waiting for other cluster members");
                     report.warnings.push(warning);
                 }
                 Ok(report)
             }
             Err(error) => {
-                tracing::error!(%error, "could not reload the configuration; the old one stays in force");
+                tracing::error!(%error, "could not reload the configuration; the old one stays active");
                 Err(error)
             }
         };

@@ -217,7 +217,9 @@ fn truncate_lines(lines: &[String], has_more: bool) -> Vec<&str> {
     };
     let mut shown: Vec<_> = lines.iter().take_while(fits).map(String::as_str).collect();
     if has_more || shown.len() < lines.len() {
-        shown.push("There may be more. The command line and the console show everything.");
+        shown.push(
+            "The list may be incomplete. Use the command line or the admin console to see all entries.",
+        );
     }
     shown
 }

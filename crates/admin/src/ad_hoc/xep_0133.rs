@@ -64,8 +64,12 @@ const TEXT: CommandField =
 const SERVERS: CommandField =
     CommandField { name: "blacklistjids", kind: "jid-multi", label: "The blocked servers", field: "domain" };
 /// Limits the length of the lists in the result.
-const ITEMS_MAX: CommandField =
-    CommandField { name: "max_items", kind: "list-single", label: "The most addresses to show", field: "" };
+const ITEMS_MAX: CommandField = CommandField {
+    name: "max_items",
+    kind: "list-single",
+    label: "Maximum number of addresses to show",
+    field: "",
+};
 
 const fn command(
     node: &'static str,
@@ -416,7 +420,7 @@ impl StandardCommand {
         let more = FormField {
             name: "more",
             kind: "fixed",
-            values: vec!["There are more."],
+            values: vec!["The list has more entries than are shown."],
             ..FormField::default()
         };
         let result = forms::write("result", FORM_TYPE, fields.chain(is_cut.then_some(more)));

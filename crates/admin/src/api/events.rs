@@ -58,10 +58,10 @@ pub(super) fn describe(schemas: &mut Map<String, Value>) -> Value {
             "type": "object",
             "required": ["id", "type", "timestamp", "domain", "data"],
             "properties": {
-                "id": { "type": "string", "description": "A repeat has the same id." },
+                "id": { "type": "string", "description": "A retried event has the same id." },
                 "type": { "type": "string", "enum": types },
-                "timestamp": { "type": "string", "description": "When it happened (RFC 3339)." },
-                "domain": { "type": ["string", "null"], "description": "The host of its account, room or node." },
+                "timestamp": { "type": "string", "description": "When the event happened (RFC 3339)." },
+                "domain": { "type": ["string", "null"], "description": "The domain of the event's account, room or node." },
                 "data": reference(&format!("{name}EventData")),
             },
         });
@@ -76,12 +76,12 @@ pub(super) fn describe(schemas: &mut Map<String, Value>) -> Value {
     json!({
         "events": {
             "post": {
-                "summary": "Events for a receiver that a [[webhook]] of the settings names",
+                "summary": "Events sent to the URL of a [[webhook]] in the configuration",
                 "description": "The request is signed as Standard Webhooks specifies.",
                 "security": [],
                 "parameters": (["webhook-id", "webhook-timestamp", "webhook-signature"].map(header)),
                 "requestBody": { "required": true, "content": { "application/json": { "schema": reference("WebhookRequest") } } },
-                "responses": { "2XX": { "description": "All events are handled. After any other answer, they come again." } },
+                "responses": { "2XX": { "description": "All events were handled. After any other response, the events are sent again." } },
             },
         },
     })

@@ -47,7 +47,7 @@ pub(super) fn add_paging_schema(schema: &mut Value) {
     properties.extend(list.map(|list| ("entries".to_owned(), list)));
     let has_more = json!({ "type": "boolean", "description": "True if more entries may follow." });
     properties.entry("has_more").or_insert(has_more);
-    let next = json!({ "type": ["string", "integer", "null"], "description": "`after` for the next page." });
+    let next = json!({ "type": ["string", "integer", "null"], "description": "Pass this as `after` to get the next page." });
     properties.entry("next").or_insert(next);
     if let Some(Value::Array(required)) = schema.get_mut("required") {
         let missing = ["entries", "has_more", "next"].map(Value::from).into_iter();

@@ -70,11 +70,12 @@ pub(crate) fn routes(routes: &mut web::ServiceConfig) {
 
 /// Responds to a request for an unknown path.
 pub(crate) async fn handle_not_found() -> HttpResponse {
-    ApiError::new(404, "not-found", "there is nothing at this path").into_response()
+    ApiError::new(404, "not-found", "no operation has this path; check it against the API's OpenAPI document")
+        .into_response()
 }
 
 fn method_not_allowed(allowed: &'static str) -> HttpResponse {
-    let message = format!("this path takes only {allowed}");
+    let message = format!("this path accepts only {allowed}");
     response_builder(405)
         .insert_header((ALLOW, allowed))
         .json(json!({ "error": message, "kind": "bad-request" }))
@@ -133,12 +134,18 @@ async fn authenticate(request: &HttpRequest, context: &AdminContext) -> Result<C
         .and_then(|value| value.split_once(' '))
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
     let Some((_, text)) = bearer else {
-        let message = "send a token in the header `Authorization: Bearer`; `stentor token create` makes one";
+        let message =
+            "send an API token in the header `Authorization: Bearer`; `stentor token create` creates one";
         return Err(ApiError::new(401, "unauthorized", message));
     };
     let caller = context.authenticate_token(text.trim(), client_address(request, context)).await?;
-    caller
-        .ok_or_else(|| ApiError::new(401, "unauthorized", "the token is wrong, has expired, or was revoked"))
+    caller.ok_or_else(|| {
+        ApiError::new(
+            401,
+            "unauthorized",
+            "the token is wrong, has expired, or was revoked; `stentor token create` creates a new one",
+        )
+    })
 }
 
 async fn input(
@@ -150,14 +157,20 @@ async fn input(
     let header = |name| request.headers().get(name);
     let bytes_max = entry.metadata.input_bytes_max;
     let too_large = || {
-        ApiError::new(413, "too-large", format!("the body of this operation has at most {bytes_max} bytes"))
+        ApiError::new(
+            413,
+            "too-large",
+            format!("the request body is too large: this operation accepts at most {bytes_max} bytes"),
+        )
     };
     let length = header(CONTENT_LENGTH.as_str()).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     if length.is_some_and(|length| length > bytes_max as u64) {
         return Err(too_large());
     }
     let bytes = timeout(HTTP_BODY_TIMEOUT, read_body(body, bytes_max, Some(caller))).await;
-    let bytes = bytes.map_err(|_| ApiError::new(408, "timed-out", "the body did not arrive in time"))?;
+    let bytes = bytes.map_err(|_| {
+        ApiError::new(408, "timed-out", "timed out waiting for the request body; send the request again")
+    })?;
     let mut fields = json::read(&bytes?.ok_or_else(too_large)?)?;
     if accepts_idempotency_key(entry)
         && let Some(key) = header(IDEMPOTENCY_HEADER)

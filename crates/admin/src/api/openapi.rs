@@ -8,18 +8,18 @@ use crate::{OPERATIONS, OperationEffect, OperationEntry};
 
 /// The statuses of refusals, with their meanings.
 const ERROR_STATUSES: [(&str, &str); 12] = [
-    ("400", "The input cannot be understood."),
-    ("401", "There is no token, or it is not valid."),
+    ("400", "The request is malformed."),
+    ("401", "The token is missing or invalid."),
     ("403", "The token's role or domain does not allow this."),
-    ("404", "The account, room or other thing does not exist."),
-    ("408", "The body did not arrive in time."),
-    ("409", "It exists already, or the server is not set up for this."),
+    ("404", "The account, room or other object does not exist."),
+    ("408", "Timed out waiting for the request body."),
+    ("409", "The object already exists, or the server is not configured for this operation."),
     ("413", "The body is too large."),
-    ("422", "The input is understood, but not allowed."),
-    ("429", "There were too many requests. Nothing was done."),
-    ("500", "The server has failed. The operation may have been carried out."),
-    ("503", "The server cannot do this at the moment."),
-    ("504", "The time limit is over. The operation may have been carried out."),
+    ("422", "The request is well-formed, but was refused."),
+    ("429", "Too many requests. The operation was not carried out."),
+    ("500", "Internal server error. The operation may have been carried out."),
+    ("503", "The operation is temporarily unavailable."),
+    ("504", "The operation timed out. It may have been carried out."),
 ];
 
 pub(super) fn description() -> Value {
@@ -52,8 +52,8 @@ pub(super) fn description() -> Value {
             "type": "object",
             "required": ["error", "kind"],
             "properties": {
-                "error": { "type": "string", "description": "The reason, for people." },
-                "kind": { "type": "string", "description": "The reason, for programs, such as not-found." },
+                "error": { "type": "string", "description": "A human-readable error message." },
+                "kind": { "type": "string", "description": "A machine-readable error code, such as not-found." },
             },
         }),
     );
@@ -72,7 +72,7 @@ pub(super) fn description() -> Value {
         "webhooks": webhooks,
         "components": {
             "securitySchemes": {
-                "token": { "type": "http", "scheme": "bearer", "description": "From `stentor token create`." },
+                "token": { "type": "http", "scheme": "bearer", "description": "An API token, created with `stentor token create`." },
             },
             "responses": refusals,
             "schemas": schemas,
@@ -130,7 +130,7 @@ fn path(entry: &OperationEntry, name: &str, output: &Value) -> Value {
     let refusal =
         |status: &str| (status.to_owned(), json!({ "$ref": format!("#/components/responses/{status}") }));
     let mut responses: Map<_, _> = ERROR_STATUSES.iter().map(|(status, _)| refusal(status)).collect();
-    responses.insert("200".to_owned(), response("Done. All changes are on disk.", output));
+    responses.insert("200".to_owned(), response("Success. All changes are on disk.", output));
     let key = json!({
         "name": IDEMPOTENCY_HEADER,
         "in": "header",
@@ -150,7 +150,7 @@ fn path(entry: &OperationEntry, name: &str, output: &Value) -> Value {
             "operationId": name,
             "tags": [metadata.name.split('.').next()],
             "summary": entry.summary(),
-            "description": format!("{help}\n\nIt needs the role `{}`.", metadata.role),
+            "description": format!("{help}\n\nRequires the role `{}`.", metadata.role),
             "x-role": metadata.role,
             "x-effect": effect,
             "parameters": Vec::from_iter(accepts_idempotency_key(entry).then_some(key)),

@@ -52,7 +52,8 @@ fn command(entry: &OperationEntry, word: &'static str) -> Command {
         Some("host") => argument.long("domain").alias("host").value_name("DOMAIN"),
         _ => argument,
     });
-    let yes = Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Do not ask first");
+    let yes =
+        Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Do not ask for confirmation");
     command.args((entry.metadata.effect == OperationEffect::Destroys).then_some(yes))
 }
 
@@ -141,11 +142,13 @@ fn is_interactive() -> bool {
 
 fn confirm(summary: &str) -> Result<(), CliError> {
     const FINAL: &str = ". This cannot be undone";
-    write!(io::stderr(), "{}{FINAL}. Go on? [y/N] ", summary.trim_end_matches(FINAL))?;
+    write!(io::stderr(), "{}{FINAL}. Continue? [y/N] ", summary.trim_end_matches(FINAL))?;
     let mut reply = String::new();
     io::stdin().read_line(&mut reply)?;
     let is_agreed = matches!(reply.trim().to_lowercase().as_str(), "y" | "yes");
-    is_agreed.then_some(()).ok_or_else(|| CliError::new(ControlErrorKind::Refused, "nothing was done"))
+    is_agreed
+        .then_some(())
+        .ok_or_else(|| CliError::new(ControlErrorKind::Refused, "cancelled; nothing was done"))
 }
 
 #[cfg(test)]

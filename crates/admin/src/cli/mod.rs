@@ -10,5 +10,5 @@ mod terminal;
 pub use aliases::{EXAMPLES, command_name};
 pub use commands::{ParsedCommand, add_commands};
 pub use escape::{ControlCharEscaper, escaped, is_hidden};
-pub use output::{CliError, CliErrorKind, CliOutput, duration, table, write};
+pub use output::{CliError, CliErrorKind, CliOutput, duration, plural, table, write};
 pub use terminal::CliSession;

@@ -26,8 +26,8 @@ pub(super) fn read(
     let stdin = io::stdin();
     let password = if let Some(password) = &arguments.password {
         output.print_warning(
-            "other users can see --password in the list of processes, and the shell's history keeps it; leave \
-             it out to type the password",
+            "--password is visible to other users in the process list, and is saved in the shell's \
+                 history; omit it to be prompted for the password",
             None,
         );
         password.clone()
@@ -51,8 +51,11 @@ pub(super) fn read_unvalidated(arguments: &PasswordInput, jid: &BareJid) -> Resu
     let password = if arguments.password_stdin {
         Some(line(&mut BufReader::new(TextReader::new(stdin.lock())))?)
     } else if arguments.is_missing() && stdin.is_terminal() {
-        Some(prompt_hidden(&format!("Password or token of {jid}, or nothing: "), read_optional_line)?)
-            .filter(|password| !password.is_empty())
+        Some(prompt_hidden(
+            &format!("Password or token of {jid} (leave empty to skip): "),
+            read_optional_line,
+        )?)
+        .filter(|password| !password.is_empty())
     } else {
         arguments.password.clone()
     };
@@ -108,7 +111,7 @@ fn read_optional_line(input: &mut impl BufRead) -> Result<String, CliError> {
     if line.ends_with(&[INTERRUPT]) {
         return Err(refused("interrupted"));
     }
-    let line = String::from_utf8(line).map_err(|_| refused("the password must be text in UTF-8"))?;
+    let line = String::from_utf8(line).map_err(|_| refused("the password must be valid UTF-8"))?;
     let line = line.strip_suffix('\n').unwrap_or(&line);
     let line = line.strip_suffix('\r').unwrap_or(line);
     Ok(line.to_owned())

@@ -123,5 +123,11 @@ impl CliSession {
 
 /// The error for a response that cannot be parsed, which a server of another build may send.
 fn unexpected_response(error: serde_json::Error) -> CliError {
-    CliError::new(ControlErrorKind::Fault, format!("the server's version does not fit this command: {error}"))
+    CliError::new(
+        ControlErrorKind::Fault,
+        format!(
+            "this command and the running server have incompatible versions ({error}); restart the server, \
+         or use the same version of stentor"
+        ),
+    )
 }

@@ -79,7 +79,7 @@ fn account(text: &str) -> Result<BareJid, String> {
     }
     let jid = BareJid::parse(text).map_err(|error| error.to_string())?;
     if jid.local().is_none() {
-        return Err("an account is written name@domain".to_owned());
+        return Err("write an account as name@domain".to_owned());
     }
     Ok(jid)
 }
@@ -110,16 +110,16 @@ fn session(text: &str) -> Result<Jid, String> {
 
 fn domain(text: &str) -> Result<String, String> {
     if text.contains('/') {
-        return Err("a domain contains no /".to_owned());
+        return Err("a domain must not contain /".to_owned());
     }
     let jid = BareJid::parse(text).map_err(|error| error.to_string())?;
     if jid.local().is_some() {
-        return Err("a domain contains no @".to_owned());
+        return Err("a domain must not contain @".to_owned());
     }
     // RFC 1035 2.3.4 limits the length of a label in the form that DNS uses.
     let ascii = idna::domain_to_ascii(jid.domain()).unwrap_or_else(|_| jid.domain().to_owned());
     if !jid.domain().starts_with('[') && ascii.split('.').any(|label| label.len() > 63) {
-        return Err("each part of a domain has at most 63 bytes".to_owned());
+        return Err("each label of a domain must be at most 63 bytes long".to_owned());
     }
     Ok(jid.domain().to_owned())
 }

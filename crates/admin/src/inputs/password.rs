@@ -10,10 +10,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// [`CliSession::read_password`](crate::cli::CliSession::read_password) fills it in.
 #[derive(Clone, Default, clap::Args)]
 pub struct PasswordInput {
-    /// The password. Other users can see it in the list of processes, and the shell's history keeps it
+    /// The password. Other users can see it in the process list, and it is saved in the shell's history
     #[arg(long, conflicts_with = "password_stdin")]
     pub(crate) password: Option<String>,
-    /// Read the password from the first line of the standard input
+    /// Read the password from the first line of standard input
     #[arg(long)]
     pub(crate) password_stdin: bool,
 }
@@ -51,7 +51,7 @@ impl<'de> Deserialize<'de> for PasswordInput {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // The usual error would quote a password that was sent as a number.
         let text = String::deserialize(deserializer);
-        text.map(Self::new).map_err(|_| serde::de::Error::custom("a password is needed, as a string"))
+        text.map(Self::new).map_err(|_| serde::de::Error::custom("a password is required, as a string"))
     }
 }
 

@@ -77,7 +77,7 @@ pub fn start(
             let accepting = accept(port, context.clone(), installers.clone(), connections.clone());
             spawn(async move {
                 if let Err(error) = accepting.await {
-                    tracing::error!(%error, "the port for administration failed");
+                    tracing::error!(%error, "the admin listener failed");
                 }
             });
         }
@@ -137,7 +137,7 @@ async fn accept(
             let Some(stream) = secure(stream, security, &context).await else { return };
             tokio::select! {
                 served = service.call((stream, Some(peer))) => if let Err(error) = served {
-                    tracing::debug!(%peer, ?error, "a connection for administration failed");
+                    tracing::debug!(%peer, ?error, "an admin connection failed");
                 },
                 () = permit.wait_until_stalled() => {}
             }

@@ -26,12 +26,12 @@ pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     reports::HEALTH,
 ];
 
-/// Another server whose last connection could not be made.
+/// A remote server to which the last connection attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UnreachableServer {
-    /// Its domain.
+    /// The server's domain.
     pub domain: String,
-    /// Why it was not reached.
+    /// Why the connection failed.
     pub reason: String,
 }
 
@@ -78,8 +78,8 @@ async fn lease(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     if let Some(cluster) = &context.cluster
         && cluster.status().await.is_some_and(|status| status.lease_ms == 0)
     {
-        let text =
-            "The member cannot renew its lease, so it sends nothing. Look at the database and the network.";
+        let text = "This cluster member cannot renew its lease, so it has stopped sending. Check the \
+                 database and the network.";
         return Ok(vec![AlertSubject::Database.urgent(text)]);
     }
     Ok(Vec::new())
@@ -90,7 +90,7 @@ async fn settings(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     if waiting.is_empty() {
         return Ok(Vec::new());
     }
-    let text = format!("Changed settings wait for a restart: {}.", summarize_names(&waiting));
+    let text = format!("Restart the server to apply the changed settings: {}.", summarize_names(&waiting));
     Ok(vec![AlertSubject::Settings.warning(text)])
 }
 
@@ -129,17 +129,21 @@ fn space(name: &str, free: u64, size: u64) -> Option<HealthAlert> {
 pub(super) fn load_alerts(first: &CounterSnapshot, last: &CounterSnapshot) -> Vec<HealthAlert> {
     let mut found = Vec::new();
     if last.failed_writes > first.failed_writes {
-        let text = "The store has refused writes in the last minutes. The log has the reason.";
+        let text = "The store has refused writes in the last few minutes. See the log for the reason.";
         found.push(AlertSubject::Database.urgent(text));
     }
     if let Some(seconds) = percentile(&bucket_deltas(&first.commits, &last.commits), 0.99)
         && seconds > COMMIT_SECONDS_MAX
     {
-        let text = format!("The slowest writes of the last minutes took about {seconds:.1} seconds.");
+        let text = format!(
+            "The slowest writes of the last few minutes took about {seconds:.1} seconds. Check the load \
+             on the disk or the database."
+        );
         found.push(AlertSubject::Database.warning(text));
     }
     if last.rejected > first.rejected {
-        let text = "Messages were refused in the last minutes, because too many were waiting.";
+        let text = "Messages were refused in the last few minutes, because a queue was full. Check the load on \
+             the server and the store.";
         found.push(AlertSubject::Load.urgent(text));
     }
     found

@@ -77,7 +77,7 @@ impl AdminContext {
             if let Err(error) = &result
                 && !needs_check
             {
-                tracing::warn!(%error, "could not update the index of names; trying again");
+                tracing::warn!(%error, "could not update the name index; retrying");
             }
             needs_check = result.is_err();
             sleep(NAME_INDEX_DELAY).await;

@@ -38,7 +38,8 @@ const GROUP_COLUMNS: &[&str] = &["groups", "group"];
 const IGNORED_MAX: usize = 40;
 
 /// The error for a file without the columns that it needs.
-pub(super) const NO_HEADER: &str = "the file has no header: above the accounts, it needs a row with the columns jid (or username) and password";
+pub(super) const NO_HEADER: &str =
+    "the file has no header: add a first row with the columns jid (or username) and password";
 
 /// The rows of a table.
 pub(crate) struct AccountSheet {
@@ -135,7 +136,8 @@ impl AccountSheet {
             line += raw.matches('\n').count() as u64;
             if raw.len() > TABLE_ROW_BYTES_MAX {
                 return Err(format!(
-                    "the row at line {first} has more than {TABLE_ROW_BYTES_MAX} bytes, or a quote that is not closed"
+                    "the row at line {first} has more than {TABLE_ROW_BYTES_MAX} bytes, or a quote \
+                         that is not closed: correct that row"
                 ));
             }
             if number > row_index && !header.is_filler(&cells) {
@@ -213,14 +215,16 @@ impl SheetHeader {
         let further = raw.matches('\n').count() as u64;
         let problem = match () {
             () if further > 0 && (raw.matches('"').count() % 2 == 1 || password.contains('\n')) => {
-                Some(format!("a quote is not closed, so the row goes on to line {}", line + further))
+                Some(format!("a quote is not closed, so the row continues to line {}", line + further))
             }
             () if cells.iter().skip(self.columns).any(|cell| !cell.trim().is_empty()) => Some(
-                "the row has more cells than the header: put a password that has the separator in quotes"
+                "the row has more cells than the header: if the password contains the separator, \
+                     put it in quotes"
                     .to_owned(),
             ),
             () if !raw.contains(written) && !raw.contains(&written.replace('"', "\"\"")) => Some(
-                "the quotes in the password are unclear: put it in quotes, and write each quote in it twice"
+                "the quotes in the password are ambiguous: put the password in quotes, and double \
+                     each quote inside it"
                     .to_owned(),
             ),
             () if password.trim().len() < password.len() => {
@@ -230,7 +234,8 @@ impl SheetHeader {
                 && self.password.is_none_or(|at| self.is_duplicate(cells, at)) =>
             {
                 Some(
-                    "the row may be the header again; if it is an account, create that one by itself"
+                    "the row looks like a repeated header; if it is an account, create that account \
+                         separately"
                         .to_owned(),
                 )
             }
@@ -260,7 +265,7 @@ fn detect_corruption(column: &str, cell: &str) -> Option<String> {
         });
     let is_formula = is_formula_error(cell) || (cell.starts_with("=\"") && cell.ends_with('"'));
     let result = [(is_rounded, "number"), (is_formula, "formula")].into_iter().find(|(is, _)| *is)?.1;
-    Some(format!("the spreadsheet has made a {result} of the {column}: format its column as text"))
+    Some(format!("the spreadsheet has turned the {column} into a {result}: format the column as text"))
 }
 
 /// True for the text that a spreadsheet saves in place of a formula that fails, in any language: `#NAME?`, `#¿NOMBRE?`,
@@ -342,27 +347,27 @@ mod tests {
         };
         row("one ", "the password begins or ends with a space");
         row("o,ne", "the row has more cells");
-        row("\"o\"ne", "the quotes in the password are unclear");
-        row("\"one\nb,two\nc,three", "a quote is not closed, so the row goes on to line 5");
-        row("1.23457E+11", "the spreadsheet has made a number");
+        row("\"o\"ne", "the quotes in the password are ambiguous");
+        row("\"one\nb,two\nc,three", "a quote is not closed, so the row continues to line 5");
+        row("1.23457E+11", "the spreadsheet has turned the password into a number");
         for error in
             ["#NAME?", "#NOM?", "#¿NOMBRE?", "#ИМЯ?", "#WERT!", "#¡DIV/0!", "#NV", "Err:508", "Fehler:509"]
         {
-            row(error, "the spreadsheet has made a formula");
+            row(error, "the spreadsheet has turned the password into a formula");
         }
         check(
             "jid,password\na,#1 secret?\nb,#Name!\nc,Err:no",
             &["2 a #1 secret?", "3 b #Name!", "4 c Err:no"],
         );
-        check("user,password\nuser,Password!", &["2 user ! the row may be the header…"]);
+        check("user,password\nuser,Password!", &["2 user ! the row looks like a repeated header…"]);
         check("jid,password,notes\na,one,\"x\nb,two,y\n", &["2 a ! a quote is not closed…"]);
         for name in ["4.91701E+11", "4.91701E+11@x", "#REF!"] {
             check(
                 &format!("jid,password\n{name},one"),
-                &[&format!("2 {name} ! the spreadsheet has made a…")],
+                &[&format!("2 {name} ! the spreadsheet has turned the…")],
             );
         }
-        check("user\nann\nUser", &["2 ann ", "3 User ! the row may be the header…"]);
+        check("user\nann\nUser", &["2 ann ", "3 User ! the row looks like a repeated header…"]);
         check("jid,password,Password\na,one,two", &["the file has two columns password: remove one"]);
         for text in ["", "a@x,one\n"] {
             check(text, &["the file has no header…"]);

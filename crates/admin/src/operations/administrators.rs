@@ -25,10 +25,10 @@ use crate::{
 pub struct Grant {
     /// The account's address
     pub jid: AccountJid,
-    /// What it may do
+    /// The role to grant
     #[arg(long, value_enum)]
     pub role: AdminRole,
-    /// Limit it to this domain, with its rooms and nodes [default: the whole server]
+    /// Limit the role to this domain, including its rooms and nodes [default: the whole server]
     #[arg(long)]
     pub domain: Option<DomainInput>,
     /// Proceed even if the account is the last administrator of the server
@@ -63,7 +63,7 @@ impl Operation for Grant {
         let domain = limit(context, caller, self.domain)?;
         let grant = administrators::RoleGrant::new(self.role, domain, caller.expires);
         if stentor_xmpp::is_guest(&self.jid) {
-            return Err(ControlError::refused("a guest cannot have a role"));
+            return Err(ControlError::refused("a guest cannot have a role; choose a registered account"));
         }
         context.send_command(&self.jid, EntityCommand::Describe).await?;
         let is_allowed = self.force || grant.is_unlimited();
@@ -90,18 +90,18 @@ pub struct List {
 /// An account that has a role.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AdministratorEntry {
-    /// Its address.
+    /// The account's address.
     pub jid: String,
-    /// What it may do.
+    /// The account's role.
     pub role: AdminRole,
-    /// The domain to which it is limited.
+    /// The domain to which the role is limited.
     pub domain: Option<String>,
-    /// When it got the role, in the format of RFC 3339.
+    /// When the role was granted (RFC 3339).
     pub since: String,
-    /// When the role expires or has expired, if a token that expires has granted it.
+    /// When the role expires or expired. Set only if it was granted with an expiring token.
     #[serde(default)]
     pub expires: Option<String>,
-    /// True if its logins to the console need a second factor.
+    /// True if the account needs a second factor (2FA) to log in to the console.
     #[serde(default)]
     pub has_second_factor: bool,
     /// True if the account is disabled, so that it cannot use its role.
@@ -179,7 +179,7 @@ impl Operation for List {
     }
 }
 
-/// Take an account's role away
+/// Revoke an account's role
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revoke {

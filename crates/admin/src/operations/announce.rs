@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use stentor_entities::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
 use tokio::time::{Instant, sleep_until};
 
-use crate::cli::{CliError, CliSession};
+use crate::cli::{CliError, CliSession, plural};
 use crate::inputs::DomainInput;
 use crate::limits::{ANNOUNCEMENT_BYTES_MAX, ANNOUNCEMENT_INTERVAL};
 use crate::walk::{EntityWalk, WalkTarget, record_failure};
@@ -18,21 +18,22 @@ use crate::{
 
 /// Send a message from the server to all accounts, or to those online
 ///
-/// An account gets the same text only once in 24 hours. So you can send it again after an interruption.
+/// An account receives the same text only once in 24 hours, so it is safe to repeat the command after an
+/// interruption.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Announce {
     /// The text of the message
     #[schemars(extend("format" = "textarea"), example = &"The server restarts at 22:00 UTC.")]
     pub text: String,
-    /// Send it only to the accounts of this domain
+    /// Send only to the accounts of this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
-    /// Send it only to accounts that have a session now
+    /// Send only to accounts that are online
     #[arg(long)]
     #[serde(default)]
     pub online: bool,
-    /// Any word. With a new one, accounts get the same text again
+    /// A deduplication key. Use a new key to send the same text again
     #[arg(long)]
     pub key: Option<String>,
 }
@@ -41,13 +42,13 @@ pub struct Announce {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Reach")]
 pub struct AnnouncementReport {
-    /// Accounts that have it now.
+    /// Accounts that received the announcement.
     pub sent: u64,
-    /// Accounts that had it already.
+    /// Accounts that had already received it.
     pub repeated: u64,
-    /// Accounts whose inbox is full.
+    /// Accounts whose offline storage is full.
     pub refused: u64,
-    /// Accounts that did not answer. The server's log names them.
+    /// Accounts that did not respond. The server's log lists them.
     pub failed: u64,
 }
 
@@ -59,7 +60,8 @@ pub(super) fn validate_text(what: &str, text: &str) -> OperationResult<String> {
             || matches!(character, '\u{fffe}' | '\u{ffff}')
     };
     if text.trim().is_empty() || text.len() > ANNOUNCEMENT_BYTES_MAX || text.contains(is_refused) {
-        let message = format!("{what} has 1 to {ANNOUNCEMENT_BYTES_MAX} bytes, and no control characters");
+        let message =
+            format!("{what} must be 1 to {ANNOUNCEMENT_BYTES_MAX} bytes long, without control characters");
         return Err(ControlError::refused(message));
     }
     Ok(text)
@@ -103,7 +105,7 @@ impl Operation for Announce {
                     Err(error) => record_failure(&mut report.failed, account, &error)?,
                 }
             }
-            caller.report_progress(format!("{} accounts have it", report.sent + report.repeated));
+            caller.report_progress(format!("sent to {}", plural(report.sent + report.repeated, "account")));
             sleep_until(earliest).await;
         }
         Ok(report)
@@ -111,13 +113,13 @@ impl Operation for Announce {
 
     fn format_output(&self, report: &AnnouncementReport) -> Vec<String> {
         let others = [
-            (report.repeated, "had it already"),
+            (report.repeated, "already received"),
             (report.refused, "inbox is full"),
-            (report.failed, "did not answer"),
+            (report.failed, "did not respond"),
         ];
         let others =
             others.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{what}: {count}"));
-        [format!("accounts that got it: {}", report.sent)].into_iter().chain(others).collect()
+        [format!("accounts reached: {}", report.sent)].into_iter().chain(others).collect()
     }
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
@@ -125,7 +127,7 @@ impl Operation for Announce {
             0 => Ok(()),
             _ => Err(CliError::new(
                 ControlErrorKind::Fault,
-                "some accounts did not answer: repeat the command",
+                "some accounts did not respond: run the command again to reach them",
             )),
         }
     }

@@ -7,7 +7,7 @@ use stentor_engine::{EntityCommand, EntityKey, LogId, LogRow, QueryResult, Store
 use stentor_entities::ArchivedMessage;
 use stentor_runtime::RuntimeHandle;
 
-use crate::cli::{CliError, CliSession, write};
+use crate::cli::{CliError, CliSession, plural, write};
 use crate::inputs::AccountJid;
 use crate::limits::{ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
 use crate::{
@@ -15,13 +15,13 @@ use crate::{
     OperationResult, OperationTarget,
 };
 
-/// Print the messages in an account's archive, the oldest first. Each line is a JSON object
+/// Print the messages in an account's archive, oldest first. Each line is a JSON object
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Export {
     /// The account's address
     pub jid: AccountJid,
-    /// The start of the page: `next` of the previous one
+    /// The `next` value of the previous page
     #[arg(skip)]
     #[serde(default)]
     pub after: u64,
@@ -30,22 +30,22 @@ pub struct Export {
 /// A page of an account's archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ArchivePage {
-    /// The oldest first.
+    /// The messages, oldest first.
     pub entries: Vec<ArchiveEntry>,
-    /// The start of the next page. `None` after the last one.
+    /// The cursor for the next page. `null` on the last page.
     pub next: Option<u64>,
 }
 
 /// A message in an archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ArchiveEntry {
-    /// When the server received it, in the format of XEP-0082.
+    /// When the server received the message (XEP-0082).
     pub time: String,
     /// The sender.
     pub from: Option<String>,
     /// The recipient.
     pub to: Option<String>,
-    /// Its text. `None` if it has none, for example because it is encrypted.
+    /// The message body. `null` if there is none, for example because the message is encrypted.
     pub text: Option<String>,
     /// The complete message as XML.
     pub stanza: String,
@@ -92,7 +92,7 @@ impl Operation for Export {
 
 /// Delete the messages in an account's archive
 ///
-/// Messages that were not delivered yet stay. The archives of the account's contacts do not change.
+/// Undelivered messages are kept. The archives of the account's contacts are not affected.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delete {
@@ -107,14 +107,14 @@ pub struct Delete {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Deleted")]
 pub struct DeletedMessageCount {
-    /// Their number.
+    /// The number of deleted messages.
     pub deleted: u64,
 }
 
 impl DeletedMessageCount {
     /// The output of a command.
     pub(super) fn lines(self) -> Vec<String> {
-        vec![format!("deleted {} messages", self.deleted)]
+        vec![format!("deleted {}", plural(self.deleted, "message"))]
     }
 }
 
@@ -138,7 +138,7 @@ impl Operation for Delete {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DeletedMessageCount> {
         let end = self.time().map_or(Ok(LogId::END), |time| {
-            let message = format!("{time:?} is not a time; write it as in 2026-01-31T12:00:00Z");
+            let message = format!("{time:?} is not a valid time; use the format 2026-01-31T12:00:00Z");
             stentor_entities::first_log_id_at(&time).ok_or_else(|| ControlError::refused(message))
         })?;
         let jid = self.jid.0;
@@ -212,7 +212,7 @@ pub(crate) async fn read(
             let has_more = rows.len() == CONTROL_PAGE_ENTRIES_MAX;
             Ok((rows, has_more))
         }
-        _ => Err(ControlError::internal("the store could not be read; the log says why")),
+        _ => Err(ControlError::internal("the store could not be read; see the server's log for the reason")),
     }
 }
 

@@ -18,23 +18,23 @@ use crate::{
 
 const DEFAULT_LIMIT: u32 = 50;
 
-/// Show who has changed what, the newest first
+/// Show who has changed what, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// Show only what concerns this domain
+    /// Show only entries for this domain
     #[arg(long)]
     pub domain: Option<DomainInput>,
-    /// Show only what was done by somebody whose name or token has this text
+    /// Show only entries whose caller (name or token) contains this text
     #[arg(long, value_name = "TEXT")]
     pub by: Option<String>,
-    /// Show only the operations whose present or earlier name has this text, such as "user delete"
+    /// Show only operations whose current or former name contains this text, such as "user delete"
     #[arg(long, value_name = "TEXT")]
     pub operation: Option<String>,
-    /// Show only what was done to an account, a room or another thing whose name has this text
+    /// Show only entries about an account, room or other object whose name contains this text
     #[arg(long, value_name = "TEXT")]
     pub about: Option<String>,
-    /// The number of entries. A page of the API has at most 500
+    /// The number of entries to show. The API returns at most 500 per page
     #[arg(long, default_value_t = DEFAULT_LIMIT)]
     #[serde(default = "entries")]
     pub limit: u32,
@@ -50,9 +50,9 @@ fn entries() -> u32 {
 /// An entry of the audit log.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AuditEntry {
-    /// Its number. Later entries have greater ones.
+    /// The entry's id. Later entries have higher ids.
     pub id: u64,
-    /// When the operation began, in the format of RFC 3339.
+    /// When the operation began (RFC 3339).
     pub time: String,
     /// What was done.
     #[serde(flatten)]

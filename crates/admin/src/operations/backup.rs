@@ -18,22 +18,22 @@ use crate::{
 /// Bytes after which the file is synced. The commits of the store would wait behind one long sync at the end.
 const UNSYNCED_BYTES_MAX: usize = 1024 * 1024;
 
-/// Write a consistent copy of the store into a new file on the server's machine
+/// Write a consistent copy of the store to a new file on the server's machine
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Backup {
-    /// Its absolute path
+    /// The absolute path of the file
     pub path: PathBuf,
 }
 
 /// A backup that was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BackupReport {
-    /// Its path.
+    /// The backup's path.
     pub path: PathBuf,
-    /// Rows in it.
+    /// The number of rows in the backup.
     pub rows: u64,
-    /// Its size.
+    /// The size of the backup in bytes.
     pub bytes: u64,
 }
 
@@ -62,7 +62,8 @@ impl Operation for Backup {
     }
 }
 
-/// Send a consistent copy of the store. It follows the reply on the control socket, which then ends
+/// Stream a consistent copy of the store. The data follows the response on the control socket, which is then
+/// closed
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Stream {}
@@ -95,15 +96,15 @@ pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, Contro
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
     let mut file = file.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
-            let what =
-                "the file already exists, and is not overwritten: name another file, or move this one away";
+            let what = "the file already exists, and is not overwritten: choose another path, or move the \
+                     existing file away";
             failed(ControlErrorKind::Conflict, &what)
         }
         // The system's own words would puzzle somebody who has called the command as root.
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
             let what = format!(
-                "{error}. The server writes the backup, so its user needs access. With the Debian package, choose a file \
-                 in /var/backups/stentor"
+                "{error}. The server writes the backup, so the server's user needs write access. \
+                     With the Debian package, choose a file in /var/backups/stentor"
             );
             failed(ControlErrorKind::Refused, &what)
         }

@@ -27,21 +27,22 @@ use crate::{
 
 /// Ban a spammer, and remove what that address has sent
 ///
-/// An account of this server is disabled. An address of another server is refused from now on. Its messages leave all
-/// inboxes, archives and rooms. Its files, invitations and contact requests are deleted, and the reports about it are
-/// dismissed. Nothing brings that back, so try --dry-run first. You can repeat a ban that was interrupted.
+/// A local account is disabled. A remote address is refused from now on. The spammer's messages are removed
+/// from all offline storage, archives and rooms. Their files, invitations and contact requests are deleted,
+/// and the reports about them are dismissed. Removed data cannot be restored, so try --dry-run first. An
+/// interrupted ban can safely be repeated.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Ban {
     /// The spammer's address, on this server or another
     pub jid: AccountJid,
-    /// A text for the clients of an account of this server
+    /// A reason to show in the clients of a local account
     #[arg(long)]
     pub reason: Option<String>,
     /// Remove only messages and files since this time, such as 2h, 7d or 2026-01-31 [default: all]
     #[arg(long)]
     pub since: Option<TimeInput>,
-    /// Clean only this domain. An address of another server is then banned only there
+    /// Clean up only this domain. A remote address is then banned only on this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
     /// Also destroy the rooms that only this address owns
@@ -68,33 +69,33 @@ pub struct BanReport {
     pub is_dry_run: bool,
     /// True if the address is at a domain of this server.
     pub is_local: bool,
-    /// Accounts that had something from it.
+    /// Accounts that had received something from the address.
     pub accounts: u64,
-    /// Its messages that waited for their recipients.
+    /// Offline messages from the address.
     pub waiting: u64,
-    /// Its messages in the archives of their recipients.
+    /// Messages from the address in the recipients' archives.
     pub archived: u64,
-    /// Its requests to become a contact.
+    /// Contact requests from the address.
     pub requests: u64,
-    /// Rooms that had messages from it.
+    /// Rooms that had messages from the address.
     pub rooms: u64,
-    /// Its messages in these rooms.
+    /// Messages from the address in those rooms.
     pub room_messages: u64,
-    /// Its messages that waited for other servers.
+    /// Messages from the address that were queued for other servers.
     pub unsent: u64,
-    /// Its uploaded files.
+    /// Files that the address had uploaded.
     pub files: u64,
-    /// Their size.
+    /// The total size of those files in bytes.
     pub file_bytes: u64,
-    /// The invitations in its name.
+    /// Invitations issued in the name of the address.
     pub invitations: u64,
-    /// The reports about it.
+    /// Reports about the address.
     pub reports: u64,
     /// The number of rooms that only this address owns.
     pub owned: u64,
-    /// The first 500 of them.
+    /// The first 500 of those rooms.
     pub own_rooms: Vec<String>,
-    /// Accounts and rooms that did not answer. The server's log names them.
+    /// Accounts and rooms that did not respond. The server's log lists them.
     pub failed: u64,
 }
 
@@ -160,7 +161,7 @@ impl Operation for Ban {
             false => format!("{} is banned; removed:", report.jid),
         }];
         let mut add = |what: &str, count: String| lines.push(format!("  {what:31}{count}"));
-        add("messages that wait", report.waiting.to_string());
+        add("offline messages", report.waiting.to_string());
         add("messages in archives", report.archived.to_string());
         add("contact requests", report.requests.to_string());
         add("  from accounts", report.accounts.to_string());
@@ -174,14 +175,15 @@ impl Operation for Ban {
         add("reports about it", report.reports.to_string());
         if report.owned > 0 {
             let disposition =
-                if self.destroy_rooms { "to destroy" } else { "which stay without --destroy-rooms" };
+                if self.destroy_rooms { "to destroy" } else { "kept unless you pass --destroy-rooms" };
             let disposition =
                 if self.destroy_rooms && !report.is_dry_run { "now destroyed" } else { disposition };
             lines.push(format!("rooms that only this address owns, {disposition}: {}", report.owned));
             lines.extend(report.own_rooms.iter().map(|room| format!("  {room}")));
         }
         lines.extend(
-            (report.failed > 0).then(|| format!("accounts and rooms that did not answer: {}", report.failed)),
+            (report.failed > 0)
+                .then(|| format!("accounts and rooms that did not respond: {}", report.failed)),
         );
         lines
     }
@@ -189,7 +191,10 @@ impl Operation for Ban {
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         match cli_session.call_and_print(&self)?.failed {
             0 => Ok(()),
-            _ => Err(CliError::new(ControlErrorKind::Fault, "something may be left: repeat the command")),
+            _ => Err(CliError::new(
+                ControlErrorKind::Fault,
+                "some data may not have been removed: run the command again",
+            )),
         }
     }
 }
@@ -250,7 +255,7 @@ impl Ban {
                 break;
             }
             if attempt == WALK_ATTEMPTS_MAX {
-                let error = ControlError::internal("some of its messages have not arrived yet");
+                let error = ControlError::internal("some of the address's messages are still in transit");
                 record_failure(&mut report.failed, &EntityKey::User(jid.0.clone()), &error)?;
             }
             sleep(WALK_RETRY_DELAY).await;

@@ -34,7 +34,8 @@ pub(super) fn origin(
     match (&caller.domain, hosts.get(jid.domain())) {
         _ if !hosts.serves(jid.domain()) => Ok(AccountOrigin::Remote),
         (_, None) => Err(ControlError::refused(format!(
-            "{jid} is a room or a node; `stentor room show` has the address behind a nickname"
+            "{jid} is a room or a node, so ban the user's own address instead; `stentor room show` \
+                 shows the address behind a nickname"
         ))),
         (Some(own), _) if own != jid.domain() => Ok(AccountOrigin::Remote),
         _ => Ok(AccountOrigin::Local),
@@ -46,7 +47,7 @@ pub(super) fn rules_name(scope: Option<&str>) -> &str {
     scope.unwrap_or(HostRules::ALL)
 }
 
-/// End a ban. What it has removed does not come back
+/// Lift a ban. Removed data is not restored
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unban {
@@ -89,25 +90,25 @@ impl Operation for Unban {
             return Done::OK;
         }
         let extent =
-            scope.map_or_else(|| "for the whole server".to_owned(), |host| format!("of its own at {host}"));
+            scope.map_or_else(|| "for the whole server".to_owned(), |host| format!("specific to {host}"));
         Err(ControlError::not_found(format!(
             "{jid} has no ban {extent}; `stentor user banned` lists the bans"
         )))
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the ban has ended".to_owned()]
+        vec!["the ban is lifted".to_owned()]
     }
 }
 
-/// List the banned addresses of other servers. Banned accounts of this server show as disabled
+/// List the banned addresses of other servers. Banned local accounts are listed as disabled accounts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Banned {
-    /// List only those that are banned at this domain alone
+    /// List only the addresses that are banned on this domain alone
     #[arg(long)]
     pub host: Option<DomainInput>,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
@@ -117,7 +118,7 @@ pub struct Banned {
 pub struct BanEntry {
     /// The banned address.
     pub jid: String,
-    /// The domain at which it is banned. `None` for the whole server.
+    /// The domain on which the address is banned. `null` for the whole server.
     pub host: Option<String>,
 }
 

@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
 use super::account_sheet::{AccountSheet, NO_HEADER, SheetRow};
 use super::sheet_groups::{SheetGroups, group_address};
 use super::{profiles, users};
-use crate::cli::{CliError, CliSession};
+use crate::cli::{CliError, CliSession, plural};
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, DomainInput, PasswordInput, TextFile};
 use crate::limits::{BAD_ROWS_MAX, CONCURRENT_CREATIONS_MAX, CONCURRENT_NAME_CHANGES_MAX, WALK_PAGE_SIZE};
@@ -29,16 +29,16 @@ const AMBIGUOUS_COLUMN: &str = "name";
 
 /// Create many accounts from a CSV file
 ///
-/// The file has a header with the columns `jid` (or `username`) and `password`, as any spreadsheet saves it. With a
-/// login provider, it has no passwords. The columns `name` and `groups` are optional. Accounts that exist keep their
-/// passwords and names, so you can import the file again. Bad rows are listed and left out.
+/// The file needs a header row with the columns `jid` (or `username`) and `password`. Omit the passwords if
+/// the domain has a login provider. The columns `name` and `groups` are optional. Existing accounts keep
+/// their passwords and names, so it is safe to import the file again. Bad rows are reported and skipped.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bulk {
     /// The CSV file
     #[schemars(example = &"username,password\njuliet,wherefore art thou\n")]
     pub file: TextFile,
-    /// The domain of the names that have none [default: the first]
+    /// The domain for usernames that have none [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
     /// Create nothing, and only check the file
@@ -47,18 +47,18 @@ pub struct Bulk {
     pub dry_run: bool,
 }
 
-/// The result for a table of accounts.
+/// The result of a CSV import.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BulkReport {
     /// True if nothing was changed.
     pub is_dry_run: bool,
     /// Accounts that were created, or would be.
     pub created: u64,
-    /// Accounts that exist. They keep their passwords.
+    /// Accounts that already existed. They keep their passwords.
     pub existing: u64,
-    /// The number of rows that were left out.
+    /// The number of rows that were skipped.
     pub bad_rows: u64,
-    /// The first 1,000 of them.
+    /// The first 1,000 skipped rows.
     pub bad: Vec<BadRow>,
     /// The columns that were not used.
     pub ignored_columns: Vec<String>,
@@ -68,7 +68,7 @@ pub struct BulkReport {
     /// The column from which the accounts were taken, in lower case and without separators.
     #[serde(default)]
     pub account_column: String,
-    /// Accounts that got the name in their row. Zero in a dry run.
+    /// Accounts whose name was set from the file. Zero in a dry run.
     #[serde(default)]
     pub names_set: u64,
     /// Members that were added to groups. Zero in a dry run.
@@ -76,14 +76,15 @@ pub struct BulkReport {
     pub members_added: u64,
 }
 
-/// A row that was left out.
+/// A row that was skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BadRow {
-    /// Its line in the file, from 1.
+    /// The row's line number in the file, starting at 1.
     pub line: u64,
-    /// Its address, if it has a valid one.
+    /// The row's address, if it is valid.
     pub jid: Option<String>,
-    /// The mistake in the row. It quotes only the column `name`, because another cell may hold a password.
+    /// What is wrong with the row. Only the column `name` is quoted, because another cell may hold a
+    /// password.
     pub problem: String,
 }
 
@@ -175,7 +176,7 @@ impl Operation for Bulk {
     }
 
     fn created_name(report: &BulkReport) -> Option<String> {
-        (!report.is_dry_run).then(|| format!("{} accounts", report.created))
+        (!report.is_dry_run).then(|| plural(report.created, "account"))
     }
 
     fn format_output(&self, report: &BulkReport) -> Vec<String> {
@@ -184,14 +185,14 @@ impl Operation for Bulk {
         };
         let mut lines: Vec<String> = report.bad.iter().map(bad).collect();
         let more = report.bad_rows - report.bad.len() as u64;
-        lines.extend((more > 0).then(|| format!("and {more} more bad rows")));
+        lines.extend((more > 0).then(|| format!("and {}", plural(more, "more bad row"))));
         if report.account_column == AMBIGUOUS_COLUMN {
             lines.push(
                 "the column \"name\" was taken as the account; if it holds people's names, add a column \"username\"".to_owned(),
             );
         }
         let ignored = report.ignored_columns.join(", ");
-        lines.extend((!ignored.is_empty()).then(|| format!("columns that are not used: {ignored}")));
+        lines.extend((!ignored.is_empty()).then(|| format!("ignored columns: {ignored}")));
         if !report.groups.is_empty() {
             lines.push(format!("groups: {}", report.groups.join(", ")));
         }
@@ -246,7 +247,7 @@ fn check(context: &AdminContext, caller: &Caller, jid: &BareJid) -> Result<(), S
         .and_then(|()| context.require_open(jid.domain()))
         .map_err(|error| error.message)?;
     if stentor_xmpp::is_guest(jid) {
-        return Err("such names are reserved for guests".to_owned());
+        return Err("this name is reserved for guests; choose another name".to_owned());
     }
     Ok(())
 }
@@ -266,7 +267,7 @@ fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Resu
         Ok(_) => context.administration.check_password_length(password, PasswordOrigin::Program),
         Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
         Err(_) => {
-            Err("the password is too long, or has characters that no password may have (RFC 8265)".to_owned())
+            Err("the password is too long, or contains characters that are not allowed (RFC 8265)".to_owned())
         }
     }
 }
@@ -350,9 +351,9 @@ impl BulkReport {
         let mut accepted = rows.clone();
         for (candidate @ (row, jid), is_reserved) in new.into_iter().zip(reserved) {
             if is_reserved {
-                let problem =
-                    "this account was removed; to give its name out again, create the account by itself"
-                        .to_owned();
+                let problem = "this account was removed, so its name is reserved; to reuse the name, create \
+                         the account separately"
+                    .to_owned();
                 self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem });
                 accepted.retain(|(_, other)| other != jid);
             } else {

@@ -17,7 +17,7 @@ use crate::{
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Changed")]
 pub struct CertificateChangeReport {
-    /// What the operator may not expect.
+    /// Warnings about the certificate.
     pub warnings: Vec<String>,
 }
 
@@ -27,14 +27,15 @@ impl CertificateChangeReport {
     }
 }
 
-/// Store a certificate and its key for a domain. All members show it from then on
+/// Store a certificate and its key for a domain. All cluster members serve it from then on
 ///
-/// It replaces the stored one, and comes before the domain's files. The key is encrypted with the secret that
-/// tls.secret_file names.
+/// The certificate replaces any stored certificate, and takes precedence over the domain's certificate files.
+/// The key is encrypted with the secret in tls.secret_file.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Add {
-    /// The domain. A wildcard such as '*.example.org' stands for the stored domains that have no certificate of their own
+    /// The domain. A wildcard such as '*.example.org' applies to all stored domains that have no certificate
+    /// of their own
     pub domain: String,
     /// PEM file with the certificate and its intermediate certificates
     pub certificate: TextFile,
@@ -122,7 +123,7 @@ impl Operation for List {
 
 fn problems(entry: &CertificateEntry) -> impl Iterator<Item = String> {
     let missing =
-        entry.missing_names.iter().map(|(name, why)| format!("the certificate lacks {name}: {why}"));
+        entry.missing_names.iter().map(|(name, why)| format!("the certificate does not cover {name}: {why}"));
     entry.error.iter().cloned().chain(missing)
 }
 
@@ -184,11 +185,11 @@ impl Operation for Renew {
     }
 
     fn format_output(&self, report: &CertificateChangeReport) -> Vec<String> {
-        report.format_output("the order is planned; `stentor certificate list` shows its result")
+        report.format_output("the order is scheduled; `stentor certificate list` shows its result")
     }
 }
 
-/// Delete a stored certificate and its key. The domain then shows the certificate in its files, if it has any
+/// Delete a stored certificate and its key. The domain falls back to its certificate files, if it has any
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {

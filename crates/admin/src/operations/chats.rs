@@ -16,7 +16,7 @@ use crate::{
     OperationResult, OperationTarget,
 };
 
-/// List an account's chats, the newest first, each with its last message and its unread count
+/// List an account's chats, newest first, each with its last message and its unread count
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
@@ -26,29 +26,29 @@ pub struct List {
     #[arg(long)]
     #[serde(default)]
     pub unread: bool,
-    /// The most entries of the page, up to 250
+    /// The maximum number of entries per page, up to 250
     #[arg(skip)]
     pub limit: Option<u16>,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
 
-/// The messages of an account with one address.
+/// The conversation between an account and one other address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChatEntry {
     /// The other address.
     pub with: String,
     /// The number of unread messages, up to 999.
     pub unread: u64,
-    /// The archive's id of the last message that is read.
+    /// The archive id of the last message that was read.
     pub read_id: Option<String>,
     /// `inbox`, `archive` or `bin`.
     #[serde(rename = "box")]
     pub folder: String,
-    /// Until when the person has muted the chat, in the format of XEP-0082.
+    /// When the chat's mute expires (XEP-0082).
     pub muted_until: Option<String>,
-    /// The archive's id of the last message.
+    /// The archive id of the last message.
     pub last_id: String,
     /// The last message, or its correction.
     pub last: ArchiveEntry,
@@ -94,9 +94,9 @@ impl Operation for List {
     }
 }
 
-/// Delete one chat from an account's archive, also its messages that were not delivered yet
+/// Delete one chat from an account's archive, including undelivered messages
 ///
-/// The archive of the other side does not change.
+/// The other party's archive is not affected.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delete {
@@ -126,7 +126,7 @@ impl Operation for Delete {
 
 /// Delete one message from an account's archive, together with its corrections
 ///
-/// The archive of the other side does not change.
+/// The other party's archive is not affected.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteMessage {

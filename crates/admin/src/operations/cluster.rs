@@ -16,69 +16,69 @@ use crate::{
     OperationResult, OperationTarget, ServerPhase,
 };
 
-/// Show the cluster's state as this member sees it
+/// Show the cluster's state as this server sees it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Status {}
 
-/// How one member sees the cluster.
+/// How one cluster member sees the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterReport {
-    /// Its id in this incarnation.
+    /// The cluster member's id, which changes at each start.
     pub member: Option<u64>,
-    /// Its name.
+    /// The cluster member's name.
     pub name: String,
     /// The version of the routing table that it uses.
     pub version: u64,
-    /// The rest of its lease in milliseconds. At 0, it sends nothing.
+    /// The remaining time of the cluster member's lease in milliseconds. At 0, it stops sending.
     pub lease_ms: u64,
-    /// Its slots that wait for reports from other members.
+    /// The number of its slots that are waiting for reports from other cluster members.
     pub gathering: u64,
-    /// Its slots that are about to move.
+    /// The number of its slots that are about to move.
     pub quiescing: u64,
-    /// All members, itself among them.
+    /// All cluster members, including this one.
     pub members: Vec<MemberEntry>,
     /// Refused connections and gossip messages, counted by reason.
     pub refused: BTreeMap<String, u64>,
 }
 
-/// A member, as another one sees it.
+/// A cluster member, as seen by another cluster member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberEntry {
-    /// Its id.
+    /// The cluster member's id.
     pub member: u64,
-    /// Its name.
+    /// The cluster member's name.
     pub name: String,
     /// The address for links.
     pub link: SocketAddr,
     /// The address for gossip.
     pub gossip: SocketAddr,
-    /// Its share of the slots, relative to those of others.
+    /// The cluster member's share of the slots, relative to those of others.
     pub weight: u16,
-    /// True if the member is leaving.
+    /// True if the cluster member is leaving.
     pub is_draining: bool,
     /// Slots that it owns.
     pub slots: u64,
-    /// True if there is a link to this member.
+    /// True if there is a link to this cluster member.
     pub is_linked: bool,
-    /// Its state according to gossip.
+    /// The cluster member's state according to gossip.
     pub liveness: MemberLiveness,
-    /// Frames that it has not acknowledged.
+    /// The number of frames that the cluster member has not acknowledged.
     pub waiting_frames: u64,
-    /// Bytes of these.
+    /// The size of those frames in bytes.
     pub waiting_bytes: u64,
 }
 
-/// The state of a member according to gossip.
+/// The state of a cluster member according to gossip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Liveness")]
 pub enum MemberLiveness {
-    /// It answers.
+    /// The cluster member is responding.
     Alive,
-    /// It has not answered lately.
+    /// The cluster member has not responded recently.
     Suspected,
-    /// Gossip knows nothing about it.
+    /// Gossip has no information about the cluster member.
     Unknown,
 }
 
@@ -92,10 +92,12 @@ impl Operation for Status {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ClusterReport> {
-        let status =
-            context.cluster()?.status().await.ok_or_else(|| {
-                ControlError::unavailable("this server is no longer a member of the cluster")
-            })?;
+        let status = context.cluster()?.status().await.ok_or_else(|| {
+            ControlError::unavailable(
+                "this server is no longer a member of the cluster; check its log, and restart it to \
+                     rejoin",
+            )
+        })?;
         let members = status.members.into_iter().map(|member| MemberEntry {
             member: member.member,
             name: member.name.into(),
@@ -147,7 +149,7 @@ impl Operation for Status {
     }
 }
 
-/// List the members
+/// List the cluster members
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Members {}
@@ -203,7 +205,7 @@ fn row(own: Option<u64>, member: &MemberEntry) -> Vec<String> {
     ]
 }
 
-/// Show which member serves an account or a room
+/// Show which cluster member serves an account or a room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Locate {
@@ -211,17 +213,17 @@ pub struct Locate {
     pub jid: AccountJid,
 }
 
-/// The member that serves an account.
+/// The cluster member that serves an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Location")]
 pub struct SlotLocation {
     /// The account, which need not exist.
     pub jid: String,
-    /// Its slot.
+    /// The account's slot.
     pub slot: u16,
     /// The name of the slot's owner.
     pub member: Option<String>,
-    /// How often the owner of the slot has changed.
+    /// How many times the slot has changed owner.
     pub epoch: u64,
 }
 
@@ -251,7 +253,7 @@ impl Operation for Locate {
     }
 }
 
-/// Show how many slots each member has (with --json, which ones)
+/// Show how many slots each cluster member has (with --json, which ones)
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Slots {}
@@ -259,11 +261,11 @@ pub struct Slots {}
 /// The owner of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SlotEntry {
-    /// Its number.
+    /// The slot's number.
     pub slot: u16,
-    /// The name of its owner.
+    /// The name of the slot's owner.
     pub member: Option<String>,
-    /// How often its owner has changed.
+    /// How many times the slot has changed owner.
     pub epoch: u64,
 }
 
@@ -309,7 +311,7 @@ impl Operation for Slots {
     }
 }
 
-/// Move this member's accounts to the others, stop it, and wait until it has stopped
+/// Move this server's accounts to the other cluster members, stop the server, and wait until it has stopped
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Drain {}

@@ -20,13 +20,13 @@ pub struct List {}
 /// A component of the configuration.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ComponentEntry {
-    /// Its domain.
+    /// The component's domain.
     pub domain: String,
-    /// Its further domains.
+    /// The component's additional domains.
     pub names: Vec<String>,
-    /// True if it is connected to any member.
+    /// True if it is connected to any cluster member.
     pub is_connected: bool,
-    /// The stanzas that wait for it.
+    /// The number of stanzas queued for the component.
     pub waiting: u64,
 }
 

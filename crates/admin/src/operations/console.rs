@@ -4,6 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::cli::plural;
 use crate::inputs::DomainInput;
 use crate::limits::LOGIN_TTL;
 use crate::{
@@ -14,13 +15,13 @@ use crate::{
 const DEFAULT_MINUTES: u16 = 60;
 const MINUTES_MAX: u16 = 24 * 60;
 
-/// Print a link that logs in to the console once
+/// Print a single-use login link for the admin console
 ///
-/// The login lasts for 12 hours. It has a token with the name "console", and ends earlier if you revoke that.
+/// The login lasts for 12 hours. To close it earlier, revoke its token, which is named "console".
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Link {
-    /// What the login may do
+    /// The role of the login
     #[arg(long, value_enum, default_value_t = AdminRole::Administer)]
     #[serde(default = "administrator")]
     pub role: AdminRole,
@@ -46,9 +47,9 @@ fn minutes() -> u16 {
 pub struct ConsoleLink {
     /// The link.
     pub url: String,
-    /// Minutes for which it is valid.
+    /// Minutes until the link expires.
     pub minutes: u16,
-    /// The id of its token, by which the audit log names the login.
+    /// The id of the login's token, which identifies the login in the audit log.
     pub id: String,
 }
 
@@ -84,7 +85,7 @@ impl Operation for Link {
     }
 
     fn format_output(&self, link: &ConsoleLink) -> Vec<String> {
-        vec![link.url.clone(), format!("valid for one login, and for {} minutes", link.minutes)]
+        vec![link.url.clone(), format!("valid for one login, and for {}", plural(link.minutes, "minute"))]
     }
 }
 
@@ -93,12 +94,12 @@ fn site(context: &AdminContext) -> OperationResult<String> {
     let admin = &context.config().admin;
     match (admin.listen.first(), &admin.public_url) {
         (None, _) => Err(ControlError::not_configured(
-            "the console is off: write listen = [\"127.0.0.1:5281\"] below [admin], and restart the server. \
-             For Docker, see docs/container.md",
+            "the console is off: set listen = [\"127.0.0.1:5281\"] under [admin], and restart the \
+                 server. For Docker, see docs/container.md",
         )),
-        _ if !admin.console => {
-            Err(ControlError::not_configured("the console is off: admin.console is false"))
-        }
+        _ if !admin.console => Err(ControlError::not_configured(
+            "the console is off: admin.console is false. Set it to true, and restart the server",
+        )),
         (_, Some(url)) => Ok(url.clone()),
         (Some(address), None) if address.ip().is_loopback() => Ok(format!("http://{address}")),
         // The port shows the certificates of the hosts.

@@ -20,7 +20,7 @@ use crate::{
 pub struct List {
     /// The account's address
     pub jid: AccountJid,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
@@ -28,16 +28,16 @@ pub struct List {
 /// A contact of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ContactEntry {
-    /// Its address.
+    /// The contact's address.
     pub jid: String,
-    /// The name that the account shows for it.
+    /// The contact's name in the account's roster.
     pub name: Option<String>,
-    /// The headings under which it stands.
+    /// The roster groups that the contact is in.
     pub groups: Vec<String>,
-    /// `to` if the account sees its presence, `from` if it sees the account's.
+    /// `to` if the account sees the contact's presence, `from` if the contact sees the account's presence.
     #[schemars(extend("enum" = ["none", "to", "from", "both"]))]
     pub subscription: String,
-    /// True if the account has asked to see its presence, and has no answer.
+    /// True if the account's request to see the contact's presence is still pending.
     pub is_pending: bool,
 }
 
@@ -91,7 +91,7 @@ impl Operation for List {
 
 /// Add a contact to an account's list, or replace its name and groups
 ///
-/// They do not see each other's presence by this. `stentor user befriend` does that.
+/// This does not share presence between them. To share presence, use `stentor user befriend`.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Add {
@@ -99,10 +99,10 @@ pub struct Add {
     pub jid: AccountJid,
     /// The contact's address
     pub contact: AccountOrDomainJid,
-    /// The name that the account shows for it
+    /// The contact's name in the account's roster
     #[arg(long)]
     pub name: Option<String>,
-    /// A heading under which it stands
+    /// A roster group for the contact
     #[arg(long = "group", value_name = "GROUP")]
     #[serde(default)]
     pub groups: Vec<String>,
@@ -136,7 +136,7 @@ impl Operation for Add {
     }
 }
 
-/// Remove a contact from an account's list. Neither sees the other's presence any more
+/// Remove a contact from an account's list. They no longer see each other's presence
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {
@@ -170,7 +170,7 @@ impl Operation for Remove {
 pub struct Blocked {
     /// The account's address
     pub jid: AccountJid,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
@@ -230,7 +230,7 @@ impl Operation for Blocked {
     }
 }
 
-/// Block an address for one account, as its owner can
+/// Block an address for one account, as the user could in their app
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Block {
@@ -258,7 +258,7 @@ impl Operation for Block {
     }
 }
 
-/// Take an address off an account's block list
+/// Remove an address from an account's block list
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unblock {

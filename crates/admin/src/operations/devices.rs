@@ -28,7 +28,7 @@ pub struct List {
 /// A device: an installation of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeviceEntry {
-    /// The id that it chose. `None` for a connected client that does not identify its installation.
+    /// The id that the device chose. `null` for a connected client that does not identify its installation.
     pub id: Option<String>,
     /// The name of the program.
     pub software: Option<String>,
@@ -36,11 +36,11 @@ pub struct DeviceEntry {
     pub device: Option<String>,
     /// True if the device can log in without the password.
     pub has_token: bool,
-    /// Its resources that are connected, or can resume their streams.
+    /// The device's resources that are connected, or can resume their streams.
     pub sessions: Vec<String>,
-    /// Seconds since it first logged in.
+    /// Seconds since the device first logged in.
     pub age_seconds: u64,
-    /// Seconds since its last login.
+    /// Seconds since the device last logged in.
     pub seen_seconds: u64,
 }
 
@@ -86,9 +86,9 @@ fn row(device: &DeviceEntry) -> Vec<String> {
     ]
 }
 
-/// Revoke a device's access: end its sessions, and refuse its logins without the password
+/// Revoke a device's access: close its sessions, and require the password for its next login
 ///
-/// Somebody who has the device may know the password too. Change it with `stentor user passwd`.
+/// Whoever has the device may also know the password. Change the password with `stentor user passwd`.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {
@@ -114,8 +114,16 @@ impl Operation for Remove {
         let meant: Vec<_> = ids.filter(|known| known.starts_with(&id)).collect();
         let whole = match meant[..] {
             [whole] => whole,
-            [] => return Err(ControlError::not_found(format!("{jid} has no device with the id {id}"))),
-            _ => return Err(ControlError::refused(format!("the ids of several devices begin with {id}"))),
+            [] => {
+                return Err(ControlError::not_found(format!(
+                    "{jid} has no device with the id {id}; `stentor device list` shows the ids"
+                )));
+            }
+            _ => {
+                return Err(ControlError::refused(format!(
+                    "the ids of several devices begin with {id}; specify more characters of the id"
+                )));
+            }
         };
         context.send_request(&jid, RemoveDevice { id: whole.into() }).await?;
         Done::OK

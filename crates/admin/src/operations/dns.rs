@@ -14,7 +14,8 @@ use crate::{
     OperationMetadata, OperationResult, OperationTarget,
 };
 
-/// Check the DNS records and the certificate by which clients and other servers find a domain of the running server
+/// Check the DNS records and the certificate that clients and other servers use to reach a domain of the
+/// running server
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
@@ -28,7 +29,7 @@ pub struct Check {
 pub struct DnsNameReport {
     /// The name.
     pub name: String,
-    /// The SRV records of the name, and the servers that each lists. `None` if DNS did not answer.
+    /// The SRV records of the name, and the servers that each lists. `null` if the DNS lookup failed.
     pub records: Vec<(String, Option<Vec<String>>)>,
     /// The SRV records that clients look up, and the servers that each lists. Empty for a name without accounts.
     #[serde(default)]
@@ -36,7 +37,7 @@ pub struct DnsNameReport {
     /// True for rooms and nodes. The server's own users reach them without DNS.
     #[serde(default)]
     pub is_optional: bool,
-    /// Why the certificate does not prove the name. `None` if it does.
+    /// Why the certificate is not valid for the name. `null` if it is valid.
     pub certificate: Option<String>,
     /// The result of connecting as another server would.
     pub seen: ReachabilityReport,
@@ -86,8 +87,9 @@ impl Operation for Check {
 /// The names of a served domain that other servers look up, each with whether it is optional.
 fn names(hosts: &Hosts, domain: &str) -> Result<Vec<(String, bool)>, ControlError> {
     if hosts.get(domain).is_none() {
-        let message =
-            format!("{domain} is not served here; `stentor s2s check` tries to reach other domains");
+        let message = format!(
+            "{domain} is not served here; `stentor s2s check` tests the connection to a remote domain"
+        );
         return Err(ControlError::new(ControlErrorKind::NotFound, message));
     }
     let is_federated =
@@ -128,7 +130,7 @@ fn format_report(report: &DnsNameReport) -> Vec<String> {
     let DnsNameReport { name, records, client_records, certificate, seen, .. } = report;
     let record = |(record, servers): &(String, Option<Vec<String>>)| {
         let servers = match servers {
-            None => "DNS does not answer".to_owned(),
+            None => "the DNS lookup failed".to_owned(),
             Some(servers) if servers.is_empty() => "missing".to_owned(),
             Some(servers) => servers.join(", "),
         };
@@ -154,7 +156,8 @@ fn format_report(report: &DnsNameReport) -> Vec<String> {
     lines.push(format!("  Another server {seen}"));
     if is_broken(report) && is_unused(report) {
         lines.push(
-            "  This name is optional. Your own users reach it; only users of other servers do not."
+            "  This name is optional. Local users can reach it anyway; only users of other servers \
+                 cannot."
                 .to_owned(),
         );
     }

@@ -11,7 +11,7 @@ use stentor_entities::{DomainState, RemovalStep, VirtualHost};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::cli::{CliError, CliSession, table};
+use crate::cli::{CliError, CliSession, plural, table};
 use crate::domains::{DomainAddition, state_name};
 use crate::inputs::DomainInput;
 use crate::last_administrator::AffectedAccounts;
@@ -21,9 +21,9 @@ use crate::{
     OperationResult, OperationTarget, ResultPage,
 };
 
-/// Serve further domains, at all members of a cluster
+/// Add domains, on all cluster members
 ///
-/// The domains are stored with the accounts. Their settings and the names of their certificate files come from a
+/// The domains are kept in the store. Their settings and the paths of their certificate files come from a
 /// profile in the configuration.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -36,8 +36,8 @@ pub struct Add {
     #[arg(long, value_name = "NAME", default_value = DEFAULT_PROFILE)]
     #[serde(default = "default_profile")]
     pub profile: String,
-    /// Domains with the same tenant share their directories of rooms and nodes. The hosts of the configuration have
-    /// the tenant "operator". Without this option, each domain is a tenant by itself
+    /// Domains with the same tenant share their directories of rooms and nodes. Hosts in the configuration
+    /// file belong to the tenant "operator". Without this option, each domain is its own tenant
     #[arg(long, value_name = "NAME")]
     pub tenant: Option<String>,
 }
@@ -66,7 +66,10 @@ impl Operation for Add {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DomainCreationReport> {
         let Some(profile) = context.config().profile(&self.profile).cloned() else {
-            let message = format!("the configuration has no [[profile]] with the name {}", self.profile);
+            let message = format!(
+                "the configuration has no [[profile]] with the name {}; check the name, or add the profile",
+                self.profile
+            );
             return Err(ControlError::not_found(message));
         };
         if !(1..=DOMAINS_PER_CHANGE_MAX).contains(&self.domains.len()) {
@@ -76,7 +79,7 @@ impl Operation for Add {
         }
         if self.tenant.as_deref().is_some_and(|tenant| !is_label(tenant)) {
             return Err(ControlError::bad_request(
-                "a tenant's name has 1 to 63 lower-case letters, digits and -",
+                "a tenant name must consist of 1 to 63 lower-case letters, digits and -",
             ));
         }
         let mut domains: Vec<_> = self.domains.into_iter().map(|domain| domain.0).collect();
@@ -119,7 +122,11 @@ impl Operation for Add {
                 Err(error) if number == 0 => return Err(error),
                 Err(error) => {
                     let count = number * DOMAINS_PER_CHANGE_MAX;
-                    let message = format!("{}\nthe first {count} domains were added", error.message);
+                    let message = format!(
+                        "{}\nadded before the error: the first {}",
+                        error.message,
+                        plural(count, "domain")
+                    );
                     return Err(CliError { message, ..error });
                 }
             }
@@ -142,15 +149,15 @@ pub struct List {
 /// A domain in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DomainEntry {
-    /// Its name.
+    /// The domain's name.
     pub domain: String,
     /// `adding`, `open`, `closed` or `removing`.
     pub state: String,
-    /// What its removal is erasing: `accounts`, `rooms`, `nodes` or `services`.
+    /// What the removal is currently erasing: `accounts`, `rooms`, `nodes` or `services`.
     pub step: Option<String>,
-    /// The name of its profile. `None` for a host of the configuration.
+    /// The name of the domain's profile. `null` for a host of the configuration.
     pub profile: Option<String>,
-    /// The name of its tenant. `None` if it is a tenant by itself.
+    /// The name of the domain's tenant. `null` if the domain is its own tenant.
     pub tenant: Option<String>,
 }
 
@@ -206,7 +213,7 @@ pub(crate) fn all(cli_session: &mut CliSession) -> Result<Vec<DomainEntry>, CliE
     cli_session.fetch_all_pages(&mut List { after: None }, advance)
 }
 
-/// Close a domain: end its sessions, and refuse logins and messages to it. Its data stays
+/// Close a domain: disconnect its users, and refuse logins and messages to it. Its data is kept
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Close {
@@ -268,8 +275,8 @@ impl Operation for Open {
 
 /// Close a domain, and erase all its accounts, rooms, nodes and files. This cannot be undone
 ///
-/// Messages that its users have sent are delivered first. Senders of messages that wait for its users get an error.
-/// The server does this in the background, and continues after a restart.
+/// Messages that the domain's users have sent are delivered first. Senders of undelivered offline messages
+/// get an error. The removal runs in the background, and continues after a restart.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {

@@ -35,7 +35,7 @@ impl FromStr for UploadName {
         names
             .find(is_name)
             .map(|name| Self(name.to_owned()))
-            .ok_or("write the file's link, or its name of 32 characters")
+            .ok_or("specify the file's URL, or its 32-character name")
     }
 }
 
@@ -49,7 +49,8 @@ text_input!(UploadName, "FileName", "upload", "0123456789abcdefghijklmnopqrstuv"
 
 /// The uploaded files.
 pub(super) fn uploaded_files(context: &AdminContext) -> OperationResult<&UploadAdmin> {
-    let message = "this server has no web port, and so no files: web.listen is empty, or could not be opened";
+    let message = "file uploads are unavailable, because this server has no web port: set web.listen, or check \
+         the log for why the port could not be opened";
     context.files.as_ref().ok_or_else(|| ControlError::not_configured(message))
 }
 
@@ -75,16 +76,16 @@ pub(super) async fn delete_since(
 /// An uploaded file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FileEntry {
-    /// The part of its link behind `/upload/`. Anybody who knows it can download the file.
+    /// The part of the file's URL after `/upload/`. Anybody who knows it can download the file.
     pub name: String,
-    /// The name that its uploader gave it, if that is on record.
+    /// The original file name, if known.
     #[serde(default)]
     pub file_name: Option<String>,
-    /// The account that has uploaded it.
+    /// The account that uploaded the file.
     pub account: String,
-    /// Its size.
+    /// The file's size in bytes.
     pub bytes: u64,
-    /// When it was uploaded.
+    /// When the file was uploaded.
     pub time: String,
 }
 
@@ -147,14 +148,14 @@ impl Operation for List {
     }
 }
 
-/// Delete one uploaded file, and show whose it was
+/// Delete one uploaded file, and show who uploaded it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delete {
-    /// The file's link, or its name
+    /// The file's URL, or its name
     #[arg(allow_hyphen_values = true)]
     pub file: UploadName,
-    /// Delete it only if this account has uploaded it
+    /// Delete the file only if this account uploaded it
     #[arg(long)]
     pub account: Option<AccountJid>,
 }
@@ -178,9 +179,11 @@ impl Operation for Delete {
         let account = self.account.map(|account| account.to_string());
         let whose: String = account.iter().map(|account| format!(" of {account}")).collect();
         let deleted = uploaded_files(context)?.delete(name, account, caller.domain.clone()).await?;
-        deleted
-            .map(Into::into)
-            .ok_or_else(|| ControlError::not_found(format!("there is no such file{whose}, or not any more")))
+        deleted.map(Into::into).ok_or_else(|| {
+            ControlError::not_found(format!(
+                "there is no such file{whose}; it may have expired or been deleted"
+            ))
+        })
     }
 
     fn format_output(&self, FileEntry { account, bytes, time, .. }: &FileEntry) -> Vec<String> {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_entities::groups::{CONTACTS_MAX, GroupRecord};
 use stentor_xmpp::BareJid;
 
-use crate::cli::{CliError, CliSession, table};
+use crate::cli::{CliError, CliSession, plural, table};
 use crate::inputs::{DomainInput, GroupJid};
 use crate::range::AddressRange;
 use crate::{
@@ -18,11 +18,11 @@ use crate::{
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// The domain [default: the caller's, else the first]
+    /// The domain [default: the caller's domain, otherwise the first domain]
     pub host: Option<DomainInput>,
     /// List only the ids that begin with this text
     pub prefix: Option<String>,
-    /// The most entries of the page, up to 500
+    /// The maximum number of entries per page, up to 500
     pub limit: Option<u16>,
     /// The last group of the previous page
     pub after: Option<GroupJid>,
@@ -31,7 +31,7 @@ pub struct List {
 /// List the groups of a domain
 #[derive(Args)]
 struct GroupListArgs {
-    /// The domain [default: the first]
+    /// The domain [default: the first domain]
     #[arg(long)]
     host: Option<DomainInput>,
     /// Scripts name the domain without its option.
@@ -67,17 +67,17 @@ impl Args for List {
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupEntry {
-    /// Its id and domain.
+    /// The group's id and domain.
     pub group: String,
-    /// The name that people see.
+    /// The group's display name.
     pub name: String,
-    /// The number of its members.
+    /// The number of the group's members.
     pub size: usize,
-    /// False if it is too large to put its members on each other's contact lists.
+    /// False if the group is too large for its members to be added to each other's contact lists.
     pub has_contacts: bool,
-    /// The address of its room.
+    /// The address of the group's room.
     pub room: Option<String>,
-    /// True if the directory keeps it.
+    /// True if the group is managed by the LDAP directory.
     pub is_directory: bool,
 }
 
@@ -159,9 +159,9 @@ pub struct GroupDetails {
     /// The fields that `group list` returns for the group.
     #[serde(flatten)]
     pub entry: GroupEntry,
-    /// Its members.
+    /// The group's members.
     pub members: Vec<GroupMember>,
-    /// The number of accounts that changes under way concern. It is zero once all have them.
+    /// The number of accounts with pending changes. Zero once all changes are applied.
     pub pending: usize,
 }
 
@@ -170,9 +170,10 @@ pub struct GroupDetails {
 pub struct GroupMember {
     /// The account's address.
     pub jid: String,
-    /// The name under which the others see it.
+    /// The name that the other members see.
     pub name: Option<String>,
-    /// The number of other members that it lacks, because its contact list is full.
+    /// The number of other members that are missing from the account's contact list, because the list is
+    /// full.
     pub missing: usize,
 }
 
@@ -201,18 +202,24 @@ impl Operation for Show {
             format!("group: {}", entry.group),
             format!("name: {}", entry.name),
             format!("room: {}", entry.room.as_deref().unwrap_or("none")),
-            format!("kept by: {}", entry.source()),
+            format!("managed by: {}", entry.source()),
         ];
         if !entry.has_contacts {
-            lines.push(format!("contact lists: none, since it has more than {CONTACTS_MAX} members"));
+            lines
+                .push(format!("contact lists: none, because the group has more than {CONTACTS_MAX} members"));
         }
-        lines.extend((*pending > 0).then(|| format!("a change is under way for {pending} accounts")));
+        lines.extend(
+            (*pending > 0).then(|| format!("changes are pending for {}", plural(pending, "account"))),
+        );
         lines.push(format!("members: {}", entry.size));
         lines.extend(members.iter().map(|GroupMember { jid, name, missing }| {
             let name = name.as_ref().map(|name| format!(" as {name}")).unwrap_or_default();
             match missing {
                 0 => format!("  {jid}{name}"),
-                _ => format!("  {jid}{name}: the contact list is full, and lacks {missing} members"),
+                _ => format!(
+                    "  {jid}{name}: the contact list is full, and lacks {}",
+                    plural(missing, "member")
+                ),
             }
         }));
         lines

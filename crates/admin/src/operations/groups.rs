@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_entities::groups::{CONTACTS_MAX, GroupEdit, NewGroupMember};
 use stentor_xmpp::BareJid;
 
+use crate::cli::plural;
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, GroupJid};
 use crate::{
@@ -21,7 +22,7 @@ const AUDITED_MAX: usize = 20;
 pub struct GroupSize {
     /// The number of its members.
     pub members: usize,
-    /// False if it is too large to put its members on each other's contact lists.
+    /// False if the group is too large for its members to be added to each other's contact lists.
     pub has_contacts: bool,
 }
 
@@ -32,9 +33,10 @@ impl GroupSize {
     }
 
     fn format_output(self) -> Vec<String> {
-        let count =
-            format!("the group has {} member{}", self.members, if self.members == 1 { "" } else { "s" });
-        let warning = format!("with more than {CONTACTS_MAX}, they are not on each other's contact lists");
+        let count = format!("the group has {}", plural(self.members, "member"));
+        let warning = format!(
+            "with more than {CONTACTS_MAX} members, they are not added to each other's contact lists"
+        );
         [count].into_iter().chain((!self.has_contacts).then_some(warning)).collect()
     }
 }
@@ -71,13 +73,13 @@ async fn people(
 pub struct Create {
     /// The group's id and domain, such as sales@example.org
     pub group: GroupJid,
-    /// The accounts that are its first members
+    /// The initial members
     #[serde(default)]
     pub members: Vec<AccountJid>,
-    /// The name that people see [default: the id]
+    /// The group's display name [default: the id]
     #[arg(long)]
     pub name: Option<String>,
-    /// Give it a room, which only its members may enter
+    /// Create a members-only room for the group
     #[arg(long)]
     #[serde(default)]
     pub room: bool,
@@ -118,7 +120,8 @@ pub struct Add {
     /// The accounts, which must exist
     #[arg(required = true)]
     pub members: Vec<AccountJid>,
-    /// For one account: the name under which the others see it [default: the name that it publishes]
+    /// The name that the other members see, if you add a single account [default: the name in the account's
+    /// profile]
     #[arg(long)]
     pub name: Option<String>,
 }
@@ -151,7 +154,7 @@ impl Operation for Add {
     }
 }
 
-/// Take accounts out of a group
+/// Remove accounts from a group
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {
@@ -192,20 +195,20 @@ impl Operation for Remove {
     }
 }
 
-/// Rename a group, or give or take its room
+/// Rename a group, or attach or detach its room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Change {
     /// The group's id and domain
     pub group: GroupJid,
-    /// The name that people see
+    /// The group's display name
     #[arg(long)]
     pub name: Option<String>,
-    /// Give it a room, or make a destroyed one again
+    /// Create a room for the group, or recreate a destroyed room
     #[arg(long)]
     #[serde(default)]
     pub room: bool,
-    /// Take its members out of its room. The room and its history stay
+    /// Remove the group's members from its room. The room and its history are kept
     #[arg(long)]
     #[serde(default)]
     pub no_room: bool,
@@ -223,10 +226,14 @@ impl Operation for Change {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let has_room = match (self.room, self.no_room) {
             (true, true) => {
-                return Err(ControlError::bad_request("a group has a room or none, but not both"));
+                return Err(ControlError::bad_request(
+                    "the options to attach and to detach the room cannot be combined; choose one",
+                ));
             }
             (false, false) if self.name.is_none() => {
-                return Err(ControlError::bad_request("no change is named"));
+                return Err(ControlError::bad_request(
+                    "nothing to change: specify a new name, or attach or detach the room",
+                ));
             }
             (room, no_room) => (room || no_room).then_some(room),
         };
@@ -246,13 +253,14 @@ impl Operation for Change {
     }
 }
 
-/// Delete a group. Its accounts stay, and so does its room, without members
+/// Delete a group. Its accounts are kept, and so is its room, without members
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delete {
     /// The group's id and domain
     pub group: GroupJid,
-    /// Also delete a group of the directory. It comes back if the directory still has it
+    /// Delete the group even if the LDAP directory manages it. The next sync recreates it if it is still in
+    /// the directory
     #[arg(long)]
     #[serde(default)]
     pub force: bool,

@@ -14,7 +14,7 @@ use stentor_xmpp::{IqType, ns};
 use super::archives::{ArchiveEntry, DeletedMessageCount};
 use super::rooms::require_room_service;
 use super::sending::validate_text;
-use crate::cli::{CliError, CliSession};
+use crate::cli::{CliError, CliSession, plural};
 use crate::inputs::{AccountJid, RoomJid};
 use crate::limits::{ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
 /// Entries that are read at once.
 const BATCH_SIZE: u32 = 100;
 
-/// Find the messages in an account's archive that have all these words, the newest first
+/// Find the messages in an account's archive that contain all these words, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Search {
@@ -33,10 +33,10 @@ pub struct Search {
     pub jid: AccountJid,
     /// The words, in any order and case
     pub text: String,
-    /// The most entries of the page, up to 500
+    /// The maximum number of entries per page, up to 500
     #[arg(skip)]
     pub limit: Option<u16>,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
@@ -44,9 +44,9 @@ pub struct Search {
 /// A message that was found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MessageEntry {
-    /// Its id in the archive, as clients know it.
+    /// The message's archive id, as clients see it.
     pub id: String,
-    /// In a room: the author's own address.
+    /// In a room: the author's real address.
     pub author: Option<String>,
     /// The message.
     #[serde(flatten)]
@@ -77,19 +77,19 @@ impl Operation for Search {
     }
 }
 
-/// List or search the messages in a room's archive, the newest first
+/// List or search the messages in a room's archive, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct History {
     /// The room's address
     pub room: RoomJid,
-    /// List only the messages that have all these words
+    /// List only the messages that contain all these words
     #[arg(long)]
     pub text: Option<String>,
-    /// The most entries of the page, up to 500
+    /// The maximum number of entries per page, up to 500
     #[arg(skip)]
     pub limit: Option<u16>,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
@@ -128,7 +128,7 @@ pub struct Retract {
     /// The message's id, as `stentor room history` shows it
     #[arg(allow_hyphen_values = true)]
     pub id: String,
-    /// A text for the room's occupants
+    /// A reason to show to the room's occupants
     #[arg(long)]
     pub reason: Option<String>,
 }
@@ -154,9 +154,10 @@ impl Operation for Retract {
             moderate = moderate.open("reason", ns::MODERATE).text(reason);
         }
         match context.send_iq(EntityKey::Room(self.room.0.clone()), IqType::Set, &moderate.build()).await {
-            Err(error) if error.kind == ControlErrorKind::NotFound => {
-                Err(ControlError::not_found(format!("there is no message {:.64} in {}", self.id, self.room)))
-            }
+            Err(error) if error.kind == ControlErrorKind::NotFound => Err(ControlError::not_found(format!(
+                "there is no message {:.64} in {}; `stentor room history` shows the ids",
+                self.id, self.room
+            ))),
             result => result.and(Done::OK),
         }
     }
@@ -197,13 +198,13 @@ impl Operation for Clear {
             let batch = ClearedBatch::decode(response.as_ref()).ok_or_else(ControlError::failed)?;
             deleted += batch.messages;
             let Some(after) = batch.next else { return Ok(DeletedMessageCount { deleted }) };
-            caller.report_progress(format!("deleted {deleted} messages"));
+            caller.report_progress(format!("deleted {}", plural(deleted, "message")));
             request = ClearRoomHistory { after, before: Some(batch.before) };
         }
     }
 
     fn format_output(&self, DeletedMessageCount { deleted }: &DeletedMessageCount) -> Vec<String> {
-        vec![format!("deleted {deleted} messages")]
+        vec![format!("deleted {}", plural(deleted, "message"))]
     }
 }
 
@@ -218,7 +219,8 @@ async fn find(
     let mut filter = FullTextFilter::parse(text).map_err(ControlError::refused)?;
     let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
     let before = after.map_or(Ok(LogId::END.0), |after| after.parse());
-    let before = before.map_err(|_| ControlError::refused("`after` must be `next` of an earlier page"))?;
+    let before =
+        before.map_err(|_| ControlError::refused("`after` must be the `next` value of an earlier page"))?;
     let mut before = LogId(before).min(LogId::END);
     let mut entries = Vec::new();
     let mut bytes = 0;

@@ -58,7 +58,7 @@ impl FromStr for InvitationId {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         Self::parse(text.trim())
-            .ok_or("write an id as `stentor invitation list` shows it, or the invitation's link")
+            .ok_or("specify an id from `stentor invitation list`, or the invitation's link")
     }
 }
 
@@ -74,32 +74,32 @@ text_input!(InvitationId, "InvitationId", "invitation", "0123456789abcdef01@exam
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// List only those to this domain
+    /// List only the invitations to this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
-    /// List only those in the name of this account, also the ones that only make a contact
+    /// List only the invitations issued in this account's name, including those that only add a contact
     #[arg(long)]
     pub contact: Option<AccountJid>,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
-    /// The most entries of a page
+    /// The maximum number of entries per page
     #[arg(skip)]
     pub limit: Option<u16>,
 }
 
-/// An invitation in a list. Its link cannot be shown, since the server does not keep it.
+/// An invitation in a list. Its link cannot be shown, because the server does not store it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InvitationEntry {
-    /// The id that revokes it.
+    /// The invitation's id, which is used to revoke it.
     pub id: String,
-    /// The domain at which it creates an account. `None` if it only makes a contact.
+    /// The domain on which the invitation creates an account. `null` if it only adds a contact.
     pub host: Option<String>,
-    /// The name that it reserves.
+    /// The username that the invitation reserves.
     pub name: Option<String>,
-    /// The account that becomes the guest's contact.
+    /// The account that becomes the invitee's contact.
     pub contact: Option<String>,
-    /// When it expires.
+    /// When the invitation expires.
     pub ends: String,
 }
 
@@ -249,7 +249,7 @@ pub struct Revoke {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Revoked")]
 pub struct RevokedInvitationCount {
-    /// The number of invitations that have ended.
+    /// The number of invitations that were revoked.
     pub revoked: u64,
 }
 
@@ -274,7 +274,7 @@ impl Operation for Revoke {
                 context.require_served(contact.domain())?;
                 return Ok(RevokedInvitationCount { revoked: revoke_all(context, &contact, false).await? });
             }
-            _ => return Err(ControlError::refused("name either an invitation or a contact")),
+            _ => return Err(ControlError::refused("specify either an invitation or a contact")),
         };
         context.require_served(named.issuer.domain())?;
         let task = AdminCommand::Revoke(vec![named.id.clone()]);
@@ -286,7 +286,9 @@ impl Operation for Revoke {
             found.extend(query_invitations(context, &EntityKey::User(contact), task).await?.entries);
         }
         match found.is_empty() {
-            true => Err(ControlError::not_found(format!("there is no invitation {named}, or not any more"))),
+            true => Err(ControlError::not_found(format!(
+                "there is no invitation {named}; it may have expired, or been used or revoked"
+            ))),
             false => Ok(RevokedInvitationCount { revoked: 1 }),
         }
     }

@@ -10,6 +10,7 @@ use stentor_entities::protocol::invitations::CreateInvitation;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
+use crate::cli::plural;
 use crate::groups::source_conflict_error;
 use crate::inputs::{AccountJid, DomainInput, GroupJid};
 use crate::limits::INVITATION_GROUPS_MAX;
@@ -27,15 +28,17 @@ const DAYS_MAX: u16 = 365;
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Invite {
-    /// The inviting account, which becomes the guest's first contact [default: none]
+    /// The inviting account, which becomes the invitee's first contact [default: none]
     pub contact: Option<AccountJid>,
-    /// The domain of the new account [default: that of the inviting account or the group, else the first]
+    /// The domain of the new account [default: the domain of the inviting account or the group, otherwise the
+    /// first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
-    /// The name of the new account, which is reserved until then [default: the guest chooses]
+    /// The username of the new account, which is reserved while the invitation is valid [default: the invitee
+    /// chooses]
     #[arg(long)]
     pub name: Option<String>,
-    /// A group that the new account joins, such as sales@example.org. There may be several
+    /// A group that the new account joins, such as sales@example.org. You can specify several
     #[arg(long = "group", value_name = "GROUP")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupJid>,
@@ -53,11 +56,11 @@ fn days() -> u16 {
 /// An invitation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InvitationDetails {
-    /// The link that opens it in an app.
+    /// The link that opens the invitation in an app.
     pub uri: String,
-    /// Its web page, from which guests get to an app. `None` if the server has no pages.
+    /// The invitation's web page, which guides the invitee to an app. `null` if the server has no web pages.
     pub url: Option<String>,
-    /// Days for which it is valid.
+    /// Days until the link expires.
     pub days: u16,
 }
 
@@ -78,7 +81,7 @@ impl Operation for Invite {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationDetails> {
         if !(1..=DAYS_MAX).contains(&self.days) {
             return Err(ControlError::bad_request(format!(
-                "an invitation is valid for 1 to {DAYS_MAX} days"
+                "an invitation must be valid for 1 to {DAYS_MAX} days"
             )));
         }
         let InvitationHost { host, is_open, url } = self.invitation_host(context, caller)?;
@@ -127,7 +130,7 @@ impl Operation for Invite {
         let link = invitation.url.as_ref().unwrap_or(&invitation.uri);
         let mut lines = qr_lines(link);
         lines.push(link.clone());
-        lines.push(format!("valid for one account, and for {} days", invitation.days));
+        lines.push(format!("valid for one account, and for {}", plural(invitation.days, "day")));
         lines
     }
 }
@@ -156,17 +159,20 @@ impl Invite {
         caller.require_role(&super::groups::Add::METADATA)?;
         if self.groups.len() > INVITATION_GROUPS_MAX {
             return Err(ControlError::refused(format!(
-                "an invitation has at most {INVITATION_GROUPS_MAX} groups"
+                "an invitation can have at most {INVITATION_GROUPS_MAX} groups"
             )));
         } else if !is_open {
             return Err(ControlError::refused(format!(
-                "only a new account joins a group, and nobody can create one on {host}"
+                "only new accounts can join a group by invitation, and registration is closed on \
+                     {host}; add existing accounts to the group directly"
             )));
         }
         let mut named = Vec::new();
         for group in &self.groups {
             if group.domain() != host.as_str() {
-                return Err(ControlError::refused(format!("an account of {host} cannot join {group}")));
+                return Err(ControlError::refused(format!(
+                    "an account of {host} cannot join {group}; choose a group of the same domain"
+                )));
             }
             let id = group.local().unwrap_or_default();
             let head = context.group(group).await?.head;
@@ -195,14 +201,17 @@ impl Invite {
         context.require_open(wanted)?;
         let is_open = host.registration != RegistrationPolicy::Off;
         if host.login.has_provider() && self.contact.is_none() {
-            let message =
-                format!("a provider decides who has an account at {}, so nobody can be invited", host.domain);
+            let message = format!(
+                "a login provider manages the accounts of {}, so nobody can be invited; create the \
+                     user at the provider instead",
+                host.domain
+            );
             return Err(ControlError::refused(message));
         }
         if !is_open && self.contact.is_none() {
             return Err(ControlError::refused(format!(
-                "nobody can create accounts on {}: write registration = \"invited\" below its domain, and run \
-                 `stentor reload`",
+                "nobody can create accounts on {}: set registration = \"invited\" for this domain, \
+                     and run `stentor reload`",
                 host.domain
             )));
         }
@@ -232,7 +241,7 @@ async fn check_name_available(
     match reply {
         Some(CommandReply::NotFound) => Ok(account.local().unwrap_or_default().to_owned()),
         Some(CommandReply::Account { .. }) => {
-            Err(ControlError::conflict(format!("there is an account {account} already")))
+            Err(ControlError::conflict(format!("the account {account} already exists; choose another name")))
         }
         _ => Err(ControlError::failed()),
     }

@@ -19,10 +19,10 @@ use crate::{
 /// The maximum number of names that a command prints per category. `--json` has more.
 const DISPLAYED_MAX: usize = 20;
 
-/// Make the accounts and groups of a domain follow its directory now
+/// Sync a domain's accounts and groups with its LDAP directory now
 ///
-/// The server also does this by itself, every `recheck_seconds`. It creates, disables and enables accounts, and never
-/// removes one.
+/// The server also syncs automatically, every `recheck_seconds`. A sync creates, disables and enables
+/// accounts, but never deletes an account.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Synchronise {
@@ -32,11 +32,13 @@ pub struct Synchronise {
     #[arg(long)]
     #[serde(default)]
     pub dry_run: bool,
-    /// Disable more accounts than `disable_percent_max` allows, and accept that no group has people
+    /// Allow disabling more accounts than `disable_percent_max`, and accept a result in which all groups are
+    /// empty
     #[arg(long)]
     #[serde(default)]
     pub force: bool,
-    /// Give every account to the person who has its name now, as after a move to another directory
+    /// Relink every account to the directory entry that now has its name, for example after a move to another
+    /// directory
     #[arg(long)]
     #[serde(default)]
     pub relink: bool,
@@ -79,7 +81,7 @@ impl Operation for Synchronise {
     }
 }
 
-/// Show the last round in which a domain followed its directory
+/// Show the result of a domain's last LDAP sync
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Status {
@@ -98,7 +100,7 @@ impl Operation for Status {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<LdapSyncReport> {
         gate(context, &self.domain)?;
-        let none = || ControlError::not_found("no round has ended yet; `stentor ldap sync` runs one");
+        let none = || ControlError::not_found("no sync has finished yet; `stentor ldap sync` runs one");
         LdapSyncReport::load_last(context, &self.domain)
             .await?
             .map(|report| redact_report(report, caller))
@@ -110,9 +112,10 @@ impl Operation for Status {
     }
 }
 
-/// Give an account to the person who has its name in the directory now
+/// Relink an account to the directory entry that now has its name
 ///
-/// That person gets all its data. Use it for somebody whose entry was deleted and created again.
+/// That person gets all of the account's data. Use this for somebody whose entry was deleted and created
+/// again.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Relink {
@@ -148,7 +151,7 @@ impl Operation for Relink {
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the account belongs to the person who has its name now".to_owned()]
+        vec!["the account is now linked to the directory entry with its name".to_owned()]
     }
 }
 
@@ -173,7 +176,9 @@ fn gate(context: &AdminContext, domain: &str) -> OperationResult<Arc<LimitedProv
 }
 
 fn no_directory_error(domain: &str) -> ControlError {
-    ControlError::not_configured(format!("{domain} has no directory: its login.provider is not \"ldap\""))
+    ControlError::not_configured(format!(
+        "{domain} has no directory: its login.provider is not \"ldap\". Choose a domain that uses LDAP"
+    ))
 }
 
 fn lines(report: &LdapSyncReport) -> Vec<String> {

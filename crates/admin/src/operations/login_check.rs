@@ -22,13 +22,14 @@ use crate::{
 
 /// Try a login, and show each step
 ///
-/// It creates and changes nothing. The password can also be a token. Without one, it checks all else.
+/// Nothing is created or changed. The password can also be a token. Without a password, all other steps are
+/// still checked.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
     /// The account's address, such as juliet@example.org
     pub jid: AccountJid,
-    /// Its password or token
+    /// The account's password or token
     #[command(flatten)]
     #[serde(default, skip_serializing_if = "PasswordInput::is_missing")]
     pub password: PasswordInput,
@@ -39,9 +40,9 @@ pub struct Check {
 pub struct LoginReport {
     /// The steps that have succeeded, in order.
     pub steps: Vec<String>,
-    /// Why the next step has failed. `None` if none has.
+    /// Why the next step failed. `null` if no step failed.
     pub failure: Option<String>,
-    /// True if the provider gave no answer. That says nothing about the password.
+    /// True if the provider did not respond. The password may still be correct.
     pub is_outage: bool,
 }
 
@@ -99,11 +100,13 @@ impl Operation for Check {
             LoginReport { failure: None, .. } => Ok(()),
             LoginReport { is_outage: true, .. } => Err(CliError::new(
                 ControlErrorKind::Unavailable,
-                "the provider gave no answer; clients are told to try again",
+                "the provider did not respond, so clients are told to try again; check that the \
+                     provider is running and reachable",
             )),
-            LoginReport { .. } => {
-                Err(CliError::new(ControlErrorKind::Refused, format!("{} cannot log in so", self.jid)))
-            }
+            LoginReport { .. } => Err(CliError::new(
+                ControlErrorKind::Refused,
+                format!("{} cannot log in; see the failed step for the reason", self.jid),
+            )),
         }
     }
 }
@@ -146,7 +149,7 @@ async fn verify_with_provider(
     let facts = [("name", &identity.name), ("id", &identity.id)];
     let facts: String =
         facts.iter().filter_map(|(what, value)| Some(format!(", {what} {:?}", value.as_ref()?))).collect();
-    login_trace.record(format_args!("the provider admits {jid}{facts}"));
+    login_trace.record(format_args!("the provider accepts {jid}{facts}"));
     Ok(identity)
 }
 
@@ -194,9 +197,9 @@ async fn check_local_credentials(
     login_trace.record("the account exists, and is enabled");
     let mechanisms = super::user_list::mechanisms(credential);
     if mechanisms.is_empty() {
-        return denied("it has no password; `stentor user passwd` sets one");
+        return denied("the account has no password; `stentor user passwd` sets one");
     }
-    login_trace.record(format_args!("it has keys for {}", mechanisms.join(", ")));
+    login_trace.record(format_args!("the account has credentials for {}", mechanisms.join(", ")));
     let Some(password) = password else {
         login_trace.record("no password was given, so none is checked");
         return Ok(Ok(()));

@@ -21,7 +21,7 @@ use crate::{
 pub struct Rooms {
     /// The account's address
     pub jid: AccountJid,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
@@ -64,7 +64,7 @@ impl Operation for Rooms {
 pub struct Groups {
     /// The account's address
     pub jid: AccountJid,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }

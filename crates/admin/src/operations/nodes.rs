@@ -52,8 +52,12 @@ impl Operation for Create {
             .collect();
         let field = |option: &'_ SettingAssignment| {
             let name = known.iter().find(|known| known.strip_prefix("pubsub#") == Some(&option.name));
-            name.copied()
-                .ok_or_else(|| ControlError::refused(format!("a node has no option {}", option.name)))
+            name.copied().ok_or_else(|| {
+                ControlError::refused(format!(
+                    "a node has no option {}; check the spelling against XEP-0060",
+                    option.name
+                ))
+            })
         };
         let names = self.options.iter().map(field).collect::<OperationResult<Vec<_>>>()?;
         let fields = names.into_iter().zip(&self.options);
@@ -108,19 +112,19 @@ impl Operation for Delete {
 pub struct List {
     /// The account's address
     pub jid: AccountJid,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
 
-/// A node, and the place of one account in it.
+/// A node, with one account's affiliation and subscription.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeEntry {
-    /// Its name.
+    /// The node's name.
     pub node: String,
     /// The account's affiliation, such as `owner`.
     pub affiliation: Option<String>,
-    /// `subscribed`, or `pending` while an owner has not agreed.
+    /// `subscribed`, or `pending` until an owner approves.
     pub subscription: Option<String>,
 }
 
@@ -176,7 +180,7 @@ pub struct Subscribe {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Subscribed")]
 pub struct SubscriptionResult {
-    /// True if an owner of the node has to agree.
+    /// True if an owner of the node must approve the subscription.
     pub is_pending: bool,
 }
 
@@ -198,11 +202,18 @@ impl Operation for Subscribe {
     }
 
     fn format_output(&self, result: &SubscriptionResult) -> Vec<String> {
-        vec![if result.is_pending { "an owner has to agree" } else { "the account is subscribed" }.to_owned()]
+        vec![
+            if result.is_pending {
+                "the subscription is pending until an owner approves it"
+            } else {
+                "the account is subscribed"
+            }
+            .to_owned(),
+        ]
     }
 }
 
-/// End an account's subscription to a node
+/// Unsubscribe an account from a node
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unsubscribe {
@@ -227,14 +238,18 @@ impl Operation for Unsubscribe {
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the subscription has ended".to_owned()]
+        vec!["the account is unsubscribed".to_owned()]
     }
 }
 
 /// The address of the PubSub service of a domain.
 pub(super) fn service(context: &AdminContext, domain: &str) -> OperationResult<BareJid> {
     let service = context.hosts().pubsub_domain(domain).and_then(|service| BareJid::parse(service).ok());
-    service.ok_or_else(|| ControlError::not_found(format!("{domain} has no nodes here")))
+    service.ok_or_else(|| {
+        ControlError::not_found(format!(
+            "{domain} has no PubSub service on this server; configure one for the domain"
+        ))
+    })
 }
 
 fn verb(namespace: &str, name: &str, node: &str) -> OperationResult<ElementBuilder> {

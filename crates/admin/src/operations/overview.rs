@@ -21,7 +21,7 @@ use crate::{
     OperationResult, OperationTarget, members,
 };
 
-/// Show all members with their sessions and slots, and what needs attention
+/// Show all cluster members with their sessions and slots, and what needs attention
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Show {}
@@ -30,46 +30,49 @@ pub struct Show {}
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Overview")]
 pub struct ServerOverview {
-    /// The name of the member that has answered. `None` for a single server.
+    /// The name of the cluster member that responded. `null` for a single server.
     pub answered_by: Option<String>,
-    /// The members by name, with those that have left in the last minutes. A single server is the only one.
+    /// The cluster members, sorted by name, including those that left in the last few minutes. A single
+    /// server lists only itself.
     pub members: Vec<MemberOverview>,
-    /// The other servers that could not be reached within the last hour, and not since.
+    /// Remote servers that could not be reached within the last hour, and have not been reached since.
     pub unreachable: Vec<UnreachableServer>,
-    /// The seconds between two moments of the history.
+    /// The interval between two points of the history, in seconds.
     pub step_seconds: u64,
-    /// The figures of all members together, the oldest first. It begins when the console starts, or at the first call.
+    /// Metrics summed over all cluster members, oldest first. Recording begins when the console starts, or at
+    /// the first call.
     pub history: Vec<HistoryPoint>,
 }
 
-/// A member.
+/// A cluster member.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct MemberOverview {
-    /// Its name.
+    /// The cluster member's name.
     pub name: String,
-    /// Its state.
+    /// The cluster member's state.
     pub state: MemberState,
-    /// The slots that it owns, of 4,096.
+    /// The number of slots that the cluster member owns, out of 4,096.
     pub slots: u64,
-    /// The clients that are connected to it. `None` if it has not answered.
+    /// The number of connected clients. `null` if the cluster member did not respond.
     pub sessions: Option<u64>,
-    /// Its version, if it has answered.
+    /// The cluster member's version, if it responded.
     pub version: Option<String>,
-    /// Seconds since its start, if it has answered.
+    /// The cluster member's uptime in seconds, if it responded.
     pub uptime_seconds: Option<u64>,
-    /// Seconds since it has left, if it has.
+    /// Seconds since the cluster member left, if it has left.
     pub gone_seconds: Option<u64>,
-    /// What needs attention there. The member that answers also has the concerns of the whole cluster.
+    /// Problems that need attention on this cluster member. The responding server also lists cluster-wide
+    /// problems.
     pub concerns: Vec<HealthAlert>,
-    /// Its background jobs.
+    /// The cluster member's background jobs.
     #[serde(default)]
     pub jobs: Vec<JobStatus>,
-    /// Its scripts.
+    /// The cluster member's scripts.
     #[serde(default)]
     pub scripts: Vec<ScriptEntry>,
 }
 
-/// The state of a member, as the one that answers sees it.
+/// The state of a cluster member, as the responding server sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberState {
@@ -77,9 +80,9 @@ pub enum MemberState {
     Joining,
     /// It serves its slots.
     Serving,
-    /// It hands its slots over, to stop.
+    /// It is handing over its slots before it stops.
     Draining,
-    /// There is no link to it, or it does not answer gossip.
+    /// There is no link to it, or it does not respond to gossip.
     Unreachable,
     /// It has left the cluster, or was removed.
     Gone,
@@ -108,7 +111,7 @@ impl MemberState {
     }
 }
 
-/// The figures of one step.
+/// The metrics of one interval.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Moment")]
 pub struct HistoryPoint {
@@ -118,9 +121,9 @@ pub struct HistoryPoint {
     pub messages_per_second: f64,
     /// Successful logins.
     pub logins_per_second: f64,
-    /// The time within which 99 of 100 acknowledgements were sent. `None` if no client asked for one.
+    /// The 99th percentile of acknowledgement latency. `null` if no client requested an acknowledgement.
     pub acknowledgement_ms: Option<f64>,
-    /// The slots of each member. Empty for a single server.
+    /// The slots of each cluster member. Empty for a single server.
     pub slots: BTreeMap<String, u64>,
 }
 
@@ -147,7 +150,12 @@ impl Operation for Show {
                 )
             }
             Some(cluster) => {
-                let left = || ControlError::unavailable("this server is no longer a member of the cluster");
+                let left = || {
+                    ControlError::unavailable(
+                        "this server is no longer a member of the cluster; check its log, and restart it to \
+                     rejoin",
+                    )
+                };
                 let status = cluster.status().await.ok_or_else(left)?;
                 // Show a takeover immediately, instead of one sample interval later.
                 if let Some(last) = slots.last_mut() {

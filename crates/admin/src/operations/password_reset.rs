@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entities::protocol::accounts::CreateReset;
 
+use crate::cli::plural;
 use crate::inputs::AccountJid;
 use crate::qr::qr_lines;
 use crate::{
@@ -17,8 +18,8 @@ const HOURS_MAX: u16 = 30 * 24;
 
 /// Create a link to reset a password
 ///
-/// With it, the person chooses a new one. The link works once. It ends when you create another one, or when the
-/// password changes. The old password stays valid until the link is used.
+/// The user opens the link and chooses a new password. The link works once. It becomes invalid when you
+/// create another link, or when the password changes. The old password stays valid until the link is used.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reset {
@@ -38,9 +39,9 @@ fn hours() -> u16 {
 /// A link to reset a password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResetLink {
-    /// Its web page. Whoever has this address can take over the account.
+    /// The URL of the reset page. Anybody who has it can take over the account.
     pub url: String,
-    /// Hours for which it is valid.
+    /// Hours until the link expires.
     pub hours: u16,
 }
 
@@ -57,14 +58,16 @@ impl Operation for Reset {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ResetLink> {
         let Self { jid, hours } = self;
         if !(1..=HOURS_MAX).contains(&hours) {
-            return Err(ControlError::bad_request(format!("the link is valid for 1 to {HOURS_MAX} hours")));
+            return Err(ControlError::bad_request(format!(
+                "the link must be valid for 1 to {HOURS_MAX} hours"
+            )));
         }
         context.require_served(jid.domain())?;
         context.require_no_provider(jid.domain())?;
         let web = &context.config().web;
         if web.listen.is_empty() {
-            let message =
-                "the link needs a web page, but web.listen is empty; `stentor user passwd` sets a password";
+            let message = "a reset link needs the web pages, but web.listen is empty, so set it and restart \
+                     the server; `stentor user passwd` sets a password directly";
             return Err(ControlError::not_configured(message));
         }
         let mut random = [0; 16];
@@ -80,7 +83,7 @@ impl Operation for Reset {
     fn format_output(&self, link: &ResetLink) -> Vec<String> {
         let mut lines = qr_lines(&link.url);
         lines.push(link.url.clone());
-        lines.push(format!("valid for one new password, and for {} hours", link.hours));
+        lines.push(format!("valid for one new password, and for {}", plural(link.hours, "hour")));
         lines
     }
 }

@@ -9,24 +9,24 @@ use crate::{
     OperationTarget, ResultPage,
 };
 
-/// Show the settings in force, without secrets
+/// Show the active settings, without secrets
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
-    /// Also those that have their default
+    /// Include settings that have their default value
     #[arg(long)]
     #[serde(default)]
     pub all: bool,
 }
 
-/// A setting in force.
+/// An active setting.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SettingEntry {
-    /// Its full name.
+    /// The setting's full name.
     pub name: String,
-    /// Its value.
+    /// The setting's value.
     pub value: String,
-    /// True if the file has another value, which needs a restart.
+    /// True if the configuration file has a different value, which takes effect after a restart.
     pub is_waiting: bool,
 }
 
@@ -60,7 +60,7 @@ impl Operation for Settings {
     }
 }
 
-/// Show the last warnings and errors of this server's log, the newest first
+/// Show the last warnings and errors of this server's log, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Warnings {}
@@ -69,13 +69,13 @@ pub struct Warnings {}
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Warning")]
 pub struct LogWarning {
-    /// When it was written, in the format of RFC 3339.
+    /// When it was written (RFC 3339).
     pub time: String,
     /// True for an error.
     pub is_error: bool,
-    /// What has happened.
+    /// The log message.
     pub message: String,
-    /// Its fields, as `name=value`.
+    /// The log line's fields, as `name=value`.
     pub details: String,
 }
 
@@ -96,6 +96,10 @@ impl Operation for Warnings {
         let line =
             |LogWarning { time, message, details, .. }: &LogWarning| format!("{time}  {message}  {details}");
         let lines: Vec<_> = page.entries.iter().map(line).collect();
-        if lines.is_empty() { vec!["there was no warning since the start".to_owned()] } else { lines }
+        if lines.is_empty() {
+            vec!["no warnings have been logged since the server started".to_owned()]
+        } else {
+            lines
+        }
     }
 }

@@ -31,7 +31,7 @@ const IMAGE_SIGNATURES: [(&[u8], &str); 4] = [
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// Up to 500 accounts. Those that do not exist are left out
+    /// Up to 500 accounts. Accounts that do not exist are skipped
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
 }
@@ -39,9 +39,9 @@ pub struct List {
 /// The names of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProfileEntry {
-    /// Its address.
+    /// The account's address.
     pub jid: String,
-    /// Its full name, followed by its nickname if that is another one.
+    /// The account's full name, followed by its nickname if that differs.
     pub name: Option<String>,
     /// The SHA-1 of its picture, if it has one.
     pub picture_hash: Option<String>,
@@ -61,7 +61,7 @@ impl Operation for List {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         if self.accounts.len() > CONTROL_PAGE_ENTRIES_MAX {
             return Err(ControlError::bad_request(format!(
-                "name at most {CONTROL_PAGE_ENTRIES_MAX} accounts"
+                "specify at most {CONTROL_PAGE_ENTRIES_MAX} accounts"
             )));
         }
         let mut entries = Vec::new();
@@ -103,7 +103,7 @@ pub struct AccountProfile {
     pub name: Option<String>,
     /// The picture, in base64.
     pub picture: Option<String>,
-    /// Its media type.
+    /// The picture's media type.
     pub picture_type: Option<String>,
 }
 
@@ -141,10 +141,10 @@ impl Operation for Show {
 pub struct Change {
     /// The account's address
     pub jid: AccountJid,
-    /// The name. An empty one removes it
+    /// The name. An empty value removes the name
     #[arg(long)]
     pub name: Option<String>,
-    /// The picture: PNG, JPEG, GIF or WebP, in base64. An empty one removes it
+    /// The picture: PNG, JPEG, GIF or WebP, in base64. An empty value removes the picture
     #[arg(long, value_name = "BASE64")]
     pub picture: Option<String>,
 }
@@ -237,8 +237,9 @@ fn nick(verb: &str) -> ElementBuilder {
 fn media_type(picture: &str) -> OperationResult<&'static str> {
     let bytes = BASE64
         .decode(picture.as_bytes())
-        .map_err(|_| ControlError::bad_request("the picture is not base64"))?;
-    image_type(&bytes).ok_or_else(|| ControlError::refused("the picture is no PNG, JPEG, GIF or WebP"))
+        .map_err(|_| ControlError::bad_request("the picture is not valid base64"))?;
+    image_type(&bytes)
+        .ok_or_else(|| ControlError::refused("the picture must be a PNG, JPEG, GIF or WebP image"))
 }
 
 /// The media type of a picture, by its first bytes. `None` for any other format.

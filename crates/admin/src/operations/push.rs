@@ -24,24 +24,24 @@ pub struct Check {
     pub jid: AccountJid,
 }
 
-/// A client that can be woken.
+/// A client that is registered for push notifications.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PushEntry {
-    /// Its resource.
+    /// The client's resource.
     pub resource: String,
-    /// The service that wakes it.
+    /// The client's push service.
     pub service: String,
     /// The client's state: `connected`, `resumable` or `away`.
     pub state: String,
-    /// Seconds since it registered.
+    /// Seconds since the client registered.
     pub age_seconds: u64,
-    /// Seconds since it was woken. `None` if it has come back.
+    /// Seconds since the client was sent a push notification. `null` if it has reconnected since.
     pub woken_seconds: Option<u64>,
-    /// Seconds since the service last answered.
+    /// Seconds since the push service last responded.
     pub answered_seconds: Option<u64>,
-    /// The error condition of that answer, if it was an error.
+    /// The error condition of that response, if it was an error.
     pub error: Option<String>,
-    /// True if the service has refused for hours, and is only tried once a day.
+    /// True if the push service has been refusing notifications for hours, and is retried only once a day.
     pub is_off: bool,
 }
 
@@ -79,7 +79,8 @@ impl Operation for Check {
             .print(&clients, |_| checked().map(|(push, why)| line(push, why.clone())).collect())?;
         if clients.is_empty() {
             let message = format!(
-                "no client of {} has registered for push: an app does so when it logs in, if it may show notifications",
+                "no client of {} has registered for push: allow the app to show notifications, and \
+                     log in with it again",
                 self.jid
             );
             return Err(CliError::new(ControlErrorKind::NotFound, message));

@@ -28,13 +28,13 @@ pub struct PushAppList {
 /// An app.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PushAppEntry {
-    /// Its name.
+    /// The app's name.
     pub name: String,
     /// `fcm`, `apns` or `webpush`.
     pub service: String,
     /// For Web Push: the key with which a browser subscribes.
     pub public_key: Option<String>,
-    /// The service's answer, if it has not accepted this member's last notification.
+    /// The push service's response, if it rejected this server's last notification.
     pub failure: Option<String>,
 }
 
@@ -70,7 +70,7 @@ impl Operation for List {
     }
 }
 
-/// Send a notification to each device of an account, and show what its service answers
+/// Send a notification to each device of an account, and show the push service's response
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Test {
@@ -78,7 +78,7 @@ pub struct Test {
     pub jid: AccountJid,
 }
 
-/// The answers for an account's devices.
+/// The push services' responses for an account's devices.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "PushTested")]
 pub struct PushTestReport {
@@ -86,17 +86,17 @@ pub struct PushTestReport {
     pub entries: Vec<PushTestResult>,
 }
 
-/// A service's answer.
+/// A push service's response.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "PushAnswer")]
 pub struct PushTestResult {
     /// The resource of the client.
     pub resource: String,
-    /// Its app.
+    /// The client's app.
     pub app: String,
-    /// The meaning of the answer: `accepted`, `gone`, `later` or `misconfigured`.
+    /// The meaning of the response: `accepted`, `gone`, `later` or `misconfigured`.
     pub verdict: String,
-    /// The answer's status and reason, or why there is none.
+    /// The response's status and reason, or why there was no response.
     pub answer: String,
 }
 
@@ -114,7 +114,8 @@ impl Operation for Test {
         let devices = context.send_request(&self.jid, ListAppRegistrations {}).await?.0;
         if devices.is_empty() {
             return Err(ControlError::not_found(format!(
-                "no client of {account} has registered with a [[push_app]]"
+                "no client of {account} has registered with a [[push_app]]; log in with the app, \
+                     and allow notifications"
             )));
         }
         let last_message_body = Some("Test notification".to_owned());

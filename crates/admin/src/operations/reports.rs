@@ -35,7 +35,7 @@ impl FromStr for ReportId {
             .filter(|(id, _)| id.len() == 20 && id.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let id =
             parts.and_then(|(id, host)| Some(Self(id.to_ascii_lowercase(), BareJid::new(None, host).ok()?)));
-        id.ok_or("write an id as `stentor report list` shows it")
+        id.ok_or("specify an id from `stentor report list`")
     }
 }
 
@@ -47,7 +47,7 @@ impl fmt::Display for ReportId {
 
 text_input!(ReportId, "ReportId", "report", "fe6412345678abcdef01@example.org");
 
-/// List the reports of users about spam and abuse, the newest of each domain first
+/// List users' reports of spam and abuse, newest first within each domain
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
@@ -57,10 +57,10 @@ pub struct List {
     /// List only the reports about this address
     #[arg(long)]
     pub about: Option<AccountOrDomainJid>,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
-    /// The most entries of a page
+    /// The maximum number of entries per page
     #[arg(skip)]
     pub limit: Option<u16>,
 }
@@ -68,19 +68,19 @@ pub struct List {
 /// A report in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReportEntry {
-    /// The id that dismisses it.
+    /// The report's id, which is used to dismiss it.
     pub id: String,
-    /// When it was made.
+    /// When the report was made.
     pub time: String,
-    /// The account that made it.
+    /// The account that made the report.
     pub reporter: String,
-    /// The bare address that it is about.
+    /// The bare address that was reported.
     pub reported: String,
-    /// The resource of that address, if the report names one. In a room it is the nickname.
+    /// The resource of the reported address, if the report includes one. In a room, this is the nickname.
     pub resource: Option<String>,
     /// The person behind that nickname, if the room belongs to the reporter's domain.
     pub author: Option<String>,
-    /// `spam`, `abuse`, `none`, or another reason that the client has named.
+    /// `spam`, `abuse`, `none`, or another reason that the client gave.
     pub reason: String,
     /// What the user wrote.
     pub comment: String,
@@ -200,7 +200,7 @@ async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     Ok(vec![AlertSubject::Report.warning(text)])
 }
 
-/// Take a report off the list, or all about one address
+/// Dismiss a report, or all reports about one address
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dismiss {
@@ -219,7 +219,7 @@ pub struct Dismiss {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Dismissed")]
 pub struct DismissedReportCount {
-    /// The number of reports that have left the list.
+    /// The number of reports that were dismissed.
     pub dismissed: u64,
 }
 
@@ -279,10 +279,14 @@ impl Operation for Dismiss {
                 let count = context
                     .run_task(&EntityKey::User(id.1.clone()), AdminCommand::Dismiss(vec![id.0.clone()]))
                     .await?;
-                let missing = || ControlError::not_found(format!("there is no report {id}, or not any more"));
+                let missing = || {
+                    ControlError::not_found(format!(
+                        "there is no report {id}; it may already have been dismissed"
+                    ))
+                };
                 count.filter(|count| *count > 0).ok_or_else(missing)?
             }
-            _ => return Err(ControlError::refused("name either a report or an address")),
+            _ => return Err(ControlError::refused("specify either a report or an address")),
         };
         Ok(DismissedReportCount { dismissed })
     }

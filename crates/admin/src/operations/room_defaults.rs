@@ -16,11 +16,11 @@ use crate::{
     OperationResult, OperationTarget,
 };
 
-/// Show the settings with which new rooms begin
+/// Show the default settings of new rooms
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Show {
-    /// The domain whose rooms are meant [default: the first]
+    /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
 }
@@ -35,7 +35,7 @@ pub struct RoomDefaults {
     /// The settings as typed JSON values.
     #[serde(default)]
     pub values: RoomValues<true>,
-    /// The names of those that an operator has set.
+    /// The names of the settings that an operator has changed.
     pub changed: Vec<String>,
 }
 
@@ -84,7 +84,7 @@ impl Operation for Show {
     }
 }
 
-/// Change the settings with which new rooms begin. Existing rooms stay as they are
+/// Change the default settings of new rooms. Existing rooms are not affected
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("additionalProperties" = false))]
 pub struct Set {
@@ -92,14 +92,14 @@ pub struct Set {
     #[arg(required_unless_present = "reset")]
     #[serde(default)]
     pub settings: Vec<SettingAssignment>,
-    /// The domain whose rooms are meant [default: the first]
+    /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
-    /// Forget all earlier changes first
+    /// Reset all earlier changes first
     #[arg(long)]
     #[serde(default)]
     pub reset: bool,
-    /// The settings, with types.
+    /// The settings as typed JSON values.
     #[arg(skip)]
     #[serde(flatten)]
     #[schemars(description = "")]

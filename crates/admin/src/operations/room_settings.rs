@@ -100,7 +100,7 @@ pub(super) async fn configuration(
     for SettingAssignment { name, value } in changes {
         let Some(setting) = known.get(name) else {
             let names: Vec<&str> = known.keys().map(String::as_str).collect();
-            let message = format!("a room has no setting {name}; it has: {}", names.join(", "));
+            let message = format!("a room has no setting {name}; valid settings: {}", names.join(", "));
             return Err(ControlError::refused(message));
         };
         let values = match setting.is_multi_valued {

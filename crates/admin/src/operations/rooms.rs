@@ -26,18 +26,20 @@ use crate::{
 
 const AFFILIATIONS: [&str; 5] = ["owner", "admin", "member", "outcast", "none"];
 
-/// List all rooms, also hidden ones
+/// List all rooms, including hidden rooms
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// List only the rooms of this domain
     #[arg(long)]
-    #[schemars(description = "The domain whose rooms are listed [default: the caller's, else the first]")]
+    #[schemars(
+        description = "The domain whose rooms are listed [default: the caller's domain, otherwise the first domain]"
+    )]
     pub host: Option<DomainInput>,
     /// List only the addresses that begin with this text
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
-    /// The most entries of the page, up to 500
+    /// The maximum number of entries per page, up to 500
     #[arg(skip)]
     pub limit: Option<u16>,
     /// The last address of the previous page
@@ -48,15 +50,15 @@ pub struct List {
 /// A room in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RoomEntry {
-    /// Its address.
+    /// The room's address.
     pub jid: String,
-    /// Its name.
+    /// The room's name.
     pub name: String,
-    /// True if users find it in the list of rooms.
+    /// True if the room is listed in the public room directory.
     pub is_public: Option<bool>,
     /// True if joining needs neither a membership nor a password.
     pub is_open: Option<bool>,
-    /// The number of people in it. `None` if the room has not responded.
+    /// The number of occupants. `null` if the room did not respond.
     pub occupants: Option<u64>,
 }
 
@@ -173,9 +175,9 @@ pub struct Show {
 /// One room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RoomDetails {
-    /// Its address.
+    /// The room's address.
     pub jid: String,
-    /// Its configuration, by the names that `room change` takes.
+    /// The room's configuration, by the names that `room change` takes.
     pub settings: BTreeMap<String, String>,
     /// The settings as typed JSON values.
     #[serde(default)]
@@ -299,7 +301,7 @@ impl Operation for Create {
 pub struct Destroy {
     /// The room's address
     pub room: RoomJid,
-    /// A text for the room's occupants
+    /// A reason to show to the room's occupants
     #[arg(long)]
     pub reason: Option<String>,
 }
@@ -352,7 +354,7 @@ impl Operation for Affiliate {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         if !AFFILIATIONS.contains(&self.affiliation.as_str()) {
             return Err(ControlError::bad_request(format!(
-                "an affiliation is one of: {}",
+                "the affiliation must be one of: {}",
                 AFFILIATIONS.join(", ")
             )));
         }
@@ -372,7 +374,7 @@ impl Operation for Affiliate {
 pub struct Config {
     /// The room's address
     pub room: RoomJid,
-    /// A setting, such as membersonly=1. Write commas between several values
+    /// A setting, such as membersonly=1. Separate multiple values with commas
     #[arg(value_name = "NAME=VALUE", required = true)]
     #[serde(default)]
     pub settings: Vec<SettingAssignment>,
@@ -411,7 +413,10 @@ pub(crate) fn require_room_service(context: &AdminContext, room: &BareJid) -> Op
     if context.hosts().is_room_service(room.domain()) {
         return Ok(());
     }
-    Err(ControlError::not_found(format!("{} is no room service of this server", room.domain())))
+    Err(ControlError::not_found(format!(
+        "{} is not a room service of this server; check the part of the room's address after the @",
+        room.domain()
+    )))
 }
 
 async fn change(context: &AdminContext, room: RoomJid, payload: Element) -> OperationResult {

@@ -21,7 +21,7 @@ use crate::{
     OperationMetadata, OperationResult, OperationTarget,
 };
 
-/// List the connections with other servers (in a cluster, those of this member)
+/// List the connections with other servers (in a cluster, those of this cluster member)
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {}
@@ -29,18 +29,19 @@ pub struct List {}
 /// A connection with another server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PeerEntry {
-    /// The other server's domains: those that it has proved, or the one that this server wants to reach.
+    /// The remote server's domains: those that it has authenticated, or the domain that this server is
+    /// connecting to.
     pub domains: Vec<String>,
-    /// True if this server made the connection, and sends by it. The other server sends by the connections that it
-    /// made itself.
+    /// True if this server opened the connection. Each server sends only over the connections that it opened.
     pub is_outgoing: bool,
     /// The address of the other server, once it is reached.
     pub address: Option<IpAddr>,
-    /// True if a certificate proved the domain, and false if DNS did. `None` until the domain is proved.
+    /// True if the domain was authenticated by certificate, false if by DNS (dialback). `null` until it is
+    /// authenticated.
     pub by_certificate: Option<bool>,
-    /// The number of stanzas that it has carried.
+    /// The number of stanzas that the connection has carried.
     pub stanzas: u64,
-    /// Seconds since it began.
+    /// Seconds since the connection was opened.
     pub age_seconds: u64,
 }
 
@@ -111,9 +112,10 @@ pub struct Check {
 pub struct ReachabilityReport {
     /// The servers that were tried, up to the first that was reached.
     pub tried: Vec<ConnectAttemptEntry>,
-    /// True if a certificate proved the domain, and false if DNS did. `None` if the domain was not reached.
+    /// True if the domain was authenticated by certificate, false if by DNS (dialback). `null` if it was not
+    /// reached.
     pub by_certificate: Option<bool>,
-    /// Why it was not reached.
+    /// Why the domain could not be reached.
     pub failure: Option<String>,
 }
 
@@ -121,13 +123,13 @@ pub struct ReachabilityReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TriedEntry")]
 pub struct ConnectAttemptEntry {
-    /// Its name.
+    /// The server's name.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
-    /// True if TLS begins with the first byte.
+    /// True if the connection uses direct TLS instead of STARTTLS.
     pub is_direct_tls: bool,
-    /// Why it was not reached, if it was not.
+    /// Why the connection failed, if it did.
     pub failure: Option<String>,
 }
 
@@ -147,8 +149,9 @@ impl Operation for Check {
     }
 
     fn format_output(&self, report: &ReachabilityReport) -> Vec<String> {
-        let proof =
-            report.by_certificate.map(|proof| format!("{} is proved by {}", self.domain, proved_by(proof)));
+        let proof = report
+            .by_certificate
+            .map(|proof| format!("{} is authenticated by {}", self.domain, proved_by(proof)));
         report.tried.iter().map(tried).chain(proof).collect()
     }
 
@@ -186,7 +189,7 @@ fn require_reachable(domain: &str, failure: Option<String>) -> Result<(), CliErr
     failure.map(refused).map_or(Ok(()), Err)
 }
 
-/// Show what waits for another domain, and why
+/// Show what is queued for another domain, and why
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Show {
@@ -255,7 +258,7 @@ impl Operation for Connect {
     }
 }
 
-/// Close the connections with another domain. Waiting messages open a new one
+/// Close the connections with another domain. If messages are queued, a new connection is opened
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Close {
@@ -287,9 +290,9 @@ impl Operation for Close {
 /// The state of another domain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PeerDetails {
-    /// The links, by the domain of this cluster that sends.
+    /// The links, one for each local domain that sends to the remote domain.
     pub links: Vec<PeerLinkEntry>,
-    /// This member's connections with it.
+    /// This cluster member's connections with it.
     pub connections: Vec<PeerEntry>,
 }
 
@@ -300,11 +303,11 @@ pub struct PeerLinkEntry {
     pub from: String,
     /// `idle`, `connecting`, `open` or `away`.
     pub state: String,
-    /// Stanzas that wait, or that the other server has not acknowledged.
+    /// Stanzas that are queued, or that the remote server has not acknowledged.
     pub waiting: u64,
-    /// Seconds until the next attempt, if it is away.
+    /// Seconds until the next attempt, if the state is `away`.
     pub retry_seconds: Option<u64>,
-    /// The reason, if it is away.
+    /// The reason, if the state is `away`.
     pub why: Option<String>,
 }
 
@@ -312,7 +315,7 @@ impl PeerDetails {
     fn format_output(&self, domain: &str) -> Vec<String> {
         let mut lines: Vec<_> = self.links.iter().map(|link| link_line(link, domain)).collect();
         if lines.is_empty() {
-            lines.push(format!("nothing waits for {domain}"));
+            lines.push(format!("nothing is queued for {domain}"));
         }
         if !self.connections.is_empty() {
             lines.extend(connections_table(&self.connections));
@@ -343,7 +346,7 @@ pub(super) fn federation_for<'a>(
 ) -> OperationResult<&'a FederationManager> {
     if context.hosts().serves(domain) {
         return Err(ControlError::bad_request(format!(
-            "{domain} is served here, so there is no connection to it"
+            "{domain} is served here, so there is no connection to it; specify a remote domain"
         )));
     }
     context.federation()
@@ -374,7 +377,7 @@ pub(super) async fn links(
     let reply =
         context.administration.request(EntityKey::Domain(address), EntityCommand::Request(request)).await;
     let Some(CommandReply::Response(response)) = reply else {
-        let message = "the member that is connected to this domain does not answer; try again";
+        let message = "the cluster member that is connected to this domain did not respond; try again";
         return Err(ControlError::unavailable(message));
     };
     Ok(RemoteLinkList::from_stanza(&response).into_iter().flat_map(|list| list.all).map(link).collect())

@@ -7,14 +7,14 @@ use stentor_config::BlockListConfig;
 use stentor_entities::HostRules;
 use stentor_xmpp::Jid;
 
-use crate::cli::table;
+use crate::cli::{plural, table};
 use crate::inputs::{AnyJid, DomainInput};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
 
-/// Block another server and its subdomains, at all members. Its connections end
+/// Block another server and its subdomains, on all cluster members. Its connections are closed
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Block {
@@ -45,7 +45,7 @@ impl Operation for Block {
     }
 }
 
-/// End the block of another server
+/// Unblock another server
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unblock {
@@ -66,7 +66,7 @@ impl Operation for Unblock {
         let domain = self.domain.to_string();
         if context.config().federation.blocked.contains(&domain) {
             return Err(ControlError::refused(format!(
-                "the setting federation.blocked has {domain}; remove it there"
+                "{domain} is listed in the setting federation.blocked; remove it from the configuration"
             )));
         }
         let unblock = |rules: &mut HostRules| {
@@ -90,11 +90,11 @@ impl Operation for Unblock {
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Blocked {
-    /// Also say whether a block list has this address
+    /// Also check whether this address is on a block list
     pub address: Option<AnyJid>,
 }
 
-/// Whom the server refuses.
+/// The blocked servers and the block lists.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Blocks")]
 pub struct FederationBlocks {
@@ -104,9 +104,9 @@ pub struct FederationBlocks {
     pub servers_in_settings: Vec<String>,
     /// The block lists of the settings.
     pub lists: Vec<BlockListEntry>,
-    /// When one of them last changed (RFC 3339).
+    /// When a block or a list last changed (RFC 3339).
     pub changed: Option<String>,
-    /// The name of a list that has the address of the request.
+    /// The name of a block list that contains the requested address.
     pub listed_in: Option<String>,
 }
 
@@ -114,13 +114,13 @@ pub struct FederationBlocks {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BlockList")]
 pub struct BlockListEntry {
-    /// Its name.
+    /// The list's name.
     pub name: String,
-    /// The service from which it comes.
+    /// The PubSub service that publishes the list.
     pub service: String,
-    /// Its node there.
+    /// The list's PubSub node.
     pub node: String,
-    /// The number of its entries. `None` if it was never fetched.
+    /// The number of the list's entries. `null` if it was never fetched.
     pub entries: Option<u64>,
 }
 
@@ -172,8 +172,7 @@ impl Operation for Blocked {
         ]
         .concat();
         rows.extend(blocks.lists.iter().map(|list| {
-            let entries =
-                list.entries.map_or("not fetched yet".to_owned(), |count| format!("{count} entries"));
+            let entries = list.entries.map_or("not fetched yet".to_owned(), |count| plural(count, "entry"));
             vec![entries, format!("the list {}: {} at {}", list.name, list.node, list.service)]
         }));
         let mut lines = if rows.is_empty() {

@@ -16,7 +16,7 @@ use crate::{
     OperationTarget,
 };
 
-/// List the scripts, with their calls, refusals and failures at all members since these started
+/// List the scripts, with their calls, refusals and failures on all cluster members since they started
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {}
@@ -24,14 +24,15 @@ pub struct List {}
 /// The scripts of the configuration.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ScriptList {
-    /// One entry for each. If members have different versions of a script, each version has one.
+    /// One entry for each script. If cluster members run different versions of a script, each version has an
+    /// entry.
     pub scripts: Vec<ScriptEntry>,
 }
 
 /// A script, and what it has done.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ScriptEntry {
-    /// Its name.
+    /// The script's name.
     pub name: String,
     /// A digest of its code and its settings.
     pub digest: String,
@@ -39,13 +40,13 @@ pub struct ScriptEntry {
     pub hooks: Vec<String>,
     /// Calls of its hooks.
     pub calls: u64,
-    /// Those that have refused.
+    /// Hook calls that refused the action.
     pub refusals: u64,
     /// Calls and actions that have failed.
     pub failures: u64,
-    /// The reason of a member's last failure.
+    /// The reason for the last failure on a cluster member.
     pub failure: Option<String>,
-    /// Its own counters.
+    /// The script's own counters.
     pub counters: BTreeMap<String, u64>,
 }
 

@@ -21,8 +21,8 @@ use crate::{
 
 /// Send a message in an account's name
 ///
-/// It is archived, and the account's own devices get a copy. An error of the recipient's server or of a room goes to the
-/// account.
+/// The message is archived, and the account's own devices get a copy. Errors from the recipient's server or
+/// from a room are sent to the account.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Send {
@@ -32,10 +32,10 @@ pub struct Send {
     pub to: AnyJid,
     /// The text
     pub text: String,
-    /// One more child of the message, as XML with its namespace
+    /// An additional child element of the message, as XML with its namespace
     #[arg(long)]
     pub xml: Option<String>,
-    /// A text of your choice. A repeat with the same one does nothing, and gets the first answer
+    /// A unique text of your choice. A retry with the same key sends nothing, and returns the first response
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }
@@ -76,8 +76,16 @@ impl Operation for Send {
                     )));
                 }
             }
-            Some(_) => return Err(ControlError::refused("the recipient is neither a person nor a room")),
-            None => return Err(ControlError::not_found(format!("this server cannot reach {}", self.to))),
+            Some(_) => {
+                return Err(ControlError::refused("the recipient must be the address of a user or a room"));
+            }
+            None => {
+                return Err(ControlError::not_found(format!(
+                    "this server cannot reach {}; check the domain, and that federation is enabled and does \
+                 not block it",
+                    self.to
+                )));
+            }
         }
         message.set_from(Some(self.from.to_jid()));
         message.set_to(Some(self.to.0));
@@ -89,20 +97,20 @@ impl Operation for Send {
     }
 }
 
-/// Post a message in a room, without entering it
+/// Post a message in a room, without joining it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Post {
     /// The room's address
     pub room: RoomJid,
-    /// The name under which it appears. Nobody in the room may have it
+    /// The sender's nickname. It must not be in use in the room
     pub nickname: String,
     /// The text
     pub text: String,
-    /// One more child of the message, as XML with its namespace
+    /// An additional child element of the message, as XML with its namespace
     #[arg(long)]
     pub xml: Option<String>,
-    /// A text of your choice. A repeat with the same one does nothing, and gets the first answer
+    /// A unique text of your choice. A retry with the same key sends nothing, and returns the first response
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }
@@ -127,7 +135,7 @@ impl Operation for Post {
         let mut message = message(MessageType::Groupchat, &self.text, self.xml.as_deref())?;
         let author = self.room.with_resource(self.nickname.trim());
         message.set_from(Some(
-            author.map_err(|why| ControlError::bad_request(format!("the nickname: {why}")))?.into(),
+            author.map_err(|why| ControlError::bad_request(format!("invalid nickname: {why}")))?.into(),
         ));
         match request.previous_result(context).await? {
             Some(first) => Ok(first),
@@ -153,10 +161,10 @@ pub struct Publish {
     pub node: String,
     /// The payload: one element, as XML with its namespace
     pub xml: String,
-    /// The item's id. An item with the same one is replaced [default: a new one]
+    /// The item's id. An existing item with this id is replaced [default: a new id]
     #[arg(long)]
     pub id: Option<String>,
-    /// A text of your choice. A repeat with the same one does nothing, and gets the first answer
+    /// A unique text of your choice. A retry with the same key sends nothing, and returns the first response
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }
@@ -187,7 +195,7 @@ impl Operation for Publish {
         publication.set_to(Some(Jid::from(service.clone())));
         publication.push(&item.child(element(&self.xml)?.root()).build());
         let key @ EntityKey::Node(_) = hosts.handler_key(&publication, EntityKey::Service(service)) else {
-            return Err(ControlError::bad_request("no node can have this name"));
+            return Err(ControlError::bad_request("the node name is not valid; choose another name"));
         };
         let request = IdempotentRequest::new(key, self.idempotency_key.as_deref(), &self)?;
         if let Some(first) = request.previous_result(context).await? {
@@ -206,7 +214,8 @@ impl Operation for Publish {
 
 /// Send a whole stanza in an account's name
 ///
-/// A message must be one that is stored, and takes the way of `stentor message send`. A request (IQ) gets its answer.
+/// A message must be of a kind that the server stores. It is handled like one from `stentor message send`.
+/// For a request (IQ), the response is returned.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SendStanza {
@@ -214,7 +223,8 @@ pub struct SendStanza {
     pub from: AccountJid,
     /// The message or the request, as XML
     pub xml: String,
-    /// A text of your choice. A repeat of a message with the same one does nothing, and gets the first answer
+    /// A unique text of your choice. A retry of a message with the same key sends nothing, and returns the
+    /// first response
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }
@@ -239,10 +249,12 @@ impl Operation for SendStanza {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SentStanza> {
         let stanza = Stanza::parse(&self.xml);
-        let mut stanza =
-            stanza.map_err(|why| ControlError::bad_request(format!("xml is not one stanza: {why}")))?;
+        let mut stanza = stanza
+            .map_err(|why| ControlError::bad_request(format!("xml must be exactly one stanza: {why}")))?;
         if stanza.children().any(|child| is_internal(child.namespace)) {
-            return Err(ControlError::bad_request("the stanza has an element of the server's own"));
+            return Err(ControlError::bad_request(
+                "the stanza contains an element that is reserved for the server; remove it",
+            ));
         }
         match stanza.kind() {
             StanzaKind::Message if stanza.to().is_some() => {
@@ -268,7 +280,7 @@ impl Operation for SendStanza {
                 Ok(SentStanza { message: None, answer: Some(result) })
             }
             _ => Err(ControlError::refused(
-                "without a client, an account sends only requests, and messages with `to`",
+                "only requests (IQ) and messages with a `to` attribute can be sent without a client",
             )),
         }
     }
@@ -301,9 +313,9 @@ pub(super) fn validate_text(text: &str) -> OperationResult<()> {
     let is_allowed =
         |character: char| matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     match text.chars().find(|character| !is_allowed(*character)) {
-        _ if text.is_empty() => Err(ControlError::bad_request("a text or a name is empty")),
+        _ if text.is_empty() => Err(ControlError::bad_request("a text or a name is empty; specify a value")),
         Some(character) => Err(ControlError::bad_request(format!(
-            "XML does not allow the character U+{:04X}",
+            "XML does not allow the character U+{:04X}; remove it",
             u32::from(character)
         ))),
         None => Ok(()),
@@ -312,8 +324,8 @@ pub(super) fn validate_text(text: &str) -> OperationResult<()> {
 
 fn element(xml: &str) -> OperationResult<Element> {
     let element = Element::parse(xml, ns::CLIENT);
-    let element =
-        element.map_err(|error| ControlError::bad_request(format!("xml is not one element: {error}")))?;
+    let element = element
+        .map_err(|error| ControlError::bad_request(format!("xml must be exactly one element: {error}")))?;
     if element.namespace() == ns::CLIENT || is_internal(element.namespace()) {
         return Err(ControlError::bad_request("the element in xml needs a namespace of its own"));
     }

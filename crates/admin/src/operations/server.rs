@@ -25,9 +25,9 @@ pub struct Status {}
 pub struct ServerStatus {
     /// The program's version.
     pub version: String,
-    /// Its process.
+    /// The server's process id.
     pub process: u32,
-    /// Seconds since its start.
+    /// The server's uptime in seconds.
     pub uptime_seconds: u64,
     /// The domains of the hosts in the configuration.
     pub hosts: Vec<String>,
@@ -39,14 +39,14 @@ pub struct ServerStatus {
     pub services: Vec<String>,
     /// True if the server is about to stop.
     pub is_draining: bool,
-    /// The number of bound sessions. `None` if the build or the state of the server has no sessions.
+    /// The number of bound sessions. `null` if the build or the state of the server has no sessions.
     pub sessions: Option<u64>,
-    /// The space for uploaded files. `None` if no host allows uploads.
+    /// The space for uploaded files. `null` if no host allows uploads.
     pub uploads: Option<UploadStatus>,
-    /// True if new features wait for `stentor cluster upgrade finish`.
+    /// True if new features stay disabled until `stentor cluster upgrade finish` is run.
     #[serde(default)]
     pub is_upgrading: bool,
-    /// What needs attention.
+    /// Problems that need attention.
     #[serde(default)]
     pub concerns: Vec<HealthAlert>,
 }
@@ -56,7 +56,7 @@ pub struct ServerStatus {
 pub struct UploadStatus {
     /// The size of all files.
     pub used_bytes: u64,
-    /// The space for further files. `None` if nothing limits it.
+    /// The remaining space for uploads. `null` if there is no limit.
     pub free_bytes: Option<u64>,
 }
 
@@ -138,8 +138,8 @@ fn services(config: &Config) -> Vec<String> {
 
 /// Reload the running server's configuration, and list what changed
 ///
-/// This also reads the files that the configuration names, even if no setting changed: certificates, keys, revocation
-/// lists and a cluster's gossip keys.
+/// This also rereads the files that the configuration refers to, even if no setting changed: certificates,
+/// keys, revocation lists and a cluster's gossip keys.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reload {}
@@ -152,7 +152,7 @@ pub struct ReloadReport {
     pub changes: ConfigDiff,
     /// Warnings about the configuration, one on each line.
     pub warnings: Vec<String>,
-    /// What needs attention afterwards.
+    /// Problems that need attention after the reload.
     #[serde(default)]
     pub concerns: Vec<HealthAlert>,
 }

@@ -29,13 +29,13 @@ pub struct List {
 /// A bound session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SessionEntry {
-    /// Its address.
+    /// The session's address.
     pub jid: String,
-    /// The priority of its presence. `None` before the first presence.
+    /// The priority of its presence. `null` before the first presence.
     pub priority: Option<i8>,
-    /// The client's address. `None` while the session waits to be resumed.
+    /// The client's address. `null` while the session waits to be resumed.
     pub peer: Option<String>,
-    /// Seconds since it was bound.
+    /// Seconds since the session was bound.
     pub age_seconds: u64,
 }
 
@@ -128,22 +128,22 @@ pub(super) fn format_sessions(sessions: &[SessionEntry]) -> Vec<String> {
     table(&["SESSION", "PRIORITY", "FROM", "AGE"], &rows)
 }
 
-/// End one session (juliet@example.org/phone), or all sessions of an account (juliet@example.org)
+/// Close one session (juliet@example.org/phone), or all sessions of an account (juliet@example.org)
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Kick {
     /// The session's or the account's address
     pub jid: SessionJid,
-    /// A text for the client
+    /// A reason to show in the client
     #[arg(long)]
     pub reason: Option<String>,
 }
 
-/// Sessions that were ended.
+/// Sessions that were closed.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Ended")]
 pub struct EndedSessionCount {
-    /// Their number.
+    /// The number of closed sessions.
     pub ended: u64,
 }
 
@@ -163,7 +163,9 @@ impl Operation for Kick {
         let before = account_sessions(context, &user).await?;
         let ended = before.iter().filter(|info| jid.is_bare() || jid == info.jid).count() as u64;
         if ended == 0 {
-            return Err(ControlError::not_found(format!("there is no session of {jid}")));
+            return Err(ControlError::not_found(format!(
+                "there is no session of {jid}; `stentor session list` shows the sessions"
+            )));
         }
         context.send_command(&user, EntityCommand::Kick(jid.resource().map(Into::into), text)).await?;
         Ok(EndedSessionCount { ended })

@@ -35,10 +35,10 @@ macro_rules! ranking {
         #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
         #[serde(deny_unknown_fields)]
         pub struct $name {
-            /// Count only at this domain
+            /// Count only this domain
             #[arg(long)]
             pub host: Option<DomainInput>,
-            /// The length of the list
+            /// The number of entries to list
             #[arg(long, default_value_t = DEFAULT_LIMIT, value_parser = clap::value_parser!(u16).range(1..=500))]
             #[serde(default = "largest")]
             #[schemars(range(min = 1, max = 500))]
@@ -65,7 +65,7 @@ macro_rules! ranking {
                         let _permit = COUNT_LOCK.acquire().await;
                         $count(context, caller, scope, limit).await
                     } => space,
-                    () = wait_for_disconnect(caller) => Err(ControlError::unavailable("nobody waits for the count any more")),
+                    () = wait_for_disconnect(caller) => Err(ControlError::unavailable("the count was cancelled, because the caller disconnected")),
                 }
             }
 
@@ -95,13 +95,13 @@ ranking! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Space")]
 pub struct SpaceReport {
-    /// The largest first.
+    /// The entries, largest first.
     pub entries: Vec<SpaceEntry>,
     /// The number of accounts or rooms that were counted.
     pub owners: u64,
-    /// The messages or files of all of them.
+    /// The total number of messages or files.
     pub count: u64,
-    /// Their size.
+    /// The total size in bytes.
     pub bytes: u64,
 }
 
@@ -112,7 +112,7 @@ pub struct SpaceEntry {
     pub jid: String,
     /// The number of its messages, or of its files.
     pub count: u64,
-    /// The size of its data, without what the store adds or saves.
+    /// The size of the data in bytes, excluding the store's overhead and compression.
     pub bytes: u64,
 }
 

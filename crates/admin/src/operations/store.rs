@@ -5,12 +5,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_store::Store;
 
+use crate::cli::plural;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
 
-/// Read the whole store, set damaged blocks aside, and name what is lost
+/// Read the whole store, quarantine damaged blocks, and report what is lost
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
@@ -26,7 +27,7 @@ pub struct Check {
 pub struct StoreCheckReport {
     /// The rows that were read.
     pub rows: u64,
-    /// A sentence for each damage, also for earlier ones that were not dismissed.
+    /// A description of each damaged part, including earlier damage that was not dismissed.
     pub damage: Vec<String>,
 }
 
@@ -59,6 +60,6 @@ impl Operation for Check {
     }
 
     fn format_output(&self, report: &StoreCheckReport) -> Vec<String> {
-        report.damage.iter().cloned().chain([format!("{} rows can be read", report.rows)]).collect()
+        report.damage.iter().cloned().chain([format!("{} can be read", plural(report.rows, "row"))]).collect()
     }
 }

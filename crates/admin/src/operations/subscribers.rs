@@ -19,13 +19,13 @@ use crate::{
 /// The nodes of MucSub whose events wait for a subscriber who is offline.
 const NODES: [&str; 2] = ["urn:xmpp:mucsub:nodes:messages", "urn:xmpp:mucsub:nodes:subject"];
 
-/// List the accounts that get a room's messages without being in it
+/// List the accounts that receive a room's messages without joining it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The room's address
     pub room: RoomJid,
-    /// `next` of the previous page
+    /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
@@ -35,7 +35,7 @@ pub struct List {
 pub struct RoomSubscriberEntry {
     /// The account's address.
     pub jid: String,
-    /// Its nickname in the room.
+    /// The subscriber's nickname in the room.
     pub nickname: String,
 }
 
@@ -73,7 +73,8 @@ impl Operation for List {
 
 /// Subscribe an account to a room's messages, or change its nickname there
 ///
-/// The room decides as if the account had asked: bans, membership and scripts apply. The password is not needed.
+/// The room handles this like a request from the account: bans, membership and scripts apply. The room's
+/// password is not required.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Subscribe {
@@ -99,7 +100,7 @@ impl Operation for Subscribe {
         require_room_service(context, &self.room)?;
         let nickname = self.nickname.as_deref().or(self.jid.local()).unwrap_or_default();
         let address = self.room.with_resource(nickname.trim());
-        let address = address.map_err(|why| ControlError::bad_request(format!("the nickname: {why}")))?;
+        let address = address.map_err(|why| ControlError::bad_request(format!("invalid nickname: {why}")))?;
         let mut request = ElementBuilder::new("subscribe", ns::MUCSUB).attr("nick", address.resource());
         // This also fails for a room that does not exist, which the request would create.
         let settings = settings(context, &self.room).await?;
@@ -118,7 +119,7 @@ impl Operation for Subscribe {
     }
 }
 
-/// End an account's subscription to a room
+/// Unsubscribe an account from a room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unsubscribe {

@@ -16,17 +16,17 @@ use crate::{
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Create {
-    /// A name by which you know it, such as billing
+    /// A name that identifies the token, such as billing
     #[schemars(length(min = 1, max = TOKEN_NAME_CHARS_MAX))]
     pub name: String,
-    /// What its holder may do
+    /// The token's role
     #[arg(long, value_enum, default_value_t = AdminRole::Read)]
     #[serde(default = "reader")]
     pub role: AdminRole,
-    /// Limit it to this domain, with its rooms and nodes [default: the whole server]
+    /// Limit the token to this domain, including its rooms and nodes [default: the whole server]
     #[arg(long)]
     pub domain: Option<DomainInput>,
-    /// Days until it expires [default: it lasts until it is revoked]
+    /// Days until the token expires [default: valid until revoked]
     #[arg(long)]
     #[schemars(range(min = 1, max = TOKEN_DAYS_MAX))]
     pub days: Option<u16>,
@@ -40,11 +40,11 @@ fn reader() -> AdminRole {
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Created")]
 pub struct CreatedToken {
-    /// Its id, which is no secret.
+    /// The token's id, which is not secret.
     pub id: String,
     /// The secret, for the header `Authorization: Bearer`.
     pub token: String,
-    /// When it expires, in the format of RFC 3339. That is no later than the token that has created it.
+    /// When the token expires (RFC 3339). It never outlives the token that created it.
     pub expires: Option<String>,
 }
 
@@ -66,12 +66,13 @@ impl Operation for Create {
         if !(1..=TOKEN_NAME_CHARS_MAX).contains(&self.name.chars().count())
             || self.name.contains(char::is_control)
         {
-            let message = format!("a token's name is one line of 1 to {TOKEN_NAME_CHARS_MAX} characters");
+            let message =
+                format!("a token's name must be one line of 1 to {TOKEN_NAME_CHARS_MAX} characters");
             return Err(ControlError::bad_request(message));
         }
         if self.days.is_some_and(|days| !(1..=TOKEN_DAYS_MAX).contains(&days)) {
             return Err(ControlError::bad_request(format!(
-                "a token expires after 1 to {TOKEN_DAYS_MAX} days"
+                "a token must expire after 1 to {TOKEN_DAYS_MAX} days"
             )));
         }
         let (mut token, text) = ApiToken::new(self.name, self.role, limit(context, caller, self.domain)?)?;
@@ -116,17 +117,17 @@ pub struct List {
 /// A token in a list.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TokenEntry {
-    /// Its id.
+    /// The token's id.
     pub id: String,
-    /// Its name.
+    /// The token's name.
     pub name: String,
-    /// What its holder may do.
+    /// The token's role.
     pub role: AdminRole,
-    /// The domain to which it is limited.
+    /// The domain to which the token is limited.
     pub domain: Option<String>,
-    /// When it was created, in the format of RFC 3339.
+    /// When the token was created (RFC 3339).
     pub created: String,
-    /// When it expires, or has expired.
+    /// When the token expires or expired.
     pub expires: Option<String>,
 }
 
@@ -186,7 +187,7 @@ impl Operation for List {
     }
 }
 
-/// Delete a token. All members refuse it from then on
+/// Delete a token. All cluster members refuse it from then on
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revoke {
@@ -220,7 +221,10 @@ impl Operation for Revoke {
         let found = context.token_with_id(&self.id()).await?;
         match found.filter(|token| caller.has_rights(token.role, token.domain.as_deref())) {
             Some(token) if context.revoke_token(&token).await? => Done::OK,
-            _ => Err(ControlError::not_found(format!("there is no token {}", self.id()))),
+            _ => Err(ControlError::not_found(format!(
+                "there is no token {}; `stentor token list` shows the ids",
+                self.id()
+            ))),
         }
     }
 

@@ -20,8 +20,9 @@ const DEFAULT_LIMIT: u16 = 20;
 
 /// Show what became of the last messages between two addresses, without their text
 ///
-/// For the next 15 minutes, the server also notes when their messages are pushed and delivered, and those that are not
-/// stored. So if the answer does not explain a problem, let the user try again, and repeat the trace.
+/// For the next 15 minutes, the server also records when their messages are pushed and delivered, including
+/// messages that are not stored. If the result does not explain a problem, ask the user to try again, and
+/// repeat the trace.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trace {
@@ -44,15 +45,15 @@ fn last() -> u16 {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Traced")]
 pub struct TraceReport {
-    /// The oldest first.
+    /// The messages, oldest first.
     pub messages: Vec<TracedMessage>,
-    /// True if there may be older ones.
+    /// True if there may be older messages.
     pub has_older: bool,
     /// Facts about both sides that explain what happens to their messages now.
     pub notes: Vec<String>,
 }
 
-/// The way of one message.
+/// The delivery history of one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TracedMessage {
     /// The sender.
@@ -61,13 +62,13 @@ pub struct TracedMessage {
     pub to: String,
     /// The id that the sender's client gave it.
     pub id: Option<String>,
-    /// Its last step: `waiting`, `delivered` or `refused`.
+    /// The message's last step: `waiting`, `delivered` or `refused`.
     pub state: String,
-    /// Its steps, in order.
+    /// The message's steps, in order.
     pub steps: Vec<TracedStep>,
 }
 
-/// A step on the way of a message.
+/// A step in the delivery of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TracedStep {
     /// `accepted`, `stored`, `pushed`, `waiting`, `delivered` or `refused`.
@@ -93,7 +94,7 @@ impl Operation for Trace {
         let limit = u32::from(self.limit);
         if one == other || !(1..=MESSAGES_MAX).contains(&limit) {
             return Err(ControlError::refused(format!(
-                "a trace needs two addresses, and shows 1 to {MESSAGES_MAX} messages"
+                "a trace needs two different addresses, and a limit of 1 to {MESSAGES_MAX} messages"
             )));
         }
         let views = [
@@ -103,7 +104,8 @@ impl Operation for Trace {
         let [first, second] = views.each_ref().map(Option::as_ref);
         if first.or(second).is_none() {
             return Err(ControlError::not_found(format!(
-                "neither {one} nor {other} is an account or a room of this server"
+                "neither {one} nor {other} is an account or a room of this server; specify at least \
+                     one local address"
             )));
         }
         let (traces, has_older) = trace::merge(first, second, limit as usize);
@@ -124,9 +126,16 @@ impl Operation for Trace {
                 lines.push(format!("  {step:9}  {time:24}  {reason}").trim_end().to_owned());
             }
         }
-        lines.extend(trace_report.messages.is_empty().then(|| "no message between them is known".to_owned()));
+        lines.extend(
+            trace_report
+                .messages
+                .is_empty()
+                .then(|| "no messages between these addresses were found".to_owned()),
+        );
         lines.extend(trace_report.notes.iter().map(|note| format!("note: {note}")));
-        lines.push(format!("Messages of the next {WATCH_MINUTES} minutes will show with all their times."));
+        lines.push(format!(
+            "For the next {WATCH_MINUTES} minutes, the time of every delivery step is recorded."
+        ));
         lines
     }
 }

@@ -29,7 +29,7 @@ use crate::{
 
 fn read<T: DeserializeOwned>(json: &str) -> OperationResult<T> {
     // The error would quote the data.
-    serde_json::from_str(json).map_err(|_| ControlError::bad_request("the JSON has another form"))
+    serde_json::from_str(json).map_err(|_| ControlError::bad_request("the JSON has an unexpected structure"))
 }
 
 /// Returns the entity key of an owner. Fails unless its domain is served in the matching role (accounts, rooms, nodes).
@@ -51,7 +51,7 @@ fn group_jid(owner: &TransferOwner) -> Option<BareJid> {
     BareJid::parse(group).ok()
 }
 
-/// Show the settings of a domain that decide what an import can bring
+/// Show the settings of a domain that limit what can be imported
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Describe {
@@ -63,21 +63,21 @@ pub struct Describe {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "DomainFacts")]
 pub struct DomainImportSettings {
-    /// `accounts`, `rooms` or `nodes`. `None` if it is not served.
+    /// `accounts`, `rooms` or `nodes`. `null` if it is not served.
     pub role: Option<String>,
-    /// Days for which messages are archived. Zero means forever, and `None` not at all.
+    /// Days for which messages are archived. Zero means forever, and `null` not at all.
     pub archive_days: Option<u32>,
     /// The hash functions with which SCRAM is offered.
     pub hashes: Vec<String>,
-    /// The limit of contacts of an account.
+    /// The maximum number of contacts per account.
     pub contacts_max: usize,
-    /// The limit of messages that wait for an account.
+    /// The maximum number of offline messages per account.
     pub waiting_max: usize,
     /// The limit for the size of an account's offline messages, in bytes.
     pub waiting_bytes_max: usize,
-    /// Days for which uploaded files are kept. `None` if the server has no place for them.
+    /// Days for which uploaded files are kept. `null` if uploads are not configured.
     pub file_days: Option<u64>,
-    /// The limit of bytes of an account's files.
+    /// The maximum total size of an account's files, in bytes.
     pub file_bytes_max: u64,
 }
 
@@ -133,13 +133,13 @@ impl Operation for Describe {
     }
 }
 
-/// Store a portion of an imported account, room or node
+/// Store a batch of data of an imported account, room or node
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Import {
-    /// The owner and the portion, as JSON
+    /// The owner and the batch, as JSON
     pub json: String,
-    /// The JSON of a portion that replaces that one, and has no clear password and no renewal
+    /// The JSON of a batch that replaces the original, without a plaintext password or a renewal
     #[arg(long)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<String>,
@@ -181,7 +181,7 @@ impl Operation for Import {
             renewal.records = stored::parse_node_records(&rows).ok_or_else(ControlError::failed)?;
         }
         let request = self.written.map_or_else(|| Some(request(&batch)), stored::request_from_json);
-        let request = request.ok_or_else(|| ControlError::bad_request("the portion is no JSON"))?;
+        let request = request.ok_or_else(|| ControlError::bad_request("the batch is not valid JSON"))?;
         let reply = context.administration.request(key, request).await;
         reply
             .as_ref()
@@ -195,12 +195,12 @@ impl Operation for Import {
     }
 }
 
-/// Show what earlier runs of an import have brought
+/// Show what earlier runs of an import have imported
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Earlier")]
 pub struct QueryPrevious {
-    /// The question, as JSON
+    /// The query, as JSON
     pub json: String,
 }
 
@@ -362,7 +362,7 @@ impl Operation for File {
 pub struct ListOwners {
     /// The host
     pub domain: DomainInput,
-    /// List its nodes, and not its rooms
+    /// List the host's nodes instead of its rooms
     #[arg(long)]
     #[serde(default)]
     pub is_nodes: bool,
@@ -418,7 +418,7 @@ impl Operation for ListOwners {
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Export {
-    /// The owner and the place at which the page begins, as JSON
+    /// The owner and the position at which the page begins, as JSON
     pub json: String,
     /// The account or the domain that the command exports, if the audit log does not have this export yet
     #[arg(long)]

@@ -12,32 +12,32 @@ use crate::{
     OperationMetadata, OperationResult, OperationTarget,
 };
 
-/// Show the format level, and which members still have an older program
+/// Show the format level, and which cluster members still run an older version
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Status {}
 
-/// How far an upgrade is.
+/// The progress of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UpgradeReport {
-    /// The format level in force.
+    /// The active format level.
     pub level: u16,
-    /// The level to which `finish` leads: the newest one of this server's program.
+    /// The level that `finish` raises to: the newest level that this server supports.
     pub newest_level: u16,
-    /// True if the two are the same.
+    /// True if the active level is the newest level.
     pub is_finished: bool,
-    /// The members, by their names. A single server has none.
+    /// The cluster members, by their names. A single server has none.
     pub members: Vec<MemberLevels>,
 }
 
-/// The format levels that a member's program reads.
+/// The format levels that a cluster member supports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberLevels {
-    /// The member.
+    /// The cluster member.
     pub name: String,
-    /// The lowest one.
+    /// The lowest supported level.
     pub lowest_level: u16,
-    /// The highest one.
+    /// The highest supported level.
     pub highest_level: u16,
 }
 
@@ -104,8 +104,8 @@ impl Operation for Status {
 
 /// Raise the format level, which turns on the new features. The previous version cannot run afterwards
 ///
-/// This is refused while a member has the previous version. It returns when all members use the new level. A server
-/// without a cluster needs it too.
+/// The command is refused while any cluster member runs the previous version. It returns when all cluster
+/// members use the new level. A single server needs this step too.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Finish {}
@@ -130,12 +130,15 @@ impl Operation for Finish {
             }
         })?;
         if let Some(cluster) = &context.cluster {
-            crate::upgrade::propagate_format_level(&context.administration, cluster).await.map_err(|silent| {
-                let message = format!(
-                    "the format level is raised, but {silent} does not answer; members follow by themselves"
-                );
-                ControlError::new(ControlErrorKind::TimedOut, message)
-            })?;
+            crate::upgrade::propagate_format_level(&context.administration, cluster).await.map_err(
+                |silent| {
+                    let message = format!(
+                        "the format level is raised, but {silent} did not respond; cluster members \
+                         switch to the new level automatically, so no action is needed"
+                    );
+                    ControlError::new(ControlErrorKind::TimedOut, message)
+                },
+            )?;
         }
         Ok(UpgradeReport::collect(context))
     }

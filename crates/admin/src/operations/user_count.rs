@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::user_list::List;
+use crate::cli::plural;
 use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{
@@ -14,9 +15,10 @@ use crate::{
 
 const SECONDS_PER_DAY: u64 = 86_400;
 
-/// Count the accounts, and those that were active lately
+/// Count the accounts, and those that were recently active
 ///
-/// It reads each account. One is active if it has a session, or has logged in or out in that time.
+/// This reads every account. An account is active if it has a session, or has logged in or out during the
+/// period.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Count {
@@ -31,17 +33,17 @@ pub struct Count {
 pub struct AccountCounts {
     /// All accounts.
     pub accounts: u64,
-    /// Those with a session.
+    /// The accounts that have a session.
     pub online: u64,
-    /// Those that were active in the last 24 hours.
+    /// The accounts that were active in the last 24 hours.
     pub day: u64,
     /// The accounts that were active in the last 7 days.
     pub week: u64,
     /// The accounts that were active in the last 30 days.
     pub month: u64,
-    /// The disabled ones.
+    /// The disabled accounts.
     pub disabled: u64,
-    /// The addresses of the first 500 of those.
+    /// The addresses of the first 500 disabled accounts.
     pub disabled_accounts: Vec<String>,
 }
 
@@ -80,7 +82,7 @@ impl Operation for Count {
             if after.is_none() {
                 return Ok(account_counts);
             }
-            caller.report_progress(format!("{} accounts are counted", account_counts.accounts));
+            caller.report_progress(format!("counted {}", plural(account_counts.accounts, "account")));
         }
     }
 

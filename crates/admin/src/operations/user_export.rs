@@ -19,7 +19,7 @@ use crate::{
 
 static EXPORT_PERMITS: Semaphore = Semaphore::const_new(CONCURRENT_EXPORTS_MAX);
 
-/// Export an account's data as XEP-0227, without its password's keys, push registrations and uploaded files
+/// Export an account's data as XEP-0227, without its credentials, push registrations and uploaded files
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Export {
@@ -33,7 +33,7 @@ pub struct Export {
 pub struct AccountExport {
     /// The document.
     pub xml: String,
-    /// The number of stored values that are damaged, and left out.
+    /// The number of stored values that were skipped because they are damaged.
     pub unreadable: usize,
 }
 
@@ -50,7 +50,7 @@ impl Operation for Export {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountExport> {
-        let busy = |_| ControlError::too_many_requests("too many exports are under way; try again");
+        let busy = |_| ControlError::too_many_requests("too many exports are in progress; try again later");
         let _permit = EXPORT_PERMITS.try_acquire().map_err(busy)?;
         let owner = TransferOwner::Account(self.jid.to_string());
         let domain = self.jid.domain().to_owned();
@@ -64,7 +64,8 @@ impl Operation for Export {
             bytes += page.to_string().len();
             if bytes > EXPORT_BYTES_MAX {
                 return Err(ControlError::refused(format!(
-                    "the account has more than {} MiB of data; `stentor export` on the server writes any size",
+                    "the account has more than {} MiB of data; `stentor export` on the server has \
+                         no size limit",
                     EXPORT_BYTES_MAX >> 20
                 )));
             }

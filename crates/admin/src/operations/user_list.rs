@@ -37,7 +37,7 @@ pub struct List {
     /// List only the addresses that begin with this text
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
-    /// The most entries of the page, up to 500
+    /// The maximum number of entries per page, up to 500
     #[arg(skip)]
     pub limit: Option<u16>,
     /// The last address of the previous page
@@ -48,20 +48,20 @@ pub struct List {
 /// An account in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UserEntry {
-    /// Its address.
+    /// The account's address.
     pub jid: String,
-    /// The person's name. Only a search writes the key, and only if the account has a name.
+    /// The person's name. Present only in search results, and only if the account has a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Its bound sessions. Zero if they are not known.
+    /// The account's bound sessions. Zero if they are not known.
     pub sessions: u64,
-    /// True if the member that serves it did not answer. Only then is the key written.
+    /// True if the cluster member that serves the account did not respond. Omitted otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_sessions_unknown: bool,
-    /// True if it is disabled.
+    /// True if the account is disabled.
     #[serde(default)]
     pub is_disabled: bool,
-    /// Seconds since its last login or logout. Zero while it has a session. `None` if neither is on record.
+    /// Seconds since the last login or logout. Zero while the account has a session. `null` if unknown.
     #[serde(default)]
     pub seen_seconds: Option<u64>,
 }
@@ -147,7 +147,9 @@ async fn entry(
     let [QueryResult::Record(disabled), QueryResult::Record(last), QueryResult::Records(devices)] =
         query_result.as_slice()
     else {
-        return Err(ControlError::internal(format!("the store could not read {jid}")));
+        return Err(ControlError::internal(format!(
+            "the store could not read {jid}; see the server's log for the reason"
+        )));
     };
     let last = last.as_ref().and_then(|last| serde_json::from_slice::<serde_json::Value>(&last.value).ok());
     let logins = devices.iter().filter_map(|device| Some(KnownClient::from_json(&device.value)?.seen));
@@ -195,7 +197,7 @@ pub struct Search {
 pub struct UserMatches {
     /// At most 50 accounts.
     pub entries: Vec<UserEntry>,
-    /// True if further accounts may match. A longer text finds them.
+    /// True if more accounts may match. Search for a longer text to narrow the results.
     pub is_truncated: bool,
     /// True if the index is still being built, so that accounts may be missing.
     pub is_indexing: bool,
@@ -214,7 +216,7 @@ impl Operation for Search {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<UserMatches> {
         if self.text.chars().count() > SEARCH_CHARS_MAX {
             return Err(ControlError::bad_request(format!(
-                "a search text has at most {SEARCH_CHARS_MAX} characters"
+                "the search text must be at most {SEARCH_CHARS_MAX} characters long"
             )));
         }
         let host = context.scope(self.host.as_ref(), caller)?;
@@ -256,7 +258,7 @@ pub struct Show {
 /// One account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UserDetails {
-    /// Its address.
+    /// The account's address.
     pub jid: String,
     /// Set if the account is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -265,9 +267,9 @@ pub struct UserDetails {
     pub mechanisms: Vec<String>,
     /// Contacts on its roster.
     pub contacts: u64,
-    /// Messages that wait for it.
+    /// The number of offline messages.
     pub offline_messages: u64,
-    /// Its bound sessions.
+    /// The account's bound sessions.
     pub sessions: Vec<SessionEntry>,
 }
 

@@ -27,11 +27,11 @@ use crate::{
 pub struct Add {
     /// The account's address, such as juliet@example.org
     pub jid: AccountJid,
-    /// Its password. An account has none if a provider checks the logins of its domain
+    /// The account's password. Not used if the domain has a login provider
     #[command(flatten)]
     #[serde(default, skip_serializing_if = "PasswordInput::is_missing")]
     pub password: PasswordInput,
-    /// Ask for no password, because a provider checks the logins of the domain
+    /// Do not prompt for a password, because the domain has a login provider
     #[arg(long, conflicts_with_all = ["password", "password_stdin"])]
     #[serde(skip)]
     pub no_password: bool,
@@ -55,8 +55,10 @@ impl Operation for Add {
             return Err(ControlError::refused(format!("{jid}: {why}")));
         }
         if password.is_missing() {
-            let message =
-                format!("the password is missing, and no provider checks the logins of {}", jid.domain());
+            let message = format!(
+                "the password is missing: specify one, because {} has no login provider",
+                jid.domain()
+            );
             context.providers.for_domain(jid.domain()).ok_or_else(|| ControlError::bad_request(message))?;
             return context.providers.create(&jid).await.and(Done::OK);
         }
@@ -73,8 +75,9 @@ impl Operation for Add {
         // Only warn, because the operator may still want such a name.
         if let Some(other) = self.jid.local().and_then(stentor_xmpp::legacy_localpart) {
             let jid = &self.jid;
-            let text =
-                format!("many other servers turn this name into {other}, so their users cannot reach {jid}");
+            let text = format!(
+                "many other servers normalise this name to {other}, so their users cannot reach {jid}"
+            );
             cli_session.output.print_warning(&text, None);
         }
         if !self.no_password {
@@ -84,7 +87,7 @@ impl Operation for Add {
     }
 }
 
-/// Change an account's password, and end its sessions
+/// Change an account's password, and close its sessions
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Passwd {
@@ -124,7 +127,8 @@ impl Operation for Passwd {
 
 /// The credentials for a password.
 pub(crate) async fn keys(context: &AdminContext, password: PasswordInput) -> OperationResult<bytes::Bytes> {
-    let message = "the password is empty or has characters that no password may have (RFC 8265)";
+    let message = "the password is empty or contains characters that are not allowed (RFC 8265); choose another \
+         password";
     let password = password.into_text();
     context
         .administration
@@ -133,15 +137,16 @@ pub(crate) async fn keys(context: &AdminContext, password: PasswordInput) -> Ope
     context.administration.derive_keys(password).await.ok_or_else(|| ControlError::refused(message))
 }
 
-/// Disable an account: end its sessions, and refuse further logins
+/// Disable an account: close its sessions, and refuse further logins
 ///
-/// The account's data stays. Messages to it wait until you enable it again.
+/// The account's data is kept. Incoming messages are stored as offline messages until you enable the account
+/// again.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Disable {
     /// The account's address
     pub jid: AccountJid,
-    /// A text for the account's clients
+    /// A reason to show in the account's clients
     #[arg(long)]
     pub reason: Option<String>,
     /// Proceed even if the account is the last administrator of the server
@@ -208,7 +213,7 @@ impl Operation for Enable {
     }
 }
 
-/// Delete an account with all its data, and end its sessions
+/// Delete an account with all its data, and close its sessions
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {
@@ -254,7 +259,8 @@ impl Operation for Remove {
                 Some(CommandReply::NotFound) if is_in_flight => return Done::OK,
                 Some(CommandReply::Account { .. }) => {
                     return Err(ControlError::conflict(format!(
-                        "there is an account {jid}: it was not removed, or somebody has made it anew"
+                        "the account {jid} still exists: it was not removed, or somebody has \
+                             created it again. Check the account before you retry"
                     )));
                 }
                 reply => return check_reply(&key, reply).and(Done::OK),

@@ -15,7 +15,7 @@ use crate::{
     OperationResult, OperationTarget,
 };
 
-/// List the webhooks, with the events that wait for each, and its last failure
+/// List the webhooks, with their queued events and their last failure
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {}
@@ -30,25 +30,25 @@ pub struct WebhookList {
 /// A webhook and its backlog in the whole cluster. Times have the format of RFC 3339.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct WebhookEntry {
-    /// Its name.
+    /// The webhook's name.
     pub name: String,
     /// The scheme, host and port of its URL.
     pub receiver: String,
-    /// The kinds of events that it gets.
+    /// The event types that the webhook receives.
     pub events: Vec<String>,
-    /// The events that wait.
+    /// The number of queued events.
     pub backlog_events: u64,
-    /// Their size.
+    /// The size of the queued events in bytes.
     pub backlog_bytes: u64,
-    /// Since when the oldest of them waits.
+    /// When the oldest event was queued.
     pub oldest: Option<String>,
-    /// Dropped events of which the receiver has not been told yet.
+    /// Dropped events that have not been reported to the receiver yet.
     pub dropped: u64,
     /// When the receiver last accepted events.
     pub delivered: Option<String>,
-    /// Since when requests fail.
+    /// When requests began to fail.
     pub failing_since: Option<String>,
-    /// Why they fail.
+    /// Why the requests fail.
     pub failure: Option<String>,
 }
 
@@ -135,7 +135,7 @@ impl Operation for List {
     }
 }
 
-/// Send the event webhook.test to a webhook, ahead of its backlog, and show the answer
+/// Send the event webhook.test to a webhook, ahead of its backlog, and show the response
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Test {
@@ -149,7 +149,7 @@ pub struct Test {
 pub struct WebhookTestResult {
     /// The id of the event.
     pub id: String,
-    /// The HTTP status of the answer.
+    /// The HTTP status of the response.
     pub status: u16,
 }
 
@@ -172,7 +172,11 @@ impl Operation for Test {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<WebhookTestResult> {
         let name = self.name();
-        let unknown = || ControlError::not_found(format!("the configuration has no webhook {name:?}"));
+        let unknown = || {
+            ControlError::not_found(format!(
+                "the configuration has no webhook {name:?}; `stentor webhook list` shows the names"
+            ))
+        };
         let endpoint = context.webhooks.endpoint(&name).ok_or_else(unknown)?;
         let random = getrandom::u64().map_err(ControlError::internal)?;
         let event = WebhookEvent::new(

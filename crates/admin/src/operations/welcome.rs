@@ -16,7 +16,7 @@ use crate::{
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Show {
-    /// The domain [default: the first]
+    /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
 }
@@ -25,7 +25,7 @@ pub struct Show {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Welcome")]
 pub struct WelcomeMessage {
-    /// Its text. It is empty if there is none.
+    /// The message text. Empty if there is no welcome message.
     pub text: String,
 }
 
@@ -52,14 +52,15 @@ impl Operation for Show {
 
 /// Change the message that new accounts get
 ///
-/// It comes from the domain, and waits for the first login. Guests and imported accounts get none.
+/// The message is sent from the domain, and delivered at the first login. Guests and imported accounts do not
+/// get it.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Change {
-    /// The text. An empty one turns the message off
+    /// The text. An empty text turns the welcome message off
     #[serde(default)]
     pub text: String,
-    /// The domain [default: the first]
+    /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
 }

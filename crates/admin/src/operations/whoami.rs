@@ -9,7 +9,7 @@ use crate::{
     OperationTarget,
 };
 
-/// Show who you are to the server, and your rights
+/// Show your identity on the server, and your rights
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Whoami {}
@@ -18,11 +18,11 @@ pub struct Whoami {}
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Rights")]
 pub struct CallerRights {
-    /// Its name in the audit log.
+    /// The caller's name in the audit log.
     pub name: String,
-    /// What it may do.
+    /// The caller's role.
     pub role: AdminRole,
-    /// The domain to which it is limited.
+    /// The domain to which the caller is limited.
     pub domain: Option<String>,
 }
 

@@ -17,8 +17,8 @@ use crate::{ControlError, OperationMetadata};
 pub enum ControlClientError {
     /// No server listens on the socket.
     #[error(
-        "no server is running: nothing answers on {}. To start it, run `stentor serve`, or `systemctl start stentor` if \
-         you installed the package",
+        "no server is running: nothing is listening on {}. To start it, run `stentor serve`, or \
+             `systemctl start stentor` if you installed the package",
         path.display()
     )]
     NotRunning {
@@ -33,12 +33,12 @@ pub enum ControlClientError {
     },
     /// The server accepts requests, but does not respond.
     #[error(
-        "the server has not answered for {0} seconds: it hangs, or is paused. See its log. If somebody has \
-         paused it, `kill -CONT` lets it continue"
+        "the server has not responded for {0} seconds: it is hung or paused. Check its log. If the \
+             process was paused, resume it with `kill -CONT`"
     )]
     TimedOut(u64),
     /// The connection broke. The request may have been carried out or not.
-    #[error("the server did not answer: {0}")]
+    #[error("the server did not respond: {0}. Check that it is running, and see its log")]
     ConnectionLost(#[from] io::Error),
     /// The server refused the request.
     #[error("{0}")]
@@ -85,7 +85,8 @@ impl ControlClient {
     ) -> Result<Value, ControlClientError> {
         let request = encode_request(metadata.name, input);
         if request.len() > CONTROL_REQUEST_BYTES_MAX {
-            let message = format!("the input is larger than {} MiB", CONTROL_REQUEST_BYTES_MAX >> 20);
+            let message =
+                format!("the input is larger than {} MiB; split it", CONTROL_REQUEST_BYTES_MAX >> 20);
             return Err(ControlError::refused(message).into());
         }
         let timeout = metadata.timeout + CONTROL_IDLE_TIMEOUT;

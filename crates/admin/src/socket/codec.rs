@@ -75,7 +75,7 @@ pub(super) fn decode_request(line: &[u8]) -> OperationResult<ControlRequest> {
     let mut request = decode(parts.next().unwrap_or_default())?.request.unwrap_or_default();
     if let Some(written) = parts.next() {
         let field = request.pointer_mut("/call/input").and_then(|input| input.get_mut(BULK_FIELD));
-        let field = field.ok_or_else(|| ControlError::bad_request("unexpected text behind the request"))?;
+        let field = field.ok_or_else(|| ControlError::bad_request("unexpected text after the request"))?;
         *field = str::from_utf8(written).map_err(ControlError::bad_request)?.into();
     }
     if let Some(call) = request.get_mut("call") {
@@ -103,7 +103,7 @@ pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: Operati
     }
     let error = match error {
         Some(error) if !error.diagnostics.is_empty() => ControlError { diagnostics: Vec::new(), ..error },
-        _ => ControlError::internal("the answer is too large"),
+        _ => ControlError::internal("the response is too large; request fewer entries"),
     };
     encode_reply(legacy_format, Err(error))
 }
@@ -116,16 +116,18 @@ pub(super) fn decode_reply(operation: &str, line: &[u8]) -> OperationResult<Cont
         let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
         // This is how a released server refuses an operation that it does not have.
         let is_old = error.message.starts_with("unknown variant `call`");
-        let old = "the running server is older than this command, and does not know it: restart the server";
+        let old =
+            "the running server is older than this command, and does not support it: restart the server";
         return Err(if is_old { ControlError::unavailable(old) } else { error });
     }
     match (progress, LegacyFormat::for_operation(operation)) {
         (Some(text), _) => Ok(ControlReply::Progress(text)),
         (None, None) => Ok(ControlReply::Output(response)),
-        (None, Some(legacy_format)) => legacy_format
-            .decode_response(response)
-            .map(ControlReply::Output)
-            .ok_or_else(|| ControlError::internal("the server answered another request")),
+        (None, Some(legacy_format)) => {
+            legacy_format.decode_response(response).map(ControlReply::Output).ok_or_else(|| {
+                ControlError::internal("the server's response does not match the request; try again")
+            })
+        }
     }
 }
 
@@ -149,7 +151,8 @@ fn decode(line: &[u8]) -> OperationResult<ControlEnvelope> {
     match envelope.version {
         PROTOCOL_VERSION => Ok(envelope),
         version => Err(ControlError::bad_request(format!(
-            "version {version}, but only {PROTOCOL_VERSION} is known here"
+            "unsupported protocol version {version} (expected {PROTOCOL_VERSION}); use the same \
+                 version of stentor for the command and the server"
         ))),
     }
 }

@@ -45,7 +45,7 @@ pub trait ControlHandler: Send + Sync + 'static {
 #[derive(Debug, thiserror::Error)]
 pub enum ControlBindError {
     /// A running server uses it already.
-    #[error("a server is already running: it answers on {}", path.display())]
+    #[error("a server is already running: it is listening on {}. Stop it first with `stentor stop`", path.display())]
     Running {
         /// The socket.
         path: PathBuf,
@@ -98,7 +98,7 @@ impl ControlServer {
                         // Most likely, there are no descriptors left. Trying again at once would only waste processor
                         // time.
                         if let Some(suppressed) = failed.check(Instant::now()) {
-                            tracing::warn!(%error, unsaid = suppressed, "control connection not accepted");
+                            tracing::warn!(%error, unsaid = suppressed, "could not accept a control connection");
                         }
                         sleep(Duration::from_millis(100)).await;
                     }
@@ -107,7 +107,7 @@ impl ControlServer {
         }
         let ended = async { while connections.join_next().await.is_some() {} };
         if timeout(CONTROL_LINGER_TIMEOUT, ended).await.is_err() {
-            tracing::warn!("some control requests had not finished and were cut off");
+            tracing::warn!("some control requests had not finished and were aborted");
         }
     }
 }
@@ -163,7 +163,7 @@ async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>)
         }
         if let Some(store) = store {
             if let Err(error) = send_backup(store, stream.into_inner()).await {
-                tracing::warn!(%error, "could not send a whole backup");
+                tracing::warn!(%error, "could not send the complete backup");
             }
             return;
         }
@@ -183,7 +183,10 @@ fn check_peer(stream: &UnixStream) -> Result<(), ControlError> {
     let own = rustix::process::geteuid().as_raw();
     match peer {
         Ok(uid) if uid == own || uid == 0 => Ok(()),
-        _ => Err(ControlError::new(ControlErrorKind::Forbidden, "only root and the server's user may ask")),
+        _ => Err(ControlError::new(
+            ControlErrorKind::Forbidden,
+            "only root and the server's user may use the control socket; run the command as one of them",
+        )),
     }
 }
 

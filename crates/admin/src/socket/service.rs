@@ -23,10 +23,14 @@ impl ControlService {
     /// Creates the service for a server that is starting. A stop request changes `phase`.
     pub fn new(config: &Config, phase: watch::Sender<ServerPhase>) -> Self {
         let startup_task = match (config.store.embedded(), &config.cluster) {
-            (Some(_), _) => "the server is starting: it opens its store",
-            (None, None) => "the server is starting: it waits for its database",
+            (Some(_), _) => "the server is starting: it is opening its store",
+            (None, None) => {
+                "the server is starting: it is waiting for its database; if this persists, check the \
+                 database and the server's log"
+            }
             (None, Some(_)) => {
-                "the server is starting: it waits for its database, or for the cluster to accept it"
+                "the server is starting: it is waiting for its database, or for the cluster to \
+                     accept it; if this persists, check the server's log"
             }
         };
         Self { startup_task, phase, context: OnceLock::new() }

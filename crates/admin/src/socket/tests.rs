@@ -112,10 +112,13 @@ async fn invalid_request_is_refused() {
         (b"\n", "EOF while parsing"),
         (b"nonsense\n", "expected"),
         (b"\xff\xfe\n", "expected"),
-        (b"{\"version\":2,\"request\":\"status\"}\n", "version 2, but only 1 is known here"),
+        (
+            b"{\"version\":2,\"request\":\"status\"}\n",
+            "unsupported protocol version 2 (expected 1); use the same version of stentor for the command and the server",
+        ),
         (b"{\"request\":\"status\"}\n", "missing field `version`"),
         (b"{\"version\":1,\"request\":\"explode\"}\n", "unknown request"),
-        (b"{\"version\":1,\"request\":\"status\"}\x1e[]\n", "unexpected text behind the request"),
+        (b"{\"version\":1,\"request\":\"status\"}\x1e[]\n", "unexpected text after the request"),
         (long.as_bytes(), "longer than "),
     ];
     for (line, expected) in cases {
@@ -177,7 +180,10 @@ async fn only_a_dead_socket_is_replaced() {
 fn oversized_reply_becomes_an_error() {
     let line = encode_reply(None, Ok("x".repeat(CONTROL_REPLY_BYTES_MAX).into()));
     let error = decode_reply("status", &line).expect_err("too large");
-    assert_eq!((error.kind, error.message.as_str()), (ControlErrorKind::Fault, "the answer is too large"));
+    assert_eq!(
+        (error.kind, error.message.as_str()),
+        (ControlErrorKind::Fault, "the response is too large; request fewer entries")
+    );
     let refusal = ControlError::refused("mistakes");
     let diagnostics = vec!["x".repeat(CONTROL_REPLY_BYTES_MAX).into()];
     let line = encode_reply(None, Err(ControlError { diagnostics, ..refusal.clone() }));

@@ -67,7 +67,7 @@ pub struct GlobalOptions {
     #[arg(long, short, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// Print JSON. Warnings and errors are JSON too, one object on each line of the standard error output
+    /// Print JSON. Warnings and errors are printed to standard error, as one JSON object per line
     #[arg(long, global = true)]
     pub json: bool,
 }
@@ -102,18 +102,21 @@ pub enum LocalCommand {
     Serve,
     /// Write a configuration, a data folder and self-signed certificates
     ///
-    /// The configuration goes to the file that --config names, or to stentor.toml. The rest goes into the same folder.
+    /// The configuration is written to the file given by --config, or to stentor.toml. Everything else is
+    /// written to the same folder.
     Init(InitArguments),
-    /// Give this server its domain, and a trusted certificate that renews itself
+    /// Set this server's domain, and get a trusted certificate that renews automatically
     ///
-    /// It changes the configuration, restarts the installed service, and waits for the certificate. The domain must
-    /// lead to this machine, and port 80 must be open and free. You can repeat the command.
+    /// The command changes the configuration, restarts the installed service, and waits for the certificate.
+    /// The domain must resolve to this machine, and port 80 must be reachable and not in use. It is safe to
+    /// repeat the command.
     ///
-    /// With --calls, it also configures coturn for audio and video calls. Without --agree, it does only that.
+    /// With --calls, it also configures coturn for audio and video calls. Without --agree, it only configures
+    /// coturn.
     #[command(after_help = "Examples:\n  stentor setup example.org --agree --email admin@example.org\n  \
                             stentor setup example.org --calls")]
     Setup(SetupArguments),
-    /// Check the configuration and the certificates it names, and list every mistake
+    /// Check the configuration and its certificates, and list every error
     Check {
         /// What to check instead.
         #[command(subcommand)]
@@ -122,28 +125,29 @@ pub enum LocalCommand {
     /// Create a cluster's certificates and keys, and show its state
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Bring in the accounts, archives, rooms and files of Prosody, ejabberd or another server
+    /// Import the accounts, archives, rooms and files of Prosody, ejabberd or another server
     ///
-    /// The server must be running. Import while the old one serves, stop that, and repeat the command: it brings what has
-    /// changed. Nothing is sent to anybody, and whatever was created or used here stays as it is.
+    /// Stentor must be running. Import once while the old server is still in use, then stop the old server
+    /// and repeat the command to import the changes. No messages are sent, and data that was created or used
+    /// on this server is not overwritten.
     Import(super::transfer::ImportArguments),
-    /// Write everything of an account or a domain as XEP-0227, with the uploaded files
+    /// Export all data of an account or a domain as XEP-0227, including uploaded files
     Export(super::transfer::ExportArguments),
     /// Write a consistent copy of all data to a file
     Backup {
-        /// The file to write, which must not exist yet, or - for the standard output
+        /// The file to write, which must not exist yet, or - for standard output
         #[arg(value_name = "FILE")]
         path: PathBuf,
     },
-    /// Create the store from a backup, while no server runs
+    /// Create the store from a backup. The server must be stopped
     ///
-    /// The backup may come from a store of another engine. The store's folder must be empty, or not exist.
+    /// The backup may come from a different storage engine. The store's folder must be empty, or not exist.
     Restore {
-        /// The file that `stentor backup` wrote, or - for the standard input
+        /// The file that `stentor backup` wrote, or - for standard input
         #[arg(value_name = "FILE")]
         path: PathBuf,
     },
-    /// Try a script, and show what the scripts have done
+    /// Test a script, and show the scripts' statistics
     #[command(subcommand)]
     Script(ScriptCommand),
     /// Check the store for damage
@@ -151,12 +155,12 @@ pub enum LocalCommand {
     Store(StoreCommand),
     /// Print the configuration of a reverse proxy for the public HTTP port
     ///
-    /// The server's own configuration must name the proxy: `proxies` under `[web]`.
+    /// Also list the proxy's address in the server's own configuration, in `proxies` under `[web]`.
     ProxyConfig {
         /// The reverse proxy
         proxy: ReverseProxy,
     },
-    /// Print a script that completes this program's commands in a shell
+    /// Print a shell completion script
     ///
     /// For bash: `stentor completions bash > /etc/bash_completion.d/stentor`
     Completions {
@@ -165,7 +169,7 @@ pub enum LocalCommand {
     },
     /// Write this program's manual pages
     Manual {
-        /// The folder for the pages. Each command has a file
+        /// The output folder. Each command gets its own page
         folder: PathBuf,
     },
     /// Show the version of this program
@@ -189,13 +193,13 @@ pub struct SetupArguments {
     /// The part of addresses after the @
     #[arg(value_parser = domain)]
     pub domain: String,
-    /// Agree to the authority's terms of service. Those of Let's Encrypt are at letsencrypt.org/repository
+    /// Agree to the CA's terms of service. For Let's Encrypt, see letsencrypt.org/repository
     #[arg(long, required_unless_present = "calls")]
     pub agree: bool,
-    /// Where the authority can reach you
+    /// A contact email address for the CA
     #[arg(long, value_name = "ADDRESS")]
     pub email: Option<String>,
-    /// The ACME directory of the authority [default: that of the configuration, else Let's Encrypt]
+    /// The CA's ACME directory URL [default: the configured URL, otherwise Let's Encrypt]
     #[arg(long, value_name = "URL")]
     pub directory: Option<String>,
     /// Configure coturn on this machine as the STUN and TURN server for calls
@@ -212,7 +216,7 @@ pub struct SetupArguments {
 /// `stentor check`
 #[derive(Debug, Subcommand)]
 pub enum CheckCommand {
-    /// Connect to the database, and check that it allows the connections that all members need
+    /// Connect to the database, and check that it allows the connections that all cluster members need
     Database,
     /// Allocate a relay at each TURN server with fresh credentials, and query each STUN server
     Calls,
@@ -223,49 +227,53 @@ pub enum CheckCommand {
 pub enum ScriptCommand {
     /// Call a hook of a script, and print its verdict and its effects
     ///
-    /// It needs no running server, and changes nothing. Juliet writes to Romeo, or is in the room ball.
+    /// This needs no running server, and changes nothing. In the simulated event, Juliet writes to Romeo, or
+    /// is in the room "ball".
     Try(super::script::ScriptTryArguments),
 }
 
 /// `stentor store`
 #[derive(Debug, Subcommand)]
 pub enum StoreCommand {
-    /// Read the whole store, set damaged blocks aside, and name what is lost
+    /// Read the whole store, quarantine damaged blocks, and report what is lost
     ///
-    /// The server may be running. The command fails if there is damage, or if the store's folder `damaged` lists any.
+    /// The server may be running. The command fails if it finds damage, or if the store's folder `damaged`
+    /// lists earlier damage.
     Check,
 }
 
 /// `stentor cluster`
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Create a new cluster's certificate authority, its gossip key, and a certificate for each member
+    /// Create a new cluster's certificate authority (CA), its gossip key, and a certificate for each cluster
+    /// member
     Init {
         /// The folder to write to. It is created if it does not exist
         folder: PathBuf,
-        /// A member's name. Repeat the option for each member
+        /// The name of a cluster member. Repeat the option for each one
         #[arg(long = "member", value_name = "NAME", value_parser = member)]
         members: Vec<String>,
     },
-    /// Create a certificate for a new member, or renew a member's certificate
+    /// Create or renew the certificate of a cluster member
     Certificate {
-        /// The member's name
+        /// The cluster member's name
         #[arg(value_parser = member)]
         name: String,
-        /// The folder with authority.crt and authority.key, such as `stentor cluster init` creates
+        /// The CA's folder, with the files authority.crt and authority.key from `stentor cluster init`
         #[arg(long, value_name = "FOLDER")]
         authority: PathBuf,
-        /// Write to this folder, and not to that of the authority. It is created if it does not exist
+        /// Write to this folder instead of the CA's folder. It is created if it does not exist
         #[arg(long, value_name = "FOLDER")]
         folder: Option<PathBuf>,
-        /// Replace the member's certificate and key, if they exist
+        /// Replace the cluster member's certificate and key, if they exist
         #[arg(long)]
         replace: bool,
     },
     /// Print a new gossip key
     ///
-    /// To change the key of a running cluster, do each of these steps on all members before the next step: append the new
-    /// key to the file and reload, move it to the first line and reload, remove the old key and reload.
+    /// To rotate the key of a running cluster, complete each of these steps on all cluster members before the
+    /// next step: append the new key to the file and reload, move it to the first line and reload, remove the
+    /// old key and reload.
     Key {
         /// Write the key to this file, which must not exist yet
         #[arg(long, value_name = "FILE")]
@@ -275,9 +283,11 @@ pub enum ClusterCommand {
 
 fn member(text: &str) -> Result<String, String> {
     if text == "authority" || !stentor_config::is_label(text) {
-        return Err("a member's name has 1 to 63 lower-case letters, digits and -, with no - at either end, and is not \
-                    \"authority\""
-            .to_owned());
+        return Err(
+            "a cluster member's name must consist of 1 to 63 lower-case letters, digits and -, must not \
+             begin or end with -, and must not be \"authority\""
+                .to_owned(),
+        );
     }
     Ok(text.to_owned())
 }

@@ -68,8 +68,8 @@ fn with_checked_store<T>(
 fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Result<(), CliError> {
     let mut out = CountingIo(io::stdout().lock(), count);
     if out.0.is_terminal() {
-        let message =
-            "a backup has secrets, and is not written to a terminal: pipe it to a program, or name a file";
+        let message = "a backup contains secrets, and is not written to a terminal: pipe it to a program, or \
+                 specify a file";
         return Err(CliError::with_kind(CliErrorKind::Usage, message));
     }
     let incomplete = |why: &dyn Display| {
@@ -98,7 +98,11 @@ fn copy(from: impl BufRead, to: impl Write) -> io::Result<()> {
         to.write_all(b"\n")?;
     }
     to.flush()?;
-    if is_complete { Ok(()) } else { Err(io::Error::other("the server ended it; its log says why")) }
+    if is_complete {
+        Ok(())
+    } else {
+        Err(io::Error::other("the server aborted it; see the server's log for the reason"))
+    }
 }
 
 #[cfg(test)]

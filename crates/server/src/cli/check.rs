@@ -79,7 +79,7 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
         let risks = risks(&config).map_err(unavailable)?;
         warn(&risks, output);
         return output
-            .print(&serde_json::json!({ "risks": risks }), |_| vec!["the database answers".to_owned()]);
+            .print(&serde_json::json!({ "risks": risks }), |_| vec!["the database is reachable".to_owned()]);
     }
     let database = wiring::database(&config).map_err(|error| unavailable(error.to_string()))?;
     let member = config.cluster.as_ref().map(|member| member.name.as_str());
@@ -96,7 +96,7 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
     let ConnectionBudget { per_server, servers, allowed, .. } = budget;
     let data = serde_json::json!({ "servers": servers, "each": per_server, "needed": budget.needed(), "allowed": allowed });
     let standbys = durability.as_ref().ok().and_then(DurabilitySettings::synchronous_standbys).map(|names| {
-        format!("commits wait for a standby ({names}); only a standby that they wait for may take over")
+        format!("commits wait for a synchronous standby ({names}); fail over only to such a standby")
     });
     output.print(&data, |_| [budget.to_string()].into_iter().chain(standbys).collect())
 }

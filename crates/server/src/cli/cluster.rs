@@ -29,14 +29,14 @@ const CA_SUBJECT: &str = "stentor-cluster authority";
 pub(super) fn init(folder: &Path, members: &[String], output: &CliOutput) -> Result<(), CliError> {
     let mut names = HashSet::new();
     if let Some(name) = members.iter().find(|name| !names.insert(*name)) {
-        let message = format!("{name} is named twice; each member needs its own name");
+        let message = format!("{name} is listed twice; each cluster member needs a unique name");
         return Err(CliError::new(ControlErrorKind::Refused, message));
     }
     let authority = ["crt", "key"].map(|ending| ca_file(folder, ending));
     let gossip = folder.join("gossip.keys");
     let of_members = members.iter().flat_map(|name| member_files(folder, name));
     let written: Vec<_> = authority.iter().cloned().chain([gossip.clone()]).chain(of_members).collect();
-    files::ensure_absent(written.iter(), "name another folder")?;
+    files::ensure_absent(written.iter(), "choose another folder")?;
     files::create_private_folder(folder)?;
     let key = new_key()?;
     let params = ca_params()?;
@@ -53,13 +53,16 @@ pub(super) fn init(folder: &Path, members: &[String], output: &CliOutput) -> Res
         &written,
         output,
         &[
-            "Copy authority.crt, gossip.keys, and the member's own .crt and .key to each member.".to_owned(),
+            "Copy authority.crt, gossip.keys, and the server's own .crt and .key to each cluster \
+                 member."
+                .to_owned(),
             format!(
-                "Keep {} secret, and on no member: it can create certificates for more members.",
+                "Keep {} secret, and do not copy it to any cluster member: it can issue \
+                     certificates for new cluster members.",
                 ca_file(folder, "key").display()
             ),
-            "For an example of a member's configuration, see /usr/share/doc/stentor/cluster.toml (or \
-             config/cluster.toml in the sources)."
+            "For an example of a cluster member's configuration, see \
+                 /usr/share/doc/stentor/cluster.toml (or config/cluster.toml in the sources)."
                 .to_owned(),
         ],
     )
@@ -75,7 +78,7 @@ pub(super) fn certificate(
 ) -> Result<(), CliError> {
     let written = member_files(folder, name);
     if !may_replace {
-        files::ensure_absent(written.iter(), "name another member, or add --replace")?;
+        files::ensure_absent(written.iter(), "choose another name, or add --replace")?;
     }
     let (member_certificate, own_key) = sign_with_ca_in(authority, name)?;
     files::create_private_folder(folder)?;
@@ -92,7 +95,7 @@ fn sign_with_ca_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<Strin
     let certificate_file = ca_file(folder, "crt");
     let key_file = ca_file(folder, "key");
     let missing = |path: &Path, error: &std::io::Error| {
-        let hint = "`stentor cluster init` creates an authority";
+        let hint = "`stentor cluster init` creates a CA";
         CliError::new(ControlErrorKind::from_io_error(error), format!("{}: {error}; {hint}", path.display()))
     };
     let text = |path: &Path| stentor_files::read(path, PEM_BYTES_MAX).map_err(|error| missing(path, &error));
@@ -113,7 +116,7 @@ fn sign_with_ca_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<Strin
         }
     }
     let why = format!(
-        "and {} do not belong to the same authority, or it cannot issue certificates for members",
+        "and {} do not belong to the same CA, or that CA cannot issue certificates for cluster members",
         key_file.display()
     );
     Err(unusable(&certificate_file, &why))
@@ -154,7 +157,8 @@ pub(super) fn key(file: Option<&Path>, output: &CliOutput) -> Result<(), CliErro
     let written = [file.to_owned()];
     files::ensure_absent(
         written.iter(),
-        "name another file; to add a key to this one, append the output of the command without --file",
+        "choose another file; to add a key to this file, append the output of the command without \
+             --file",
     )?;
     write(file, 0o600, line.as_bytes())?;
     print_written(&written, output, &[])
@@ -181,7 +185,7 @@ fn member_name(name: &str) -> String {
 }
 
 fn to_failure(error: &dyn Display) -> CliError {
-    CliError::new(ControlErrorKind::Refused, format!("no certificate: {error}"))
+    CliError::new(ControlErrorKind::Refused, format!("could not create the certificate: {error}"))
 }
 
 fn new_key() -> Result<KeyPair, CliError> {
@@ -241,7 +245,9 @@ fn sign_member_certificate(
 pub(super) fn gossip_line() -> Result<Zeroizing<String>, CliError> {
     let mut key = Zeroizing::new([0; 32]);
     let filled = getrandom::fill(&mut *key);
-    filled.map_err(|error| CliError::new(ControlErrorKind::Fault, format!("no key: {error}")))?;
+    filled.map_err(|error| {
+        CliError::new(ControlErrorKind::Fault, format!("could not create the key: {error}"))
+    })?;
     Ok(Zeroizing::new(STANDARD.encode(*key) + "\n"))
 }
 
@@ -279,7 +285,7 @@ mod tests {
 
         let other = folder.with_extension("other");
         let failure = init(&other, &names(&["a", "b", "a"]), &QUIET).expect_err("one name twice");
-        assert!(failure.message.starts_with("a is named twice") && !other.exists(), "{}", failure.message);
+        assert!(failure.message.starts_with("a is listed twice") && !other.exists(), "{}", failure.message);
 
         let failure = init(&folder, &names(&["d"]), &QUIET).expect_err("exists");
         assert!(failure.message.contains("authority.crt: exists"), "{}", failure.message);
@@ -294,15 +300,11 @@ mod tests {
         let [one, other] = folders.each_ref().map(|folder| folder.path().join("cluster"));
         init(&one, &[], &QUIET).expect("made");
         let failure = certificate("a", &other, &other, false, &QUIET).expect_err("no authority");
-        assert!(
-            failure.message.contains("`stentor cluster init` creates an authority"),
-            "{}",
-            failure.message
-        );
+        assert!(failure.message.contains("`stentor cluster init` creates a CA"), "{}", failure.message);
         init(&other, &[], &QUIET).expect("made");
         fs::copy(other.join("authority.key"), one.join("authority.key")).expect("copied");
         let failure = certificate("a", &one, &one, false, &QUIET).expect_err("another's key");
-        assert!(failure.message.contains("do not belong to the same authority"));
+        assert!(failure.message.contains("do not belong to the same CA"));
         assert!(!one.join("a.crt").exists());
     }
 

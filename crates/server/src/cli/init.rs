@@ -33,8 +33,8 @@ pub(super) fn run(
     let socket = folder.join("data/control.sock");
     if socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
         let message = format!(
-            "{} is too long: the path of a socket can have {SOCKET_PATH_BYTES_MAX} bytes. Name a folder with a \
-             shorter path, or change to that folder first",
+            "{} is too long: a socket path is limited to {SOCKET_PATH_BYTES_MAX} bytes. Choose a \
+                 folder with a shorter path, or change to that folder first",
             socket.display()
         );
         return Err(CliError::new(ControlErrorKind::Refused, message));
@@ -45,7 +45,7 @@ pub(super) fn run(
         .iter()
         .flat_map(|domain| ["crt", "key"].map(|ending| certificate_file(folder, domain, ending)))
         .collect();
-    ensure_absent(std::iter::once(&config).chain(&certificates), "name another folder with --folder")?;
+    ensure_absent(std::iter::once(&config).chain(&certificates), "choose another folder with --folder")?;
     stentor_files::create_folder(folder, 0o777).map_err(|error| failure(folder, &error))?;
     write(&config, 0o644, configuration(&domains).as_bytes())?;
     for private in [folder.join("data"), folder.join("certificates")] {
@@ -68,7 +68,9 @@ pub(super) fn run(
     output.print(&data, |_| {
         let mut lines: Vec<_> = written.iter().map(|path| format!("written: {}", path.display())).collect();
         lines.push(
-            "The certificates are self-signed: use them only for tests. Others do not trust them.".to_owned(),
+            "The certificates are self-signed: use them only for tests. Clients and other servers \
+                 do not trust them."
+                .to_owned(),
         );
         lines.push(format!("Start the server: stentor --config {} serve", quoted(&config)));
         lines
@@ -95,8 +97,8 @@ fn output_paths(folder: Option<&Path>, config: Option<&Path>) -> Result<(PathBuf
         && std::path::absolute(folder)? != std::path::absolute(beside)?
     {
         let message = format!(
-            "{} is not in {}, but the configuration must be in the folder that is written to: leave out \
-             --folder, or name another file with --config or STENTOR_CONFIG",
+            "{} is not in {}, but the configuration must be in the output folder: omit --folder, or \
+                 choose another file with --config or STENTOR_CONFIG",
             config.display(),
             folder.display()
         );
@@ -128,7 +130,10 @@ fn configuration(domains: &[String]) -> String {
 /// A certificate for `domain` and its ECDSA P-256 key, both as PEM.
 fn self_signed(domain: &str) -> Result<(String, String), CliError> {
     let refused = |error: &dyn std::fmt::Display| {
-        CliError::new(ControlErrorKind::Refused, format!("no certificate for {domain}: {error}"))
+        CliError::new(
+            ControlErrorKind::Refused,
+            format!("could not create a certificate for {domain}: {error}"),
+        )
     };
     // RFC 5280 7.3: names in certificates are ASCII. An IP address is not converted.
     let name = idna::domain_to_ascii(domain).unwrap_or_else(|_| domain.trim_matches(['[', ']']).to_owned());

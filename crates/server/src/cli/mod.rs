@@ -64,7 +64,7 @@ fn handle_usage_error(error: &clap::Error) -> ExitCode {
 fn usage_failure(error: &clap::Error) -> CliError {
     let missing = [ErrorKind::MissingSubcommand, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand];
     if missing.contains(&error.kind()) {
-        return CliError::with_kind(CliErrorKind::Usage, "no command is named; --help lists them");
+        return CliError::with_kind(CliErrorKind::Usage, "no command was given; --help lists the commands");
     }
     let text = error.render().to_string();
     let is_relevant = |paragraph: &&str| !paragraph.starts_with("For more information");
@@ -119,7 +119,7 @@ fn run_server(source: ConfigSource, output: &CliOutput) -> Result<(), CliError> 
     if let Err(ServeError::RestartRequired(reason)) = &ended {
         tracing::warn!(reason, "restarting the server");
         let error = wiring::reexec();
-        let message = format!("this process cannot be replaced by a new one: {error}");
+        let message = format!("could not restart the process: {error}. Start the server again manually");
         return Err(CliError::new(ControlErrorKind::Fault, message));
     }
     let Err(error) = ended else {

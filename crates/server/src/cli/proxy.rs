@@ -10,14 +10,14 @@ use stentor_admin::cli::{CliError, CliOutput};
 use stentor_config::{Config, HostConfig, LoadedConfig, parse_verbatim_url};
 use url::Url;
 
-/// A program that stands before the server.
+/// A supported reverse proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ReverseProxy {
     /// For a file in /etc/nginx/conf.d
     Nginx,
     /// For the Caddyfile
     Caddy,
-    /// A whole haproxy.cfg
+    /// A complete haproxy.cfg
     Haproxy,
 }
 
@@ -41,12 +41,17 @@ fn address(config: &Config) -> Result<SocketAddr, String> {
     let web = &config.web;
     let listen = if web.proxies.is_empty() { None } else { web.listen.first() };
     let Some(&listen) = listen else {
-        return Err("the public port uses TLS itself. For a proxy on this machine, write this under [web], and restart the \
-                    server:\nlisten = [\"127.0.0.1:5443\"]\nproxies = [\"127.0.0.1\"]\npublic_url = \"https://HOST\""
-            .to_owned());
+        return Err(
+            "the public port uses TLS itself. For a proxy on this machine, set this under [web], and \
+             restart the server:\nlisten = [\"127.0.0.1:5443\"]\nproxies = [\"127.0.0.1\"]\npublic_url \
+             = \"https://HOST\""
+                .to_owned(),
+        );
     };
     if web.public_url.is_some() && public_url(config).is_none() {
-        return Err("web.public_url has no valid host and port".to_owned());
+        return Err("web.public_url has no valid host and port; set it to a URL such as \
+             \"https://chat.example.org\""
+            .to_owned());
     }
     let ip = match listen.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::from([127, 0, 0, 1]),

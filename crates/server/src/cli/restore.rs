@@ -75,8 +75,9 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
     }
     if !has_secret {
         let text = format!(
-            "this backup is of an older version, and lacks the server's secret: before the first start, copy the old \
-             server's file `secret` to {}. Without it, clients that use a login token need their password again",
+            "this backup is from an older version, and does not contain the server's secret: before \
+                 the first start, copy the old server's file `secret` to {}. Otherwise, clients that \
+                 use a login token must enter their password again",
             config.data.display()
         );
         output.print_warning(&text, None);
@@ -149,8 +150,8 @@ fn restore_failure(error: RestoreError, path: &Path, location: &str, removal: Op
         RestoreError::Rename { directory, reason } => (
             ControlErrorKind::Conflict,
             format!(
-                "{} cannot be replaced by a new store ({reason}). If it is a mount point or a symbolic link, name a folder \
-                 in it by store.path",
+                "{} cannot be replaced by a new store ({reason}). If it is a mount point or a \
+                     symbolic link, set store.path to a folder inside it",
                 directory.display()
             ),
         ),
@@ -160,9 +161,13 @@ fn restore_failure(error: RestoreError, path: &Path, location: &str, removal: Op
                 "{location} already has accounts, but a backup needs an empty database: set another one in store.url"
             ),
         ),
-        RestoreError::NoExport => {
-            (ControlErrorKind::Refused, format!("{}: this is not a backup of Stentor", path.display()))
-        }
+        RestoreError::NoExport => (
+            ControlErrorKind::Refused,
+            format!(
+                "{}: this is not a backup of Stentor; specify a file that `stentor backup` wrote",
+                path.display()
+            ),
+        ),
         error @ RestoreError::Newer(_) => (ControlErrorKind::Refused, format!("{}: {error}", path.display())),
         error => {
             let advice = removal.map(|removal| {

@@ -20,22 +20,23 @@ pub struct ScriptTryArguments {
     /// The hook to call
     #[arg(value_parser = PossibleValuesParser::new(ScriptHook::NAMED.iter().map(|(name, _)| *name)))]
     hook: String,
-    /// The stanza as XML, or just the text of a message. Only sent, contact_request, received, room_message and request get one
+    /// The stanza as XML, or just the text of a message. Only for the hooks sent, contact_request, received,
+    /// room_message and request
     stanza: Option<String>,
     /// Fields of the hook's last argument, as JSON: '{"age": 60, "groups": ["staff"]}'
     #[arg(long, value_name = "JSON", value_parser = object)]
     with: Option<Value>,
-    /// Values that the script has kept, as JSON: '{"strangers": 5}'
+    /// The script's stored values, as JSON: '{"strangers": 5}'
     #[arg(long, value_name = "JSON", value_parser = object)]
     values: Option<Value>,
-    /// The answer of a web service, as JSON. Repeat the option for each question
+    /// The response of a web service, as JSON. Repeat the option for each request
     #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<Value>(text))]
     answer: Vec<Value>,
 }
 
 fn object(text: &str) -> Result<Value, String> {
     let value: Value = serde_json::from_str(text).map_err(|why| why.to_string())?;
-    Some(value).filter(Value::is_object).ok_or_else(|| "this is no JSON object".to_owned())
+    Some(value).filter(Value::is_object).ok_or_else(|| "expected a JSON object".to_owned())
 }
 
 fn fields(object: Option<&Value>) -> impl Iterator<Item = (String, Value)> + use<> {
@@ -69,7 +70,10 @@ pub(super) fn run(
     let ScriptTryArguments { name, with, values, answer, .. } = arguments;
     let settings = config.scripts.iter().find(|script| script.name == *name);
     let settings = settings.ok_or_else(|| {
-        CliError::new(ControlErrorKind::NotFound, format!("the configuration has no script {name}"))
+        CliError::new(
+            ControlErrorKind::NotFound,
+            format!("the configuration has no script {name}; check the names in its [[script]] sections"),
+        )
     })?;
     let script = settings.compile().map_err(|why| CliError::new(ControlErrorKind::Refused, why))?;
     let hook = script.manifest.hooks.iter().copied().find(|hook| hook.name() == arguments.hook);
@@ -159,10 +163,12 @@ pub(super) fn run(
         let mut lines: Vec<_> =
             requests.iter().map(|request| format!("asks {}: {}", request.service, request.body)).collect();
         lines.push(match (verdict, &hook_result.refuse) {
-            ("wait", _) => "waits for the answer; give one with --answer".to_owned(),
+            ("wait", _) => "waits for the service's response; specify one with --answer".to_owned(),
             ("drop", _) => "drops it, without an error".to_owned(),
             (_, Some(text)) => format!("refuses: {text}"),
-            _ if hook_error.is_some() => format!("fails, and the settings {verdict} then"),
+            _ if hook_error.is_some() => {
+                format!("fails, so the configured failure policy applies: {verdict}")
+            }
             _ => "allows".to_owned(),
         });
         let terms = fields(Some(&json!(hook_result)))

@@ -76,7 +76,7 @@ pub(super) fn run(
     output.print(&certificate, |entry| {
         let lines = vec![
             format!(
-                "{domain} has a trusted certificate until {}. It renews itself.",
+                "{domain} has a trusted certificate until {}. It renews automatically.",
                 entry.expires.as_deref().unwrap_or_default()
             ),
             format!("Create an account: sudo stentor user create NAME@{domain}"),
@@ -141,7 +141,9 @@ fn restart_service(name: &str, hint: &str) -> Result<(), CliError> {
     if Command::new("systemctl").args(["restart", name]).status()?.success() {
         return Ok(());
     }
-    Err(to_failure(format!("the service {name} does not start; `journalctl -u {name}` says why{hint}")))
+    Err(to_failure(format!(
+        "the service {name} failed to start; run `journalctl -u {name}` to see why{hint}"
+    )))
 }
 
 fn to_failure(message: impl Into<String>) -> CliError {
@@ -165,7 +167,8 @@ fn add_acme(document: &mut DocumentMut, config: &Config, arguments: &SetupArgume
     let first = config.hosts.first().map_or("", |host| &host.domain);
     if config.cluster.is_some() || first != "localhost" && first != arguments.domain {
         return Err(format!(
-            "this is for one server whose first domain is localhost or {}. For others, see docs/certificates.md",
+            "this command supports only a single server whose first domain is localhost or {}. For \
+                 other setups, see docs/certificates.md",
             arguments.domain
         ));
     }
@@ -188,7 +191,8 @@ fn directory_url<'a>(config: &'a Config, arguments: &'a SetupArguments) -> &'a s
 }
 
 fn parse_document(text: &str) -> Result<DocumentMut, String> {
-    text.parse().map_err(|error: TomlError| format!("the configuration is not TOML: {}", error.message()))
+    text.parse()
+        .map_err(|error: TomlError| format!("the configuration is not valid TOML: {}", error.message()))
 }
 
 /// Sets a key in a section. The section `host` means the first host. Comments stay.
@@ -254,14 +258,15 @@ fn wait_for_certificate(
         }
         if let Some(why) = order_error(entry) {
             return Err(to_failure(format!(
-                "no certificate for {domain}: {why}. This machine must reach {directory}, and that authority must \
-                 reach port 80 here by the domain's DNS records. Check both, and try again"
+                "no certificate for {domain}: {why}. This machine must be able to reach \
+                     {directory}, and the CA must be able to reach port 80 of this machine through the \
+                     domain's DNS records. Check both, and try again"
             )));
         }
         #[expect(clippy::disallowed_methods, reason = "a command has no other work")]
         std::thread::sleep(SETUP_POLL_INTERVAL);
     }
-    Err(to_failure("the order goes on; `stentor certificate list` shows its result"))
+    Err(to_failure("the order is still in progress; `stentor certificate list` shows its result"))
 }
 
 #[cfg(test)]

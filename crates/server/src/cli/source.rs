@@ -60,7 +60,7 @@ impl ConfigSource {
         let (socket, errors) = Config::control_socket_path(&self.path()?, &self.environment)?;
         if errors.is_fatal() {
             let text =
-                format!("the configuration has mistakes; asking the running server at {}", socket.display());
+                format!("the configuration has errors; using the running server at {}", socket.display());
             output.print_warning(&text, Some(&errors));
         }
         Ok(socket)
@@ -75,7 +75,7 @@ impl ConfigSource {
         self.explicit_path.clone().or_else(found).ok_or_else(|| {
             let paths = DEFAULT_PATHS.join(" and no ");
             let message =
-                format!("there is no {paths}: write one with `stentor init`, or name one with --config");
+                format!("there is no {paths}: create one with `stentor init`, or specify one with --config");
             CliError::with_kind(CliErrorKind::Configuration, message)
         })
     }

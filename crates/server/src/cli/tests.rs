@@ -95,7 +95,7 @@ fn command_line_is_parsed_and_validated() {
     check("user list --json --config x.toml", None);
     check("session kick juliet@example.org/balcony --reason bye", None);
     check("init example.org bücher.example --folder x", None);
-    check("user add example.org", Some("an account is written name@domain"));
+    check("user add example.org", Some("write an account as name@domain"));
     check("user add juliet@example.org/balcony", Some("without a resource"));
     check("user add juliet@", Some("the domainpart is empty"));
     check("user add a@b --password x --password-stdin", Some("cannot be used with"));
@@ -105,15 +105,18 @@ fn command_line_is_parsed_and_validated() {
     check("cluster locate juliet@example.org --json", None);
     check("cluster members", None);
     check("manual x", None);
-    check("cluster init x --member a.b", Some("a member's name has 1 to 63 lower-case letters"));
-    check("cluster certificate authority --authority x", Some("and is not \"authority\""));
-    check("init juliet@example.org", Some("a domain contains no @"));
+    check(
+        "cluster init x --member a.b",
+        Some("a cluster member's name must consist of 1 to 63 lower-case letters"),
+    );
+    check("cluster certificate authority --authority x", Some("must not be \"authority\""));
+    check("init juliet@example.org", Some("a domain must not contain @"));
     let labels = ["a", "ü"].map(|character| character.repeat(64) + ".example");
     for label in labels.iter() {
-        check(&format!("init {label}"), Some("has at most 63 bytes"));
+        check(&format!("init {label}"), Some("must be at most 63 bytes"));
     }
     check(&format!("init {}.example", "a".repeat(63)), None);
-    check("init ../../etc", Some("a domain contains no /"));
+    check("init ../../etc", Some("a domain must not contain /"));
     check("session kick @", Some("error"));
     check("session kick example.org", Some("name@domain/resource"));
     check("fly", Some("unrecognized subcommand"));
@@ -129,17 +132,14 @@ fn usage_error_is_reported_like_other_failures() {
         assert_eq!(failure.kind, CliErrorKind::Usage);
         assert_eq!(failure.message, expected, "{line}");
     };
-    check("", "no command is named; --help lists them");
-    check("user", "no command is named; --help lists them");
+    check("", "no command was given; --help lists the commands");
+    check("user", "no command was given; --help lists the commands");
     check(
         "user ad",
         "unrecognized subcommand 'ad'\ntip: a similar subcommand exists: 'add'\n\
          Usage: stentor user [OPTIONS] <COMMAND>",
     );
-    check(
-        "user add example.org",
-        "invalid value 'example.org' for '<JID>': an account is written name@domain",
-    );
+    check("user add example.org", "invalid value 'example.org' for '<JID>': write an account as name@domain");
 }
 
 /// A folder made by `stentor init` for these domains.

@@ -32,7 +32,11 @@ pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
     let cpu = clock_gettime(ClockId::ProcessCPUTime);
     let cpu =
         Metric::gauge("process_cpu_seconds_total", "CPU time", cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);
-    let start = Metric::gauge("process_start_time_seconds", "The start, since 1970 UTC", start);
+    let start = Metric::gauge(
+        "process_start_time_seconds",
+        "Process start time, in seconds since the Unix epoch",
+        start,
+    );
     gauges.chain([Metric { kind: MetricKind::Counter, ..cpu }, start]).collect()
 }
 

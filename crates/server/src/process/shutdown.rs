@@ -39,7 +39,7 @@ pub(crate) async fn shut_down(handles: ShutdownHandles<'_>, drain: Duration) {
     }
     if timeout(drain + SHUTDOWN_TIMEOUT, close(handles, drain)).await.is_err() {
         tracing::warn!(
-            "the store did not answer in time; stopping without it (acknowledged messages are on disk)"
+            "the store did not respond in time; stopping without it (acknowledged messages are on disk)"
         );
     }
 }
@@ -75,7 +75,7 @@ async fn close_incoming_peers(federation: &FederationManager) {
         }
     };
     if timeout(PEER_DRAIN_TIMEOUT, all_gone).await.is_err() {
-        tracing::warn!("some connections of other servers did not end in time and were cut off");
+        tracing::warn!("some connections of other servers did not close in time and were aborted");
     }
 }
 
@@ -109,7 +109,7 @@ async fn drain_events(runtime_handle: &RuntimeHandle) {
         }
     };
     if timeout(PEER_DRAIN_TIMEOUT, all_done).await.is_err() {
-        tracing::warn!("some stanzas were still under way at the stop");
+        tracing::warn!("some stanzas were still in flight at shutdown");
     }
 }
 
@@ -130,7 +130,7 @@ async fn drain_sessions(
         () = wait_for_forced_stop(phase), if !drain.is_zero() => false,
     };
     if !have_ended {
-        tracing::warn!("some sessions did not end in time and were cut off");
+        tracing::warn!("some sessions did not close in time and were aborted");
     }
     runtime_handle.flush_entities().await;
 }

@@ -37,7 +37,7 @@ impl SystemdState<'_> {
             // `Type=notify-reload` uses the time to distinguish this reload from an earlier one.
             Self::Reloading => format!("RELOADING=1\nMONOTONIC_USEC={}", monotonic_microseconds()),
             Self::Reloaded => "READY=1".to_owned(),
-            Self::Stopping => "STOPPING=1\nSTATUS=the server ends".to_owned(),
+            Self::Stopping => "STOPPING=1\nSTATUS=the server is stopping".to_owned(),
         }
     }
 }

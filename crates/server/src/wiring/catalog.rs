@@ -22,7 +22,8 @@ pub(crate) async fn read_level(store: &Store) -> Result<FormatLevel, ServeError>
     if level < FormatLevel::NEWEST {
         tracing::info!(
             format_level = level.number(),
-            "the upgrade is not finished; new features wait for `stentor cluster upgrade finish`"
+            "the upgrade is not finished; run `stentor cluster upgrade finish` to enable the new \
+                 features"
         );
     }
     FormatLevel::READABLE.contains(level).then_some(level).ok_or(ServeError::Level(level))
@@ -41,7 +42,7 @@ pub(super) async fn retry_read<T>(
     loop {
         match read().await {
             Err(error) if error.kind == ControlErrorKind::Unavailable => {
-                tracing::warn!(%error, "could not read the stored {subject}; trying again");
+                tracing::warn!(%error, "could not read the stored {subject}; retrying");
                 sleep(DOMAIN_WORK_DELAY).await;
             }
             read => return read.map_err(|error| error.message),
@@ -60,7 +61,7 @@ pub(crate) fn hosts_with(
     let digest = settings_digest(config) ^ catalog.salt.unwrap_or_default();
     if membership.is_some_and(|membership| membership.settings_digest != digest) {
         return Err(ServeError::RestartRequired(
-            "the members changed their hosts while this one joined".to_owned(),
+            "the cluster's hosts changed while this server was joining".to_owned(),
         ));
     }
     let mut hosts = settings::hosts(config, slots)?;

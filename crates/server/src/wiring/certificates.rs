@@ -31,8 +31,9 @@ pub(crate) fn check_certificates(config: &Config, connections: &ConnectionServic
 pub(crate) fn warn_of_certificates(config: &Config, keystore: &Keystore) {
     let bare = config.hosts.iter().filter(|host| !host.acme && !config.tls.reads_files(host));
     let bare = bare.map(|host| &host.domain).filter(|domain| !keystore.has_certificate(domain));
-    let bare = bare
-        .map(|domain| format!("{domain} shows a self-signed certificate until `stentor certificate add`"));
+    let bare = bare.map(|domain| {
+        format!("{domain} uses a self-signed certificate until you run `stentor certificate add`")
+    });
     for warning in bare.chain(keystore.warnings()) {
         tracing::warn!(%warning, "certificate");
     }
@@ -91,11 +92,11 @@ pub(crate) fn metrics(used: &TlsCertificates, keystore: &Keystore) -> [Metric; 5
     let expiring = files.count() + keystore.warnings().len();
     [
         ("stentor_certificate_expiry_seconds", "Seconds until the first certificate expires", first as f64),
-        ("stentor_certificates_expiring", "Certificates that are near their end", expiring as f64),
+        ("stentor_certificates_expiring", "Certificates that expire soon", expiring as f64),
         ("stentor_certificates_stored", "Certificates in the store", counts.stored as f64),
         (
             "stentor_certificate_keys_unreadable",
-            "Stored keys whose secret this member lacks",
+            "Stored keys that this server cannot decrypt, because it lacks their secret",
             counts.unreadable as f64,
         ),
         ("stentor_certificate_orders_failing", "Domains whose last order has failed", counts.failing as f64),

@@ -143,7 +143,9 @@ pub(crate) fn tls(member: &stentor_config::ClusterConfig) -> Result<ClusterCerti
 fn keys(member: &stentor_config::ClusterConfig) -> Result<GossipKeys, UnusableFileError> {
     let path = &member.gossip_keys;
     let keys = read_gossip_keys(path).map_err(|error| unusable_file(path, error))?;
-    GossipKeys::new(&keys).ok_or_else(|| unusable_file(path, "it has no keys, or too many"))
+    GossipKeys::new(&keys).ok_or_else(|| {
+        unusable_file(path, "it has no keys, or too many; `stentor cluster key` creates a key")
+    })
 }
 
 /// Applies the current certificates and gossip keys from the files of the configuration.
@@ -164,9 +166,11 @@ pub(crate) async fn drain_member(handle: &ClusterHandle, time: Duration) {
         () = handle.drained() => {}
         _ = handle.ended() => {}
         () = wait_for_lease_expiry(handle) => {
-            tracing::warn!("this member's lease has expired, so it cannot hand over accounts; other members take them over once it has stopped");
+            tracing::warn!("this server's lease has expired, so it cannot hand over accounts; other cluster \
+                 members take them over once it has stopped");
         }
-        () = tokio::time::sleep(time) => tracing::warn!("could not hand over all accounts in time; other members take over the rest once this one has stopped"),
+        () = tokio::time::sleep(time) => tracing::warn!("could not hand over all accounts in time; other cluster members take over the rest once \
+             this server has stopped"),
     }
 }
 
@@ -183,7 +187,8 @@ pub(crate) async fn leave_cluster(handle: &ClusterHandle) {
     if tokio::time::timeout(LEAVE_TIMEOUT, handle.ended()).await.is_err() {
         handle.abandon();
         tracing::warn!(
-            "the store did not answer; the other members remove this one once its lease has expired"
+            "the store did not respond; the other cluster members remove this server once its lease \
+                 has expired"
         );
     }
 }
@@ -229,7 +234,7 @@ mod tests {
         let message = ServeError::from(error).to_string();
         let expected = "cluster: the cluster's address 10.0.0.1:5280 cannot be bound: address in use. \
                         To find the process that uses the port, run `ss -tulnp 'sport = :5280'` as root. Stop that \
-                        process, or name another port in cluster.link or cluster.gossip";
+                        process, or set another port in cluster.link or cluster.gossip";
         assert_eq!(message, expected);
     }
 
@@ -247,8 +252,8 @@ mod tests {
             join_error(ClusterJoinError::Ended(MembershipEndedError(membership_end)), &config("false"), 0)
                 .to_string();
         let expected = "cluster: the settings that all members must share differ between \"b\" and the member \"a\": \
-                        `keep` of the host a.example is false on this member, and true on the others. All members \
-                        need the same hosts and `keep`; to compare members, run `stentor check` on each";
+                        `keep` of the host a.example is false on this member, and true on the others. All cluster \
+                        members need the same hosts and `keep`; to compare them, run `stentor check` on each";
         assert_eq!(message, expected);
     }
 }

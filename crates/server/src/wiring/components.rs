@@ -81,7 +81,7 @@ fn components(
     let configured_components: BTreeMap<_, _> =
         configured_components.collect::<Result<_, UnusableFileError>>()?;
     for address in config.components.listen.iter().filter(|address| !address.ip().is_loopback()) {
-        tracing::warn!(%address, "other machines can reach the port of components, which has no encryption");
+        tracing::warn!(%address, "the component port is unencrypted, and reachable from other machines");
     }
     Ok(Arc::new(ComponentAcceptor {
         known: Arc::new(configured_components),

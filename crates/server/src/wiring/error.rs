@@ -36,7 +36,8 @@ pub(crate) enum ServeError {
     Lane(stentor_store::StoreError),
     /// The store's level rose while this server started.
     #[error(
-        "store: it has format level {}, and this program reads {}: use a later version of this program",
+        "store: it has format level {}, but this program supports {}: use a later version of this \
+             program",
         .0, FormatLevel::READABLE
     )]
     Level(FormatLevel),
@@ -48,8 +49,8 @@ pub(crate) enum ServeError {
     Join(#[from] ClusterJoinError),
     /// The cluster did not accept this member, because a setting differs from that of the other members.
     #[error(
-        "cluster: {0}: {1}. All members need the same hosts and `keep`; to compare members, run `stentor check` \
-         on each"
+        "cluster: {0}: {1}. All cluster members need the same hosts and `keep`; to compare them, \
+             run `stentor check` on each"
     )]
     SettingMismatch(ClusterJoinError, String),
     /// The stored domains cannot be read, or the configuration does not fit them.

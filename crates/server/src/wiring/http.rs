@@ -69,10 +69,10 @@ impl ReadyState {
     async fn check_ready(&self) -> Result<(), String> {
         let context = &self.context;
         if *context.phase.borrow() != ServerPhase::Running {
-            return Err("the server ends".to_owned());
+            return Err("the server is stopping".to_owned());
         }
         if let Some(cluster) = &context.cluster {
-            let status = cluster.status().await.ok_or("this server is no member any more")?;
+            let status = cluster.status().await.ok_or("this server is no longer a cluster member")?;
             check_serving(&status)?;
         }
         let query = tokio::time::timeout(
@@ -82,7 +82,9 @@ impl ReadyState {
         match query.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(why)) => Err(format!("the store cannot be read: {why}")),
-            Err(_) => Err(format!("the store gave no answer in {} seconds", READINESS_TIMEOUT.as_secs())),
+            Err(_) => {
+                Err(format!("the store did not respond within {} seconds", READINESS_TIMEOUT.as_secs()))
+            }
         }
     }
 
@@ -100,14 +102,10 @@ impl ReadyState {
                 context.services.addresses.streams(),
             ),
             gauge("stentor_sessions", "Logged-in clients with a resource", sessions),
-            gauge(
-                "stentor_format_level",
-                "The format level in force",
-                administration.level().number().into(),
-            ),
+            gauge("stentor_format_level", "The active format level", administration.level().number().into()),
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
-            gauge("stentor_store_write_sets_waiting", "Groups of writes that wait for the store", sets),
-            gauge("stentor_store_queries_waiting", "Reads that wait for the store", queries),
+            gauge("stentor_store_write_sets_waiting", "Write batches queued for the store", sets),
+            gauge("stentor_store_queries_waiting", "Reads queued for the store", queries),
             Metric { kind: MetricKind::Counter, ..gauge("stentor_store_statements_total", sent, statements) },
         ];
         metrics.extend(metrics::metrics(administration, context.cluster.is_some()));
@@ -136,8 +134,8 @@ fn slots(status: &ClusterStatus) -> usize {
 
 fn check_serving(status: &ClusterStatus) -> Result<(), &'static str> {
     match (status.lease_ms, slots(status)) {
-        (0, _) => Err("this member's lease has run out, so it sends nothing"),
-        (_, 0) => Err("this member serves no accounts yet, or has handed them over"),
+        (0, _) => Err("this cluster member's lease has expired, so it has stopped sending"),
+        (_, 0) => Err("this cluster member serves no accounts yet, or has handed them over"),
         _ => Ok(()),
     }
 }
@@ -151,17 +149,21 @@ fn cluster_metrics(status: &ClusterStatus) -> Vec<Metric> {
     vec![
         gauge("stentor_cluster_members", "Members of the cluster, including this one", status.members.len()),
         gauge("stentor_cluster_members_unlinked", "Members without a link to this one", unlinked),
-        gauge("stentor_cluster_slots", "Slots of this member", slots(status)),
+        gauge("stentor_cluster_slots", "Slots of this cluster member", slots(status)),
         gauge(
             "stentor_cluster_slots_gathering",
-            "Slots that this member has just received, and does not fully serve yet",
+            "Slots that this cluster member has just received, and does not fully serve yet",
             status.gathering,
         ),
         gauge("stentor_cluster_slots_quiescing", "Slots that are about to be handed over", status.quiescing),
-        Metric::gauge("stentor_cluster_lease_seconds", "Seconds until this member's lease runs out", lease),
+        Metric::gauge(
+            "stentor_cluster_lease_seconds",
+            "Seconds until this cluster member's lease expires",
+            lease,
+        ),
         gauge(
             "stentor_cluster_links_waiting_bytes",
-            "Bytes that other members have not acknowledged",
+            "Bytes that other cluster members have not acknowledged",
             waiting,
         ),
         refused(
@@ -194,7 +196,7 @@ impl OpsSource for OpsHttpHandler {
         Box::pin(async {
             match self.running.get() {
                 Some(running) => running.check_ready().await,
-                None => Err("the server starts".to_owned()),
+                None => Err("the server is starting".to_owned()),
             }
         })
     }
@@ -204,13 +206,20 @@ impl OpsSource for OpsHttpHandler {
             let version = (vec![("version", env!("CARGO_PKG_VERSION").to_owned())], 1.0);
             let ready = usize::from(self.ready().await.is_ok());
             let mut metrics = vec![
-                Metric { samples: vec![version], ..Metric::gauge("stentor_build_info", "The program", 1.0) },
+                Metric {
+                    samples: vec![version],
+                    ..Metric::gauge("stentor_build_info", "Build information", 1.0)
+                },
                 Metric::gauge(
                     "stentor_uptime_seconds",
-                    "Since the program was started",
+                    "Seconds since the server started",
                     self.started.elapsed().as_secs_f64(),
                 ),
-                gauge("stentor_ready", "Whether clients should be sent here, as /ready says it", ready),
+                gauge(
+                    "stentor_ready",
+                    "Whether the server is ready for clients, as reported by /ready",
+                    ready,
+                ),
             ];
             metrics.extend(crate::process::metrics(self.started));
             if let Some(running) = self.running.get() {

@@ -44,13 +44,13 @@ const COUNTERS: &[CounterDefinition] = &[
     ),
     (
         "stentor_events_refused_total",
-        "Messages and requests that were refused because too many were waiting",
+        "Messages and requests that were refused because a queue was full",
         None,
         &[("", RuntimeCounter::Refused)],
     ),
     (
         "stentor_limits_reached_total",
-        "Times that something was left out because of a limit, while no user could be told",
+        "Times that data was dropped because of a limit, and no user could be notified",
         None,
         &[("", RuntimeCounter::LimitsReached)],
     ),
@@ -72,7 +72,7 @@ const COUNTERS: &[CounterDefinition] = &[
     ),
     (
         "stentor_store_write_sets_total",
-        "Groups of writes to the store, by their result",
+        "Write batches sent to the store, by result",
         Some("outcome"),
         &[
             ("committed", RuntimeCounter::Committed),
@@ -86,7 +86,8 @@ const COUNTERS: &[CounterDefinition] = &[
 const CLUSTER_COUNTERS: &[CounterDefinition] = &[
     (
         "stentor_cluster_events_total",
-        "Events and messages between members; stale ones came from a former owner of a slot, and were dropped",
+        "Events and messages between cluster members; stale ones came from a former owner of a \
+             slot, and were dropped",
         Some("way"),
         &[
             ("sent", RuntimeCounter::SentToMembers),
@@ -96,13 +97,14 @@ const CLUSTER_COUNTERS: &[CounterDefinition] = &[
     ),
     (
         "stentor_cluster_effects_withheld_total",
-        "Outgoing messages and answers that were held back because this member's lease had run out",
+        "Outgoing messages and responses that were held back because this cluster member's lease \
+             had expired",
         None,
         &[("", RuntimeCounter::Withheld)],
     ),
     (
         "stentor_cluster_effects_released_total",
-        "Held back messages and answers that were sent after the lease was renewed",
+        "Held-back messages and responses that were sent after the lease was renewed",
         None,
         &[("", RuntimeCounter::Released)],
     ),
@@ -129,12 +131,12 @@ fn histograms(runtime_handle: &RuntimeHandle) -> [Metric; 3] {
     [
         metric(
             "stentor_acknowledgement_seconds",
-            "From a client's request for an acknowledgement to the answer",
+            "Time from a client's acknowledgement request to the response",
             &runtime_handle.histogram(LatencyMetric::Acknowledgement),
         ),
         metric(
             "stentor_login_seconds",
-            "From a client's connection to its bound resource or resumed stream",
+            "Time from a client's connection until it binds a resource or resumes its stream",
             &runtime_handle.histogram(LatencyMetric::Login),
         ),
         metric(

@@ -133,15 +133,16 @@ pub(crate) fn listen_hint(address: SocketAddr, why: &io::Error, setting: &str) -
     let port = address.port();
     match why.kind() {
         io::ErrorKind::AddrInUse => format!(
-            ". To find the process that uses the port, run `ss -tulnp 'sport = :{port}'` as root. Stop that \
-             process, or name another port in {setting}"
+            ". To find the process that uses the port, run `ss -tulnp 'sport = :{port}'` as root. \
+                 Stop that process, or set another port in {setting}"
         ),
         io::ErrorKind::PermissionDenied if port < 1_024 => format!(
-            ". Ports below 1024 need the capability CAP_NET_BIND_SERVICE; grant it, or name another port in {setting}"
+            ". Ports below 1024 need the capability CAP_NET_BIND_SERVICE; grant it, or set another \
+                 port in {setting}"
         ),
         io::ErrorKind::AddrNotAvailable => format!(
-            ". No interface of this machine has the address. `ip address` lists the possible ones; name one of \
-             them in {setting}"
+            ". No interface of this machine has the address. Run `ip address` to list the available \
+                 addresses, and set one of them in {setting}"
         ),
         _ => String::new(),
     }

@@ -48,7 +48,7 @@ impl DatabaseConnector for PostgresConfig {
             Ok(budget) => {
                 tracing::warn!(reason = %budget, "the database allows too few connections")
             }
-            Err(error) => tracing::debug!(%error, "could not read the database's limit of connections"),
+            Err(error) => tracing::debug!(%error, "could not read the database's connection limit"),
         }
     }
 }

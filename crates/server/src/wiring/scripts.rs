@@ -48,7 +48,7 @@ pub(super) fn metrics(hosts: &Hosts) -> Vec<Metric> {
     });
     let all = [
         of("stentor_script_calls_total", "Calls of a script's hooks", |script| script.calls),
-        of("stentor_script_refusals_total", "Calls that refused", |script| script.refusals),
+        of("stentor_script_refusals_total", "Hook calls that refused the action", |script| script.refusals),
         of("stentor_script_failures_total", "Calls and actions that failed", |script| script.failures),
         Metric {
             name: "stentor_script_tallies_total",

@@ -66,7 +66,10 @@ fn stored_secret(path: &Path) -> Result<Option<[u8; 32]>, UnusableFileError> {
     let mut bytes = Vec::new();
     let read = (&mut file).take(33).read_to_end(&mut bytes);
     read.map_err(|error| unusable_file(path, error))?;
-    bytes.try_into().map(Some).map_err(|_| unusable_file(path, "it does not have 32 bytes"))
+    bytes
+        .try_into()
+        .map(Some)
+        .map_err(|_| unusable_file(path, "it must be exactly 32 bytes long; restore the original file"))
 }
 
 pub(super) fn random_secret() -> io::Result<[u8; 32]> {

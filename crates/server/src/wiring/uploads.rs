@@ -81,14 +81,17 @@ pub(super) fn metrics(runtime_handle: &RuntimeHandle) -> Vec<Metric> {
         return Vec::new();
     };
     let refused = runtime_handle.hosts().upload_space.rejected() as f64;
-    let refused =
-        Metric::gauge("stentor_uploads_refused_total", "Files for which there was no room", refused);
+    let refused = Metric::gauge(
+        "stentor_uploads_refused_total",
+        "Uploads that were refused for lack of space",
+        refused,
+    );
     let mut metrics = vec![
         Metric::gauge("stentor_uploads_used_bytes", "The size of all uploaded files", used_bytes as f64),
         Metric { kind: MetricKind::Counter, ..refused },
     ];
     let free =
-        |bytes| Metric::gauge("stentor_uploads_free_bytes", "The space for further files", bytes as f64);
+        |bytes| Metric::gauge("stentor_uploads_free_bytes", "The remaining space for uploads", bytes as f64);
     metrics.extend(free_bytes.map(free));
     metrics
 }

@@ -21,10 +21,10 @@ pub(super) fn for_entities(config: &WebhookConfig) -> Webhook {
 type WebhookMetricDefinition = (&'static str, &'static str, MetricKind, fn(&WebhookStats) -> u64);
 
 const METRICS: &[WebhookMetricDefinition] = &[
-    ("stentor_webhook_backlog_events", "Events that wait for a webhook", MetricKind::Gauge, |stats| {
+    ("stentor_webhook_backlog_events", "Events queued for a webhook", MetricKind::Gauge, |stats| {
         stats.events
     }),
-    ("stentor_webhook_backlog_bytes", "The size of the events that wait", MetricKind::Gauge, |stats| {
+    ("stentor_webhook_backlog_bytes", "The size of the queued events", MetricKind::Gauge, |stats| {
         stats.bytes
     }),
     (
@@ -36,12 +36,18 @@ const METRICS: &[WebhookMetricDefinition] = &[
     ("stentor_webhook_delivered_total", "Events that a receiver accepted", MetricKind::Counter, |stats| {
         stats.delivered
     }),
-    ("stentor_webhook_failures_total", "Requests that it did not accept", MetricKind::Counter, |stats| {
-        stats.failures
-    }),
-    ("stentor_webhook_dropped_total", "Events that a full backlog dropped", MetricKind::Counter, |stats| {
-        stats.dropped
-    }),
+    (
+        "stentor_webhook_failures_total",
+        "Requests that a receiver did not accept",
+        MetricKind::Counter,
+        |stats| stats.failures,
+    ),
+    (
+        "stentor_webhook_dropped_total",
+        "Events that were dropped because the backlog was full",
+        MetricKind::Counter,
+        |stats| stats.dropped,
+    ),
 ];
 
 /// The metrics of the queues that this member sends. Without a webhook, there are none.

@@ -112,7 +112,7 @@ fn spammer_is_reported_traced_and_banned() {
     assert!(!is_served(&server, &file));
     assert!(!received_at_login(&server, "away@example.net", "text of honest").contains("spam"));
     assert_output(&server, "user ban typo@example.org", 1, "there is no account typo@example.org");
-    assert_output(&server, "user unban spam@example.org", 0, "the ban has ended");
+    assert_output(&server, "user unban spam@example.org", 0, "the ban is lifted");
     TestClient::online(&server, address("chores"), "spam@example.org/a");
 
     let id = run_json(&server, "report list")[0]["id"].as_str().unwrap().to_owned();
@@ -173,7 +173,7 @@ fn bulk_created_accounts_receive_announcement() {
     juliet.read_until("<body>teatime</body>");
     assert_eq!(announces("teatime"), [105, 1]);
     assert_eq!(announces("teatime --key again --host example.org"), [1, 0]);
-    assert_output(&server, "announce \u{1b}", 1, "no control characters");
+    assert_output(&server, "announce \u{1b}", 1, "without control characters");
     assert_eq!(received_at_login(&server, "u104@example.net", "teatime</body>").matches("<body>").count(), 1);
     assert_eq!(numbers(&run_json(&server, "space accounts"), ["owners", "count"]), [106, 107]);
     assert!(server.log().iter().all(|line| !line.contains("secret-") && !line.contains("teatime")));

@@ -35,7 +35,7 @@ fn archives_are_exported_and_deleted() {
     };
     let writer_jid = "writer@example.org";
     assert!(delete(writer_jid, &["--before", "2020-01-01"]).contains("deleted 0 messages"));
-    assert!(delete(writer_jid, &["--before", "soon"]).contains("is not a time"));
+    assert!(delete(writer_jid, &["--before", "soon"]).contains("is not a valid time"));
     assert!(delete("nobody@example.org", &[]).contains("there is no account"));
     assert!(delete(writer_jid, &[]).contains("deleted 600 messages"));
     assert_eq!(texts(&server, writer_jid), [""; 0]);

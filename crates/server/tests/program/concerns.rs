@@ -51,7 +51,7 @@ fn status_reload_and_overview_report_the_same_concerns() {
         "\"webhook\" \"The webhook backend gets no events",
         "\"provider\" \"The login provider of example.net does not answer",
         "\"report\" \"A report of spam or abuse is open.",
-        "\"settings\" \"Changed settings wait for a restart: control.drain_seconds.",
+        "\"settings\" \"Restart the server to apply the changed settings: control.drain_seconds.",
     ];
     for concern in expected.iter() {
         wait_for(concern, || status().contains(concern));

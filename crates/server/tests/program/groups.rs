@@ -112,7 +112,7 @@ fn invalid_commands_are_refused_and_change_nothing() {
         (&format!("group remove {SALES} {ANNA} {BERT}"), "bert@example.org is not in sales@example.org"),
         (&format!("group remove {SALES} anna@example.net"), "anna@example.net is not in"),
         (&format!("group change {SALES} --room"), "there is a room sales@rooms.example.org already"),
-        (&format!("group change {SALES}"), "no change is named"),
+        (&format!("group change {SALES}"), "nothing to change"),
         ("invite --group new@example.org", "there is no group"),
     ] {
         assert_rejected(&server, command, expected);

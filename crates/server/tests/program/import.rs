@@ -235,7 +235,7 @@ fn account_created_during_import_inherits_nothing_and_is_kept() {
     begin_import(&server, &source);
     server.ensure_account("juliet@example.org");
     let report = run(&server, "import", &[], &source);
-    let kept = &report["left_out"]["everything of it: it exists here already, and was not changed"];
+    let kept = &report["left_out"]["all of its data: it already exists here, and was not changed"];
     assert_eq!(kept["names"], json!(["juliet@example.org"]));
     assert_eq!(
         (archived(&server).len(), &server.run_json(&["user", "show", "juliet@example.org"])["contacts"]),

@@ -30,14 +30,14 @@ fn failure_is_a_json_object_with_kind() {
     let folder = folder.path();
     let nowhere = "nowhere.toml: No such file";
     for (arguments, code, kind, expected) in [
-        (&[][..], 2, "usage", "no command is named"),
+        (&[][..], 2, "usage", "no command was given"),
         (&["user", "ad"], 2, "usage", "unrecognized subcommand 'ad'"),
-        (&["user", "add", "example.org"], 2, "usage", "an account is written name@domain"),
+        (&["user", "add", "example.org"], 2, "usage", "write an account as name@domain"),
         (&["--config", "nowhere.toml", "check"], 3, "configuration", nowhere),
         (&["--config", "nowhere.toml", "serve"], 3, "configuration", nowhere),
         (&["status"], 4, "not-running", "no server is running"),
         (&["init", "example.org"], 1, "conflict", "existing files are not overwritten"),
-        (&["cluster", "init", ".", "--member", "a", "--member", "a"], 1, "refused", "named twice"),
+        (&["cluster", "init", ".", "--member", "a", "--member", "a"], 1, "refused", "listed twice"),
         (
             &["cluster", "certificate", "a", "--authority", "x"],
             1,
@@ -80,7 +80,7 @@ fn configuration_errors_are_always_json_objects() {
     let setting = |object: &Value| object["mistakes"][0]["setting"].clone();
     assert_eq!(reloaded.iter().map(setting).collect::<Vec<_>>(), ["oops", "oops"]);
     assert!(
-        reloaded[0]["warning"].as_str().is_some_and(|text| text.contains("asking the running server at ")),
+        reloaded[0]["warning"].as_str().is_some_and(|text| text.contains("using the running server at ")),
         "{reloaded:?}"
     );
     std::fs::write(&file, text).expect("written");

@@ -73,7 +73,7 @@ fn stored_certificate_is_shown_and_restored() {
     let server = start();
     change_file(&server, |text| text + "[[host]]\ndomain = 'bare.example'\n");
     assert_succeeds(&server, "reload");
-    wait_for("a warning", || server.log().concat().contains("bare.example shows a self-signed certificate"));
+    wait_for("a warning", || server.log().concat().contains("bare.example uses a self-signed certificate"));
     assert_succeeds(&server, "domain add a.many.example b.many.example");
     for name in ["example.org", "bare.example", "*.many.example", "b.many.example"] {
         add(&server, name);

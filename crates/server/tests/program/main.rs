@@ -106,7 +106,7 @@ fn server_starts_reloads_and_stops() {
 
     std::fs::write(&file, "nonsense").expect("written");
     server.signal(Signal::HUP);
-    server.wait_for("could not reload the configuration; the old one stays in force");
+    server.wait_for("could not reload the configuration; the old one stays active");
     // With an invalid file, an administrator can still control the running server.
     std::fs::write(&file, format!("oops = 1\n{text}")).expect("written");
     for arguments in [&["status"][..], &["session", "list"], &["reload"], &["stop"]] {
@@ -115,7 +115,7 @@ fn server_starts_reloads_and_stops() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{arguments:?}: {stderr}");
         for expected in
-            ["stentor.toml:1:1: oops: is no setting", "asking the running server at ", "data/control.sock"]
+            ["stentor.toml:1:1: oops: is no setting", "using the running server at ", "data/control.sock"]
         {
             assert!(stderr.contains(expected), "{arguments:?}: {stderr}");
         }
@@ -140,7 +140,7 @@ fn unusable_port_is_reported_with_its_setting() {
     let taken = other.local_addr().expect("it has one");
     for (setting, address, hint) in [
         ("LISTEN__C2S", taken.to_string(), format!("`ss -tulnp 'sport = :{}'`", taken.port())),
-        ("LISTEN__C2S_TLS", taken.to_string(), "name another port in listen.c2s_tls".to_owned()),
+        ("LISTEN__C2S_TLS", taken.to_string(), "set another port in listen.c2s_tls".to_owned()),
         ("LISTEN__C2S", "192.0.2.1:5222".to_owned(), "No interface of this machine".to_owned()),
     ] {
         let output = stentor(folder.path(), &["serve"])
@@ -195,7 +195,7 @@ fn init_writes_to_the_named_file() {
     let output = run(folder, &["init", "--folder", &long]);
     assert_eq!(output.status.code(), Some(1));
     assert!(
-        String::from_utf8_lossy(&output.stderr).contains("Name a folder with a shorter path"),
+        String::from_utf8_lossy(&output.stderr).contains("Choose a folder with a shorter path"),
         "{output:?}"
     );
     assert!(!folder.join(&long).exists());
@@ -315,7 +315,7 @@ fn typed_command_asks_before_it_deletes() {
         let shown = String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("UTF-8");
         let exists = run(folder, &["user", "show", "juliet@example.org"]).status.success();
         assert_eq!(
-            (shown.contains("cannot be undone. Go on?"), !exists),
+            (shown.contains("cannot be undone. Continue?"), !exists),
             (asks, is_deleted),
             "{line}: {shown}"
         );

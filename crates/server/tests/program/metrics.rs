@@ -114,7 +114,7 @@ fn metrics_do_not_name_users() {
     assert_eq!(status, "200");
     for line in [
         concat!("stentor_build_info{version=\"", env!("CARGO_PKG_VERSION"), "\"} 1"),
-        "# HELP stentor_ready Whether clients should be sent here, as /ready says it",
+        "# HELP stentor_ready Whether the server is ready for clients, as reported by /ready",
         "# TYPE stentor_ready gauge",
         "stentor_ready 1",
         "stentor_connections 1",
@@ -143,7 +143,7 @@ fn metrics_do_not_name_users() {
     let mut client = client;
     client.read_until("</stream:stream>");
     assert_eq!(get(http, "/health"), ok("ok\n"));
-    assert_eq!(get(http, "/ready"), ("503".to_owned(), "the server ends\n".to_owned()));
+    assert_eq!(get(http, "/ready"), ("503".to_owned(), "the server is stopping\n".to_owned()));
     drop(client);
     assert_eq!(server.wait_for_exit(), Some(0));
     assert!(TcpStream::connect(http).is_err());

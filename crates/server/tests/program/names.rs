@@ -10,6 +10,6 @@ fn name_that_other_servers_normalize_gets_a_warning() {
         let output = run(folder.path(), &["user", "add", name, "--password", "secret"]);
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{stderr}");
-        assert_eq!(stderr.contains("turn this name into"), is_warned, "{stderr}");
+        assert_eq!(stderr.contains("normalise this name to"), is_warned, "{stderr}");
     }
 }

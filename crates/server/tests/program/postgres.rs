@@ -60,7 +60,7 @@ fn member_reports_that_it_waits_for_the_store() {
         assert_eq!(output.status.code(), Some(1), "{command:?}");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
-            stderr.contains("the server is starting: it waits for its database"),
+            stderr.contains("the server is starting: it is waiting for its database"),
             "{command:?}: {stderr}"
         );
     }
@@ -83,7 +83,7 @@ fn member_waiting_for_the_store_can_stop() {
     let mut response = String::new();
     http.read_to_string(&mut response).expect("it answers");
     assert!(
-        response.starts_with("HTTP/1.1 503") && response.ends_with("\r\n\r\nthe server starts\n"),
+        response.starts_with("HTTP/1.1 503") && response.ends_with("\r\n\r\nthe server is starting\n"),
         "{response}"
     );
     server.signal(Signal::TERM);

@@ -42,7 +42,7 @@ fn operator_creates_changes_and_destroys_a_room() {
     assert_rejected(
         folder,
         &["create", "lounge@example.org", "--owner", "juliet@example.org"],
-        "is no room service",
+        "is not a room service",
     );
 
     run_json(folder, &["create", ROOM, "--owner", "juliet@example.org"]);
@@ -58,7 +58,11 @@ fn operator_creates_changes_and_destroys_a_room() {
         "\"Only members may enter\" accepts 0 or 1",
     );
     run_json(folder, &["affiliate", ROOM, "romeo@example.org", "member"]);
-    assert_rejected(folder, &["affiliate", ROOM, "juliet@example.org", "none"], "refuses it: conflict");
+    assert_rejected(
+        folder,
+        &["affiliate", ROOM, "juliet@example.org", "none"],
+        "refused the request: conflict",
+    );
 
     let room = run_json(folder, &["show", ROOM]);
     for (name, value) in [

@@ -24,7 +24,7 @@ fn service_manager_is_notified_of_each_state() {
     };
 
     let mut server = ServerProcess::spawn(stentor(folder, &["serve"]).env("NOTIFY_SOCKET", &socket));
-    assert_eq!(next_notification(), "STATUS=the server is starting: it opens its store");
+    assert_eq!(next_notification(), "STATUS=the server is starting: it is opening its store");
     assert_eq!(next_notification(), "READY=1\nSTATUS=serves example.org");
     server.wait_for("ready");
 
@@ -38,7 +38,7 @@ fn service_manager_is_notified_of_each_state() {
     assert_eq!(next_notification(), "READY=1");
 
     server.signal(Signal::TERM);
-    assert_eq!(next_notification(), "STOPPING=1\nSTATUS=the server ends");
+    assert_eq!(next_notification(), "STOPPING=1\nSTATUS=the server is stopping");
     assert_eq!(server.wait_for_exit(), Some(0));
 }
 

@@ -90,7 +90,9 @@ fn check_address(
     let explain_error = |error: TurnError| explain(&error, server, credentials.is_some());
     let client = match (server.kind.ends_with('s'), &*server.transport) {
         (true, "udp") => {
-            return Err("DTLS cannot be checked, and browsers do not support it. Use transport=tcp".to_owned());
+            return Err(
+                "DTLS cannot be checked, and browsers do not support it. Use transport=tcp".to_owned()
+            );
         }
         (true, _) => TurnClient::tls(address, &server.host),
         (false, "udp") => TurnClient::udp(address),

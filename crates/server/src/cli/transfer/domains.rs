@@ -151,13 +151,13 @@ impl SourceDomains {
             }
             if has_files && let Some(days) = facts.file_days {
                 notes.push(format!(
-                    "{name} deletes files {days} days after the import, as upload.keep_days says."
+                    "{name} deletes files {days} days after the import, as set by upload.keep_days."
                 ));
             }
         }
         if has_files {
             notes.push(
-                "Files keep their addresses, so the old host name and port must lead to web.listen."
+                "Files keep their URLs, so the old host name and port must be routed to web.listen."
                     .to_owned(),
             );
         }

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use stentor_admin::cli::{CliError, CliSession};
+use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
 use stentor_admin::operations::{group_list, transfer, user_list};
 use stentor_import::{ExportTarget, FILES, ImportSpool, write_export};
@@ -28,7 +28,7 @@ pub struct ExportArguments {
     /// The folder to write, which must not exist yet [default: the address]
     #[arg(long)]
     folder: Option<PathBuf>,
-    /// Write the accounts in the form that this server loads
+    /// Write the accounts in the format that this server software imports
     #[arg(long = "for", value_name = "SERVER")]
     reader: Option<ExportFormat>,
 }
@@ -46,13 +46,16 @@ impl ExportFormat {
         match self {
             Self::Prosody => (
                 ExportTarget::Prosody,
-                "Give these files to the user prosody, in its data folder. There run `prosody-migrator --keep-going \
-                 --config $PWD/migrator.cfg.lua`, and then delete them. Its one error about the host does no harm.",
+                "Copy these files to Prosody's data folder, and make the user prosody their owner. \
+                     In that folder, run `prosody-migrator --keep-going --config \
+                     $PWD/migrator.cfg.lua`, and then delete the files. You can ignore its one error \
+                     about the host.",
             ),
             Self::Ejabberd => (
                 ExportTarget::Ejabberd,
-                "Give export.xml to the user ejabberd, and run `ejabberdctl import_piefxis` with its absolute path. \
-                 ejabberd needs `auth_password_format: scram`.",
+                "Make export.xml readable by the user ejabberd, and run `ejabberdctl \
+                     import_piefxis` with its absolute path. ejabberd needs `auth_password_format: \
+                     scram`.",
             ),
         }
     }
@@ -218,7 +221,7 @@ impl ExportRun<'_> {
         record: TransferRecord,
     ) -> Result<(), TransferAbortError> {
         self.summary.report.count_piece(owner, &record);
-        self.ticker.tick(|| format!("read {} things, at {owner}", self.spool.added()));
+        self.ticker.tick(|| format!("read {}, at {owner}", plural(self.spool.added(), "record")));
         Ok(self.spool.add(owner, position, record)?)
     }
 

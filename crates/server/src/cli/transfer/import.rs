@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{CliError, CliSession};
+use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::DomainInput;
 use stentor_admin::limits::CONTROL_CONNECTIONS_MAX;
 use stentor_admin::operations::upgrade;
@@ -39,10 +39,11 @@ pub struct ImportArguments {
     /// The domain of the accounts, if ejabberd's database does not store it
     #[arg(long)]
     domain: Option<DomainInput>,
-    /// Leave out this domain of accounts, rooms or nodes. Repeat the option for each
+    /// Skip this domain of accounts, rooms or nodes. Repeat the option for each domain
     #[arg(long, value_name = "DOMAIN")]
     skip: Vec<String>,
-    /// Change nothing. Count what would come, name what would not, and print the settings that are needed
+    /// Change nothing. Count what would be imported, list what would be skipped, and print the required
+    /// settings
     #[arg(long)]
     dry_run: bool,
 }
@@ -75,12 +76,14 @@ fn source(path: &Path) -> Result<ImportSource, MigrationError> {
         #[cfg(not(feature = "mysql"))]
         Some(("mysql" | "mariadb", _)) => Err(MigrationError::unreadable(
             "MySQL",
-            "this program was compiled without its driver. Use the package or the image, or compile with --features mysql",
+            "this program was compiled without the MySQL driver. Use the package or the image, or \
+                 compile with --features mysql",
         )),
         // The rest of a URL can have a password.
         Some((scheme, _)) if !path.exists() => Err(MigrationError::unreadable(
             format!("the URL with {scheme}://"),
-            "only postgresql:// and mysql:// can be read. From another database, let the old server write XEP-0227",
+            "only postgresql:// and mysql:// can be read. For other databases, export XEP-0227 from \
+                 the old server",
         )),
         _ => Ok(ImportSource::Path(path.to_owned())),
     }
@@ -102,7 +105,7 @@ fn import(
     let ticker = ProgressTicker::new(cli_session.output);
     let server = ServerImportHistory(cli_session);
     let import_history = is_renewable.then_some::<&dyn ImportHistory>(&server);
-    let progress = |count| ticker.tick(|| format!("read {count} things"));
+    let progress = |count| ticker.tick(|| format!("read {}", plural(count, "record")));
     let (spool, report) = stentor_import::read(sources, &options, import_history, &progress)?;
     if !arguments.dry_run {
         report.check_damage()?;
@@ -116,14 +119,15 @@ fn import(
         domains.for_owner(owner).map_or(Ok(()), |domain| run.import_owner(owner, domain))
     });
     done.map_err(|TransferAbortError(cli_error)| CliError {
-        message: format!("{}\nthe same command continues the import", cli_error.message),
+        message: format!("{}\nrun the same command again to continue the import", cli_error.message),
         ..cli_error
     })?;
     let summary = run.into_summary();
     let mut notes = domains.notes(summary.report.counts.contains_key("files"));
     if !is_renewable {
         notes.push(
-            "A second run can bring changes only if `stentor cluster upgrade finish` precedes the first."
+            "A second run can import changes only if you run `stentor cluster upgrade finish` \
+                 before the first run."
                 .to_owned(),
         );
     }
@@ -141,14 +145,14 @@ fn domains(
     let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {
         if arguments.skip.iter().any(|domain| domain == owner.domain()) {
-            summary.report.record_omitted(&owner, "everything of it: --skip names its domain");
+            summary.report.record_omitted(&owner, "all of its data: its domain is excluded by --skip");
         } else if owner_key(&owner).is_none()
             || domains.for_owner(&owner).is_none() && owner.domain().parse::<DomainInput>().is_err()
         {
-            summary.report.record_omitted(&owner, "everything of it: its address is invalid");
+            summary.report.record_omitted(&owner, "all of its data: its address is invalid");
         } else if domains.is_at_account_domain(&owner) {
-            let reason =
-                "everything of it: its service has the domain of the accounts, and needs a subdomain here";
+            let reason = "all of its data: its service uses the same domain as the accounts, but needs a \
+                     subdomain here";
             summary.report.record_omitted(&owner, reason);
         } else {
             domains.add(&owner, cli_session)?;
@@ -159,8 +163,7 @@ fn domains(
         return Ok(domains);
     }
     let settings = domains.unserved().join("\n  ");
-    let message =
-        format!("nothing was imported. Leave out a domain with --skip, or configure:\n  {settings}");
+    let message = format!("nothing was imported. Exclude a domain with --skip, or configure:\n  {settings}");
     Err(CliError::new(ControlErrorKind::Refused, message).into())
 }
 

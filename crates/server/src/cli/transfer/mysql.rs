@@ -105,7 +105,7 @@ impl MySqlSource {
         let connection =
             runtime.block_on(async { tokio::time::timeout(CONNECT_TIMEOUT, Conn::new(options)).await });
         let connection =
-            connection.map_err(|_| failed(&"it does not answer"))?.map_err(|error| failed(&error))?;
+            connection.map_err(|_| failed(&"it does not respond"))?.map_err(|error| failed(&error))?;
         Ok(Self { connection, runtime, display_name })
     }
 }

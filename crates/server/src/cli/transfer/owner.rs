@@ -46,7 +46,10 @@ pub(super) struct ImportRun<'a> {
 }
 
 fn concurrent_change_failure(owner: &TransferOwner) -> CliError {
-    CliError::new(ControlErrorKind::Conflict, format!("another import has changed {owner} meanwhile"))
+    CliError::new(
+        ControlErrorKind::Conflict,
+        format!("another import has changed {owner} in the meantime; run only one import at a time"),
+    )
 }
 
 /// Returns the manifest of what the server has after this run. Without an archive the server lacks the messages, so
@@ -200,7 +203,7 @@ impl<'a> ImportRun<'a> {
                     self.send_batch(owner, (&written.batch, json), progress)?;
             }
             if progress == ImportProgress::Exists {
-                let exists = "everything of it: it exists here already, and was not changed";
+                let exists = "all of its data: it already exists here, and was not changed";
                 self.summary
                     .lock()
                     .report
@@ -238,7 +241,7 @@ impl<'a> ImportRun<'a> {
                 if plan.contents.digests.is_empty() {
                     summary.report.record_changed(
                         owner,
-                        "accounts: the old server has nothing of it, so only its archive stays",
+                        "accounts: the old server has no other data for it, so only its archive is kept",
                     );
                 }
                 if lifts_ban {

@@ -100,7 +100,10 @@ impl OwnerDiff {
                 Self::Rejected(USED)
             }
         } else if known.contents.origin != plan.contents.origin && !changed.is_empty() {
-            Self::Rejected("its changes: it came from other sources, and a second run must name the same")
+            Self::Rejected(
+                "its changes: it was imported from other sources, and a second run must use the same \
+                 sources",
+            )
         } else if is_removed && was_removed {
             Self::AlreadyRemoved
         } else if is_removed {

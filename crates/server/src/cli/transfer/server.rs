@@ -85,7 +85,11 @@ pub(super) fn request_file(
 
 /// The error for a response that does not match the request.
 pub(super) fn unexpected() -> CliError {
-    CliError::new(ControlErrorKind::Fault, "the server's version does not fit this command")
+    CliError::new(
+        ControlErrorKind::Fault,
+        "this command and the running server have incompatible versions; restart the server, or use the \
+         same version of stentor",
+    )
 }
 
 /// Prints the progress at most once per `PROGRESS_INTERVAL`.
@@ -113,7 +117,7 @@ pub(super) fn progress(done: u64, total: u64, elapsed: Duration) -> String {
         seconds @ ..6_000 => format!("{} min", seconds.div_ceil(60)),
         seconds => format!("{} h {} min", seconds / 3_600, seconds % 3_600 / 60),
     };
-    format!("{done} of about {total} things, about {left} left")
+    format!("{done} of about {total} records, about {left} left")
 }
 
 #[cfg(test)]
@@ -125,7 +129,7 @@ mod tests {
         for (done, seconds, left) in
             [(50, 10, "10 s"), (10, 20, "3 min"), (1, 100, "2 h 45 min"), (120, 5, "0 s")]
         {
-            let expected = format!("{done} of about 100 things, about {left} left");
+            let expected = format!("{done} of about 100 records, about {left} left");
             assert_eq!(progress(done, 100, Duration::from_secs(seconds)), expected);
         }
     }

@@ -58,7 +58,7 @@ fn findings(findings: &BTreeMap<String, MigrationFinding>) -> Vec<String> {
     let mut lines = Vec::new();
     for (reason, MigrationFinding { count, names }) in findings {
         lines.push(format!("{count:>9}  {reason}"));
-        let more = (names.len() > NAMES_DISPLAYED_MAX).then(|| "and more, which --json lists".to_owned());
+        let more = (names.len() > NAMES_DISPLAYED_MAX).then(|| "and more; use --json to list all".to_owned());
         lines.extend(
             names
                 .iter()

@@ -52,7 +52,7 @@ fn deleted_message_and_chat_leave_search_list_and_export() {
         api.call_with_token(&api.token, "chat.delete-message", &json!({ "jid": JULIET, "id": "x" })).0,
         404
     );
-    assert!(api.run(&format!("chat delete {JULIET} {ROMEO}")).contains("deleted 1 messages"));
+    assert!(api.run(&format!("chat delete {JULIET} {ROMEO}")).contains("deleted 1 message"));
     assert_eq!(column(&api.call("chat.list", json!({ "jid": JULIET })), "with"), [""; 0]);
     assert!(!api.run(&format!("archive export {JULIET}")).contains("note"));
     api.stop();

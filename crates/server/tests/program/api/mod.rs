@@ -150,10 +150,10 @@ fn errors_have_a_status_and_a_message() {
     api.server.ensure_account(JULIET);
     for (operation, body, status, kind, sentence) in [
         ("user.fly", "{}", 404, "not-found", "there is no operation user.fly"),
-        ("user.show", "{", 400, "bad-request", "the body is not JSON"),
+        ("user.show", "{", 400, "bad-request", "the body is not valid JSON"),
         ("user.show", "[\"a@b\"]", 400, "bad-request", "must be a JSON object"),
         ("user.show", "", 400, "bad-request", "missing field `jid`"),
-        ("user.show", r#"{"jid":"example.org"}"#, 400, "bad-request", "an account is written name@domain"),
+        ("user.show", r#"{"jid":"example.org"}"#, 400, "bad-request", "write an account as name@domain"),
         ("user.list", r#"{"limit":"10"}"#, 400, "bad-request", "limit: invalid type"),
         (
             "group.add",

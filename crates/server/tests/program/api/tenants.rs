@@ -71,6 +71,6 @@ fn tenant_learns_nothing_of_others() {
     }
     let mut guesses = (0..1_000).map(|_| call("check.login", json!({ "jid": ANN, "password": "guess" })));
     let refusal = guesses.find(|(status, _)| *status != 200).expect("a refusal").1;
-    assert!(refusal["error"].as_str().unwrap().contains("too many logins"), "{refusal}");
+    assert!(refusal["error"].as_str().unwrap().contains("too many login attempts"), "{refusal}");
     api.stop();
 }

@@ -405,5 +405,5 @@ fn emptied_directory_account_is_reported() {
     run(&server, "import", &[], &source);
     fs::remove_file(source.join(roster)).unwrap();
     let report = run(&server, "import", &[], &source);
-    assert_eq!(names(&report, "changed", "nothing of it"), &json!(["romeo@example.org"]));
+    assert_eq!(names(&report, "changed", "no other data for it"), &json!(["romeo@example.org"]));
 }

@@ -105,7 +105,7 @@ fn outage_does_not_count_as_wrong_password() {
     }
     assert_contains(
         &run(&server, &format!("check login {JULIET}")).unwrap_err(),
-        "the provider gave no answer",
+        "the provider did not respond",
     );
     allow_all_except(&service, &[]);
     assert_contains(&plain(&server, JULIET, PASSWORD).1, "<success");

@@ -221,7 +221,7 @@ fn script_try_prints_the_verdict_and_the_effects() {
     write(&server, text, "services = { s = 'http://127.0.0.1:1/' }");
     assert_eq!(
         run(&server, "script try rule sent hello").unwrap(),
-        "asks s: 0\nwaits for the answer; give one with --answer\n"
+        "asks s: 0\nwaits for the service's response; specify one with --answer\n"
     );
     let command = r#"script try rule sent hello --answer {"word":"you"} --values {"n":4}"#;
     let output = run(&server, command).unwrap();
