@@ -1,8 +1,11 @@
 //! The entity's sent but unconfirmed messages: the log entries with `way='out'`, and their forwards.
 
 mod events;
+mod held;
 mod inspect;
 mod limits;
+
+pub(crate) use held::HeldForward;
 
 use super::dedup::{exchange_key, rejection_key};
 use super::entry::{EntryDirection, LogEntry};
@@ -96,6 +99,8 @@ struct OutboxEntry {
     accepted_at: u64,
     /// True if the message's recipient cannot be reached at the moment.
     is_deferred: bool,
+    /// True if it is a [`HeldForward`] that was not sent yet.
+    is_held: bool,
     /// When it was last sent, on the monotonic clock, and whether that was a retry. Zero if it was not sent since
     /// the entity was loaded.
     sent_at: u64,
@@ -115,6 +120,7 @@ impl OutboxEntry {
             message,
             accepted_at,
             is_deferred: false,
+            is_held: false,
             sent_at: 0,
             is_retry: false,
             dropped_events: 0,
@@ -326,6 +332,22 @@ impl ReliableDelivery {
         message: OutgoingMessage,
         effects: &mut Effects,
     ) -> LogId {
+        let stanza = message.stanza.clone();
+        let (id, previous) = self.append_outgoing(now, target.clone(), message, effects);
+        let name = ForwardId { sender: self.key.clone(), id };
+        effects.send(target, EntityEvent::Forward(ForwardedStanza { name, previous, stanza }));
+        self.schedule_retry(effects);
+        id
+    }
+
+    /// Appends a stanza to the log and the outbox. Returns its log id, and that of the message which it follows.
+    fn append_outgoing(
+        &mut self,
+        now: Now,
+        target: EntityKey,
+        message: OutgoingMessage,
+        effects: &mut Effects,
+    ) -> (LogId, Option<LogId>) {
         let last = self.outbox.last_to(&target);
         let previous = if self.links_previous() { last } else { None };
         if let Some(dedup_key) = message.dedup_key {
@@ -334,16 +356,13 @@ impl ReliableDelivery {
         self.record_idle(false, effects);
         let id = self.next_id(now.unix);
         let stanza = message.stanza.clone();
-        let mut entry = LogEntry::new(now, EntryDirection::Out(message.stream_position), stanza.clone());
+        let mut entry = LogEntry::new(now, EntryDirection::Out(message.stream_position), stanza);
         entry.is_archived = message.is_archived;
         entry.original_key = if message.is_changed { message.dedup_key } else { None };
         effects.append(entry.to_append(id));
-        let entry = OutboxEntry::new(target.clone(), now.unix, message);
+        let entry = OutboxEntry::new(target, now.unix, message);
         self.outbox.insert(id, OutboxEntry { sent_at: now.monotonic, ..entry });
-        let name = ForwardId { sender: self.key.clone(), id };
-        effects.send(target, EntityEvent::Forward(ForwardedStanza { name, previous, stanza }));
-        self.schedule_retry(effects);
-        id
+        (id, previous)
     }
 
     /// Handles the recipient's confirmation of a forward. Returns the stanza if it was accepted.
@@ -462,7 +481,7 @@ impl ReliableDelivery {
     pub(crate) fn retry(&mut self, now: Now, only: Option<&EntityKey>, effects: &mut Effects) {
         let is_due = |entry: &OutboxEntry| match only {
             Some(target) => entry.target == *target,
-            None if entry.rejection.is_some() => false,
+            None if entry.rejection.is_some() || entry.is_held => false,
             None if entry.is_deferred => entry.sent_at + DEFERRED_RETRY_TIMEOUT <= now.monotonic,
             None => entry.sent_at == 0 || entry.sent_at + RETRY_TIMEOUT <= now.monotonic,
         };
@@ -484,6 +503,7 @@ impl ReliableDelivery {
             let Some(entry) = self.outbox.unsettled.get_mut(&id) else { continue };
             entry.sent_at = now.monotonic;
             entry.is_retry = true;
+            entry.is_held = false;
             entry.dropped_events = 0;
             entry.is_deferred = false;
             let target = entry.target.clone();

@@ -2,6 +2,7 @@
 //! its service.
 
 use super::load::OUTBOX_MAX;
+use super::pacer::IN_FLIGHT_MAX;
 use super::subscribers::with_gap_notice;
 use super::{ServiceNode, timer};
 use crate::UserLimits;
@@ -24,9 +25,6 @@ const SETTLED_MAX: usize = 256;
 const SETTLE_DELAY: u64 = 2_000;
 /// People in one report to the service.
 const USERS_PER_REPORT_MAX: usize = 500;
-
-/// Durable notifications that all relays of a node have in flight together. More would delay other people's messages.
-const RELAYED_MAX: usize = 256;
 
 fn outbox_limits() -> UserLimits {
     UserLimits { outbox_max: OUTBOX_MAX, outbox_bytes_max: OUTBOX_BYTES_MAX, ..UserLimits::default() }
@@ -117,11 +115,11 @@ impl ServiceNode {
         for (jid, has_gap) in gaps.iter() {
             self.subscribers.set_gap(jid, *has_gap, effects);
         }
-        self.delivery.post_all(now, kept, effects);
+        self.post_notifications(now, kept, effects);
         if self.subscribers.has_relays() {
             self.sync_relays(now, effects);
             let relays: Vec<u16> = self.subscribers.relays().collect();
-            let window = RELAYED_MAX.div_ceil(relays.len()) as u16;
+            let window = IN_FLIGHT_MAX.div_ceil(relays.len()) as u16;
             let stanza = stanza.with(&RelayFanout { is_for_all, window }.to_element());
             for relay in relays {
                 self.post_to_relay(now, relay, stanza.clone(), effects);
@@ -176,6 +174,7 @@ impl ServiceNode {
     pub(super) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
         let is_local = matches!(confirmation.target, EntityKey::User(_));
         let target = confirmation.target.clone();
+        self.pace_after(now, &confirmation, effects);
         self.notify_after_late_report(now, &confirmation, effects);
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects)
             && let Some(to) = stanza.to()

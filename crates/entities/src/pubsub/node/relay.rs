@@ -8,6 +8,7 @@
 //! [backlog](super::relay_backlog).
 
 use super::SUBSCRIBERS;
+use super::pacer::ForwardPacer;
 use super::relay_backlog::{ACCOUNTS_MAX, BACKLOG, RelayBacklog};
 use super::subscribers::{NodeSubscription, SubscriptionTable, with_gap_notice};
 use crate::Hosts;
@@ -32,6 +33,14 @@ const RETRY_TIMEOUT: u64 = 5_000;
 /// Retransmissions without a response after which an account's notifications go to the backlog.
 const RETRIES_MAX: u8 = 2;
 
+/// The tokens of timers.
+mod timer {
+    /// Sends unconfirmed forwards again.
+    pub(super) const RETRY: u64 = 0;
+    /// Continues the round after a pause.
+    pub(super) const PACE: u64 = 1;
+}
+
 /// The entity of one relay.
 #[derive(Debug)]
 pub(crate) struct NodeRelay {
@@ -54,6 +63,7 @@ pub(crate) struct NodeRelay {
 struct RelayRound {
     forward: ForwardedStanza,
     window: usize,
+    pacer: ForwardPacer,
     /// The subscribers to whom it was not sent yet.
     remaining: Vec<Jid>,
     /// The subscribers who have not confirmed it, by account.
@@ -123,7 +133,7 @@ impl Entity for NodeRelay {
                 );
             }
             EntityEvent::Confirm(confirm) => self.on_confirm(now, confirm, effects),
-            EntityEvent::Timer(_) => {
+            EntityEvent::Timer(timer::RETRY) => {
                 self.is_timer_set = false;
                 self.retransmit(effects);
             }
@@ -206,13 +216,22 @@ impl NodeRelay {
         }
     }
 
-    /// Sends what the window allows, and begins the next message when one is done.
+    /// Sends what the window and the pacer allow, and begins the next message when one is done.
     fn advance(&mut self, now: Now, effects: &mut Effects) {
         loop {
-            while let Some(round) = self.round.as_mut().filter(|round| round.in_flight.len() < round.window)
+            while let Some(round) = self.round.as_mut()
+                && !round.remaining.is_empty()
+                && round.in_flight.len() < round.window
+                && round.pacer.poll_ready(now, timer::PACE, effects)
                 && let Some(to) = round.remaining.pop()
             {
+                let account = account_of(&to);
                 self.send(to, 0, effects);
+                if let Some(round) = self.round.as_mut()
+                    && round.in_flight.contains_key(&account)
+                {
+                    round.pacer.on_sent(now, account, round.forward.name.id);
+                }
             }
             self.finish_round(now, effects);
             if self.round.is_some() || self.waits_for_backlog(now) {
@@ -243,7 +262,10 @@ impl NodeRelay {
 
     /// Ends the round, if each subscriber has confirmed its notification or can get it from the backlog.
     fn finish_round(&mut self, now: Now, effects: &mut Effects) {
-        let Some(round) = self.round.as_mut().filter(|round| round.in_flight.is_empty()) else { return };
+        let Some(round) = self.round.as_mut() else { return };
+        if !round.remaining.is_empty() || !round.in_flight.is_empty() {
+            return;
+        }
         round.lagging.retain(|to| self.subscribers.get(to).is_some());
         while !round.lagging.is_empty() && self.backlog.is_full() {
             let Some(subscriber) = self.backlog.evict(now, effects) else { return };
@@ -270,9 +292,14 @@ impl NodeRelay {
             let remaining: Vec<Jid> = recipients.map(|(jid, _)| jid.clone()).collect();
             if stanza.stanza.message_type() != MessageType::Headline {
                 let window = usize::from(window.max(1));
-                let in_flight = BTreeMap::new();
-                self.round =
-                    Some(RelayRound { forward: stanza, window, remaining, in_flight, lagging: Vec::new() });
+                self.round = Some(RelayRound {
+                    forward: stanza,
+                    window,
+                    pacer: ForwardPacer::new(window),
+                    remaining,
+                    in_flight: BTreeMap::new(),
+                    lagging: Vec::new(),
+                });
                 return;
             }
             self.hosts.broadcast(&stanza.stanza, &Arc::new(remaining), &[], effects);
@@ -332,7 +359,7 @@ impl NodeRelay {
     fn schedule_retry(&mut self, effects: &mut Effects) {
         if !self.is_idle() && !self.is_timer_set {
             self.is_timer_set = true;
-            effects.set_timer(RETRY_TIMEOUT, 0);
+            effects.set_timer(RETRY_TIMEOUT, timer::RETRY);
         }
     }
 
@@ -365,6 +392,9 @@ impl NodeRelay {
     }
 
     fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
+        if let Some(round) = &mut self.round {
+            round.pacer.on_confirm(now, &confirmation);
+        }
         let ForwardConfirmation { id, target, outcome } = confirmation;
         if let Some((first, to, stanza)) = self.backlog.first(&target) {
             if first == id && matches!(outcome, ForwardOutcome::Accepted | ForwardOutcome::Rejected(_)) {

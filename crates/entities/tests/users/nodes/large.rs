@@ -159,6 +159,31 @@ fn renewed_subscription_gets_earlier_items_first() {
     }
 }
 
+/// Francisco is the last subscriber whom the node notifies itself. The forwards before his are never confirmed.
+#[test]
+fn large_node_paces_its_own_notifications_and_loses_none() {
+    for node_dies in [false, true] {
+        let mut scenario = online_scenario();
+        scenario.hosts_mut().relay_subscriptions_max = 10;
+        scenario.reconfigures();
+        creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
+        scenario.account("crowd0@a.example");
+        enrols(&mut scenario, (0..9).map(|number| format!("crowd0@a.example/{number}")));
+        subscribes(&mut scenario, FRANCISCO);
+        subscribes(&mut scenario, HORATIO);
+        scenario.clear();
+        scenario.unreachable = Some(crate::scenario::key("crowd0@a.example/0"));
+        publishes_all(&mut scenario, "ab");
+        assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["", "ab"]);
+        if node_dies {
+            scenario.dies(&EntityKey::Node(crate::scenario::bare("princely_musings@pubsub.a.example")));
+        }
+        publishes_all(&mut scenario, "c");
+        scenario.advance_time(20);
+        assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["abc", "c"]);
+    }
+}
+
 #[test]
 fn unsubscription_waits_for_earlier_items() {
     let mut scenario = with_small_relay(online_scenario());
