@@ -7,7 +7,7 @@ use clap::{Args, Parser, Subcommand};
 use crate::shared_options::{CommonArgs, SecondsArg, interval};
 use crate::target::ResumptionPolicy;
 use crate::{
-    archive, audience, chaos, delay, directory, failover, joins, nodes, occupants, offline_messages,
+    archive, audience, chaos, day, delay, directory, failover, joins, nodes, occupants, offline_messages,
     reconnect, rooms, seed,
 };
 
@@ -70,6 +70,16 @@ pub(crate) enum LoadCommand {
 /// The subcommands that put one kind of load on a running server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScenarioCommand {
+    /// Users with a phone and a laptop go through a day, in compressed time
+    ///
+    /// Phones sleep, resume their streams, log in again and catch up from the archive. Users send encrypted messages
+    /// with receipts and read markers, write in a group, and change their presence and avatar. The report has the
+    /// server's CPU time for each user and day. An operation is a message that reached one device.
+    ///
+    /// --clients is the number of users, and is rounded down to a multiple of 11. Their rosters must be prepared with
+    /// 10 contacts (see prepare-rosters). The server needs stream management, carbons, PEP, rooms, and archives for
+    /// accounts and rooms.
+    Day(day::DayArgs),
     /// Pairs of clients send each other messages
     ///
     /// Client 0 chats with client 1, client 2 with client 3, and so on. Both send. An operation is a delivered

@@ -17,6 +17,8 @@ use crate::transport::LinkTransport;
 const ELEMENT_BYTES_MAX: usize = 4 << 20;
 /// The buffer space for each read. A TLS record of the usual size fits.
 const READ_BYTES: usize = 4096;
+/// The namespace of a request for an entity's features (XEP-0030).
+pub(crate) const DISCO_INFO: &str = "http://jabber.org/protocol/disco#info";
 
 /// The reason why a connection or a login failed.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +42,8 @@ pub(crate) enum ClientError {
     Timeout(u64),
     #[error("no acknowledgement in {0} s")]
     Silent(u64),
+    #[error("{stage}: not complete after {seconds} s; raise --patience if the server is only slow")]
+    Incomplete { stage: &'static str, seconds: u64 },
     #[error(transparent)]
     Scram(#[from] crate::scram::ScramClientError),
     #[error("the server offers {offered:?}, and {wanted} is asked for")]
@@ -98,6 +102,9 @@ pub(crate) struct ClientLink {
     pub(crate) early_stanzas: Vec<String>,
     /// The stream is that of a component (XEP-0114), whose responses must name their sender.
     pub(crate) is_component: bool,
+    /// The identity and features with which the client responds to service discovery (XEP-0030), as XML. `None` if it
+    /// responds with an error.
+    pub(crate) disco_info: Option<String>,
 }
 
 impl ClientLink {
@@ -120,6 +127,7 @@ impl ClientLink {
             stream_id: None,
             early_stanzas: Vec::new(),
             is_component: false,
+            disco_info: None,
         }
     }
 
@@ -232,6 +240,12 @@ impl ClientLink {
         self.is_ack_awaited = true;
     }
 
+    /// Acknowledges all stanzas that were received.
+    pub(crate) fn acknowledge(&mut self) {
+        let received = self.counters.map_or(0, |counters| counters.received());
+        self.output.extend_from_slice(format!("<a xmlns='urn:xmpp:sm:3' h='{received}'/>").as_bytes());
+    }
+
     /// Returns whether an `<r/>` was sent and has no response yet.
     pub(crate) fn is_ack_awaited(&self) -> bool {
         self.is_ack_awaited
@@ -313,9 +327,7 @@ impl ClientLink {
     fn handle_common(&mut self, text: &str) -> Result<bool, ClientError> {
         match element::name(text) {
             "r" => {
-                let received = self.counters.map_or(0, |counters| counters.received());
-                self.output
-                    .extend_from_slice(format!("<a xmlns='urn:xmpp:sm:3' h='{received}'/>").as_bytes());
+                self.acknowledge();
                 self.ack_sent_after = Some(self.sent());
                 return Ok(true);
             }
@@ -347,32 +359,41 @@ impl ClientLink {
             }
             // A roster push (RFC 6121 2.1.6). The link responds to it, and the caller needs it as well.
             Some("set") if element::name(text) == "iq" => {
-                self.respond(text, "");
+                self.respond(text, "result", "");
                 Ok(false)
             }
             _ => Ok(false),
         }
     }
 
-    /// Responds to an iq of type get, as RFC 6120 8.2.3 requires: to a ping (XEP-0199) with a result, to any other with
-    /// an error.
+    /// Responds to an iq of type get, as RFC 6120 8.2.3 requires: to a ping (XEP-0199) and to service discovery with a
+    /// result, to any other with an error.
     fn respond_to_get(&mut self, text: &str) {
-        let is_ping = text.contains("urn:xmpp:ping");
-        let error = "<error type='cancel'>\
-                     <service-unavailable xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
-        self.respond(text, if is_ping { "" } else { error });
+        if text.contains("urn:xmpp:ping") {
+            self.respond(text, "result", "");
+        } else if let Some(info) = &self.disco_info
+            && text.contains(DISCO_INFO)
+        {
+            let node = element::descendant_attribute(text, "query", "node");
+            let node = node.map(|node| format!(" node='{node}'")).unwrap_or_default();
+            let query = format!("<query xmlns='{DISCO_INFO}'{node}>{info}</query>");
+            self.respond(text, "result", &query);
+        } else {
+            let error = "<error type='cancel'>\
+                         <service-unavailable xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
+            self.respond(text, "error", error);
+        }
     }
 
-    /// Responds to the iq in `text`: with a result if `error` is empty, else with that error.
-    fn respond(&mut self, text: &str, error: &str) {
+    /// Responds to the iq in `text`, with an iq of the type `kind`.
+    fn respond(&mut self, text: &str, kind: &str, payload: &str) {
         let id = element::attribute(text, "id").unwrap_or_default();
         let to = element::attribute(text, "from").map(|from| format!(" to='{from}'")).unwrap_or_default();
-        let kind = if error.is_empty() { "result" } else { "error" };
         let from = match element::attribute(text, "to") {
             Some(own_jid) if self.is_component => format!(" from='{own_jid}'"),
             _ => String::new(),
         };
-        let response = format!("<iq type='{kind}' id='{id}'{to}{from}>{error}</iq>");
+        let response = format!("<iq type='{kind}' id='{id}'{to}{from}>{payload}</iq>");
         self.begin_stanza().extend_from_slice(response.as_bytes());
         self.end_stanza();
     }

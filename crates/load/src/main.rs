@@ -12,6 +12,8 @@ mod chaos;
 mod chat;
 mod check;
 mod cli;
+mod component;
+mod day;
 mod delay;
 mod directory;
 mod element;
@@ -27,6 +29,7 @@ mod occupants;
 mod offline_messages;
 mod presence;
 mod process;
+mod random;
 mod reconnect;
 mod report;
 mod resume;
@@ -89,6 +92,7 @@ fn start(command: ScenarioCommand) -> Result<bool, String> {
     | ScenarioCommand::Failover { common, .. }
     | ScenarioCommand::Login { common, .. }
     | ScenarioCommand::Idle { common, .. }
+    | ScenarioCommand::Day(day::DayArgs { common, .. })
     | ScenarioCommand::Rooms(rooms::RoomLoadArgs { common, .. })
     | ScenarioCommand::Comings(joins::JoinLoadArgs { common, .. })
     | ScenarioCommand::Occupants(occupants::OccupantLoadArgs { common, .. })
@@ -173,6 +177,7 @@ async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
                 ContactMesh::split(common.first, common.clients, rosters.contacts).map(IdleClients).collect();
             measure("idle", &common, groups, "session").await
         }
+        ScenarioCommand::Day(options) => options.run_scenario().await,
         ScenarioCommand::Rooms(options) => options.run_scenario().await,
         ScenarioCommand::Comings(options) => options.run_scenario().await,
         ScenarioCommand::Occupants(options) => options.run_scenario().await,

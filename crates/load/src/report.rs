@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
+use crate::day::{DayReport, DayStats};
 use crate::failover::FailoverReport;
 use crate::run::{LoadRun, RunMeasurements};
 use crate::server_usage::ServerUsage;
@@ -39,6 +40,9 @@ pub(crate) struct LoadReport {
     /// Only for a failover run.
     #[serde(skip_serializing_if = "Option::is_none")]
     failover: Option<FailoverReport>,
+    /// Only for the scenario `day`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    day: Option<DayReport>,
     /// The connection errors, each with its count.
     errors: BTreeMap<String, u64>,
 }
@@ -106,12 +110,18 @@ impl LoadReport {
             ),
             round_trips_per_operation: per(load(&stats.round_trips) as f64, operations as f64),
             failover: None,
+            day: None,
             errors: stats.errors(),
         }
     }
 
     pub(crate) fn with_failover(self, report: FailoverReport) -> Self {
         Self { failover: Some(report), ..self }
+    }
+
+    pub(crate) fn with_day(self, stats: &DayStats) -> Self {
+        let report = stats.report(self.server.as_ref().map(|server| server.cpu_seconds));
+        Self { day: Some(report), ..self }
     }
 
     /// Returns whether all stanzas arrived as they should and no connection failed.
@@ -191,6 +201,9 @@ impl fmt::Display for LoadReport {
         }
         if let Some(failover) = &self.failover {
             write!(out, "{failover}")?;
+        }
+        if let Some(day) = &self.day {
+            write!(out, "{day}")?;
         }
         for (error, count) in &self.errors {
             writeln!(out, "  error            {count} x {error}")?;

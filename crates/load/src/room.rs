@@ -126,7 +126,7 @@ impl TargetRoom {
 }
 
 /// True if a presence stanza of the room has this status code (15.6).
-fn has_status(text: &str, code: &str) -> bool {
+pub(crate) fn has_status(text: &str, code: &str) -> bool {
     let mut rest = text;
     while let Some(status) = element::descendant(rest, "status") {
         if element::attribute(status, "code") == Some(code) {

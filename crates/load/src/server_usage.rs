@@ -12,7 +12,7 @@ use crate::run::RunMeasurements;
 #[derive(Debug, Serialize)]
 pub(crate) struct ServerUsage {
     processes: usize,
-    cpu_seconds: f64,
+    pub(crate) cpu_seconds: f64,
     cpu_microseconds_per_operation: f64,
     resident_bytes_before_logins: u64,
     resident_bytes_at_start: u64,

@@ -115,6 +115,11 @@ pub(crate) fn interval(rate: Option<f64>, parts: u32) -> Option<Duration> {
 }
 
 impl CommonArgs {
+    /// Returns whether --seconds or --count was given.
+    pub(crate) fn has_quota(&self) -> bool {
+        self.seconds.is_some() || self.count.is_some()
+    }
+
     pub(crate) fn quota(&self) -> WorkQuota {
         let default = Duration::from_secs(30);
         match self.count {

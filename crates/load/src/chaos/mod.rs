@@ -7,7 +7,6 @@ mod faults;
 mod history;
 mod options;
 mod phases;
-mod random;
 mod report;
 mod testbed;
 mod traffic;
@@ -28,6 +27,7 @@ use self::testbed::{ChaosTestbed, TestbedSpec};
 use self::traffic::{ChaosWebhookReceiver, TargetServers, TrafficKind, TrafficPlan, TrafficState};
 use self::upgrade::RollingUpgrade;
 use self::verdict::VerdictThresholds;
+use crate::random;
 
 /// A run proves nothing if less than one in so many of the planned messages is acknowledged. Without chats, most
 /// clients may have nothing to write.

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::history::{FaultRecord, Millis, pause};
-use super::random::SplitMix64;
 use super::testbed::{ChaosTestbed, StopMethod, TestbedServer};
 use super::traffic::TrafficState;
+use crate::random::SplitMix64;
 
 /// The minimum time of traffic between two steps.
 const STEP_DELAY: Millis = 1_000;

@@ -7,8 +7,8 @@ use clap::ValueEnum;
 
 use super::FaultKind;
 use crate::chaos::history::{Millis, seconds};
-use crate::chaos::random::SplitMix64;
 use crate::chaos::testbed::StoreKind;
+use crate::random::SplitMix64;
 
 /// The idle time before each fault, and the fault's duration, in tenths of a second. Most faults outlast a lease.
 const IDLE_GAP: Range<u64> = 20..40;

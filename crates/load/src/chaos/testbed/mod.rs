@@ -36,8 +36,8 @@ use self::server::ServerBinary;
 pub(crate) use self::server::{StopMethod, TestbedServer};
 use self::sockets::PortAllocator;
 use super::history::{HostingSite, RunClock, pause};
-use super::random::system_random;
 use super::traffic::{self, ComponentEndpoint, TargetServers};
+use crate::random::system_random;
 
 /// The time after which a process that does not start or stop has failed.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(180);

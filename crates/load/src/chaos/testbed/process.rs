@@ -202,7 +202,7 @@ pub(super) fn children(parent: u32) -> Vec<u32> {
 
 /// Runs a command to its end, and returns its output.
 pub(super) async fn run(guard: &Rc<CleanupGuard>, command: &mut Command) -> Result<String, String> {
-    let number = crate::chaos::random::system_random()?;
+    let number = crate::random::system_random()?;
     let log = guard.folder.join(format!("output-{number:x}"));
     let status = GuardedProcess::spawn(guard, command, &log, KillSignal::Kill)?.wait().await;
     let output = std::fs::read_to_string(&log).unwrap_or_default();

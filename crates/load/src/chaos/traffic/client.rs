@@ -11,9 +11,9 @@ use super::{ConnectionFault, TrafficKind, TrafficPhase, TrafficState, inbox, sta
 use crate::chaos::history::{
     ArchiveOwner, HostingSite, MessageDestination, Millis, RecipientAddress, SleepInterval, pause,
 };
-use crate::chaos::random::SplitMix64;
 use crate::element;
 use crate::link::ClientError;
+use crate::random::SplitMix64;
 
 /// The interval at which a client checks for work that is due.
 const TICK_INTERVAL: Millis = 100;

@@ -1,21 +1,17 @@
 //! A component (XEP-0114) that chats with the cluster's users, and is the push service of their phones. Nothing
 //! acknowledges its messages, so they may be lost. But they must not be duplicated or reordered.
 
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use sha1::{Digest, Sha1};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::{ComponentEndpoint, TrafficKind, TrafficPhase, TrafficState, inbox, stanzas};
 use crate::chaos::history::{HostingSite, MessageDestination, Millis, RecipientAddress, pause};
-use crate::chaos::random::SplitMix64;
+use crate::component::log_in;
 use crate::element::{self, escape};
 use crate::link::{ClientError, ClientLink};
-use crate::target::expect;
-use crate::transport::LinkTransport;
+use crate::random::SplitMix64;
 
 /// The time for a login, and the silence after which the component drops its connection.
 const SILENCE_TIMEOUT: Millis = 15_000;
@@ -25,8 +21,8 @@ const PING_DELAY: Millis = 2_000;
 pub(super) async fn run_component(traffic: Rc<TrafficState>, component: ComponentEndpoint, device: usize) {
     let mut rng = SplitMix64::new(traffic.plan.seed, device + 1);
     for address in component.addresses.iter().cycle() {
-        let error = match timeout(Duration::from_millis(SILENCE_TIMEOUT), log_in(&component, *address)).await
-        {
+        let login = log_in(&component.domain, &component.secret, *address);
+        let error = match timeout(Duration::from_millis(SILENCE_TIMEOUT), login).await {
             Ok(Ok(link)) => {
                 let stream = traffic.history.borrow_mut().begin_stream(device, traffic.now());
                 let session =
@@ -42,31 +38,6 @@ pub(super) async fn run_component(traffic: Rc<TrafficState>, component: Componen
         traffic.report(device, traffic.phase(), Some(format!("a login ({error})")));
         pause(200).await;
     }
-}
-
-async fn log_in(component: &ComponentEndpoint, address: SocketAddr) -> Result<ClientLink, ClientError> {
-    let socket = TcpStream::connect(address).await?;
-    socket.set_nodelay(true)?;
-    let mut link = ClientLink::new(LinkTransport::Plain(socket));
-    let mut text = String::new();
-    link.is_component = true;
-    let header = format!(
-        "<stream:stream xmlns='jabber:component:accept' xmlns:stream='http://etherx.jabber.org/streams' to='{}'>",
-        escape(&component.domain)
-    );
-    link.raw_output().extend_from_slice(header.as_bytes());
-    let id = loop {
-        link.progress().await?;
-        link.next_element(&mut text)?;
-        if let Some(id) = link.stream_id.take() {
-            break id;
-        }
-    };
-    let proof = Sha1::digest(format!("{id}{}", component.secret));
-    let proof: String = proof.iter().map(|byte| format!("{byte:02x}")).collect();
-    link.raw_output().extend_from_slice(format!("<handshake>{proof}</handshake>").as_bytes());
-    expect(&mut link, "the component's handshake", "handshake", &mut text).await?;
-    Ok(link)
 }
 
 struct ChaosComponent<'a> {

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use super::{TrafficState, stanzas};
 use crate::chaos::history::{WebhookRecord, pause};
-use crate::chaos::random::system_random;
+use crate::random::system_random;
 
 /// One in so many requests is refused. The next one is accepted, but its connection ends without a response.
 const REJECTED_ONE_IN: u64 = 200;

@@ -29,6 +29,11 @@ impl SplitMix64 {
         self.within(0..count as u64) as usize
     }
 
+    /// Returns `count` random bytes.
+    pub(crate) fn bytes(&mut self, count: usize) -> Vec<u8> {
+        std::iter::repeat_with(|| self.next().to_le_bytes()).flatten().take(count).collect()
+    }
+
     pub(crate) fn pick<T: Copy>(&mut self, among: &[T]) -> Option<T> {
         among.get(self.below(among.len())).copied()
     }
