@@ -8,6 +8,7 @@ use crate::run::run_all;
 const ROOM: Room = Room::Lounge;
 const CREATE_ROOM: Action = Action::CreateRoom { by: Actor::Operator, room: ROOM, owner: Alice };
 const POST: Action = Action::Post(ROOM);
+const CRASH: Action = Action::Restart { is_crash: true };
 const NODES: [Node; 2] =
     [Node { owner: Alice, is_personal: true }, Node { owner: Alice, is_personal: false }];
 
@@ -151,7 +152,7 @@ fn archive_of_another_tenants_room_is_no_stranger() {
 fn refused_marker_counts_before_the_first_chat_list() {
     let list = Action::ListChats { by: Actor::Operator, account: Bob };
     let read = [Action::Announce(Bob), Action::MarkAnnouncementRead(Bob.desk())];
-    check(&[&[Action::LogOut(Bob.phone())], &read, &[Action::Restart { is_crash: true }, list]]);
+    check(&[&[Action::LogOut(Bob.phone())], &read, &[CRASH, list]]);
 }
 
 #[test]
@@ -191,7 +192,7 @@ fn visitor_who_joins_the_group_gets_voice() {
 fn crash_reveals_no_message_after_an_occupant_has_left() {
     for leave in [Action::Leave { by: Tina.desk(), room: ROOM }, Action::Disconnect(Tina.desk())] {
         let load = Action::Connect(Tina.phone());
-        check(&[&[CREATE_ROOM, POST, join(Tina), leave, POST, Action::Restart { is_crash: true }, load]]);
+        check(&[&[CREATE_ROOM, POST, join(Tina), leave, POST, CRASH, load]]);
     }
 }
 
@@ -199,14 +200,7 @@ fn crash_reveals_no_message_after_an_occupant_has_left() {
 fn history_of_a_room_wakes_no_phone() {
     let phone = Bob.phone();
     let join = Action::Join { by: phone, room: ROOM, has_password: false };
-    check(&[&[
-        CREATE_ROOM,
-        POST,
-        Action::Connect(phone),
-        join,
-        Action::Restart { is_crash: true },
-        Action::Wait,
-    ]]);
+    check(&[&[CREATE_ROOM, POST, Action::Connect(phone), join, CRASH, Action::Wait]]);
 }
 
 #[test]
@@ -217,6 +211,40 @@ fn author_with_a_new_nickname_misses_no_own_message_in_a_crash() {
         Action::CreateRoom { by: Actor::Client(by), room, owner: Tina },
         Action::ChangeNickname { by, room, is_reserved: false },
         Action::Say { by, room, content: Content::Text },
-        Action::Restart { is_crash: true },
+        CRASH,
     ]]);
+}
+
+#[test]
+fn new_account_gets_no_message_of_a_removed_one_after_a_crash() {
+    let chat = Action::Chat { by: Sender::Api(Bob), to: Tina, content: Content::Text };
+    check(&[&[chat], &replace_tina(&[]), &[CRASH, Action::Connect(Tina.desk())]]);
+}
+
+#[test]
+fn sender_who_has_left_retransmits_nothing_at_the_next_login() {
+    let chat = Action::Chat { by: Sender::Client(Bob.desk()), to: Tina, content: Content::Text };
+    let retention = [Action::Wait; 16];
+    check(&[
+        &[chat, Action::Disconnect(Bob.desk()), CRASH],
+        &replace_tina(&retention),
+        &[Action::Connect(Bob.desk())],
+    ]);
+}
+
+#[test]
+fn new_account_gets_no_earlier_contact_request_after_a_crash() {
+    let request = Action::RequestContact { by: Bob.desk(), to: Tina };
+    let login = [Action::Connect(Tina.desk()), Action::Connect(Bob.desk())];
+    check(&[&replace_tina(&[request]), &[CRASH], &login]);
+    check(&[&replace_tina(&[request, CRASH, CRASH]), &[Action::Connect(Bob.desk())]]);
+}
+
+#[test]
+fn new_room_gets_no_message_of_a_destroyed_one_after_a_crash() {
+    let say = Action::Say { by: Bob.desk(), room: ROOM, content: Content::Text };
+    let destroy = Action::DestroyRoom { by: Actor::Operator, room: ROOM };
+    let subscribers = [CREATE_ROOM, subscribe(Bob), subscribe(Tina)];
+    let old_room = [CREATE_ROOM, subscribe(Bob), say, destroy];
+    check(&[&old_room, &subscribers, &[CRASH, Action::Connect(Tina.desk())]]);
 }

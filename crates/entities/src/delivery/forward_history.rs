@@ -2,9 +2,10 @@
 //! outcome.
 
 use super::ReliableDelivery;
+use crate::lazy_box::LazyBox;
 use crate::stored;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{
     Collection, Effects, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome, InjectedBugs, LogId,
     StoredRecord,
@@ -56,6 +57,39 @@ impl ReliableDelivery {
     /// Drops all senders from memory, for an entity that reads their records when it needs them.
     pub(crate) fn unload_history(&mut self) {
         self.forward_history.last.clear();
+    }
+
+    /// True if there are records of [`SEEN`].
+    pub(crate) fn has_history(&self) -> bool {
+        !self.forward_history.last.is_empty() || self.inbound_streams.stored().next().is_some()
+    }
+
+    /// Like [`Self::rewrite_after_erase`], but also writes the records of [`SEEN`] again.
+    pub(crate) fn rewrite_with_history(&mut self, effects: &mut Effects) {
+        let forward_history = std::mem::take(&mut self.forward_history);
+        let inbound_streams = std::mem::take(&mut self.inbound_streams);
+        self.rewrite_after_erase(effects);
+        self.forward_history = forward_history;
+        self.inbound_streams = inbound_streams;
+        for (name, record) in self.history_records() {
+            effects.put(SEEN, name, record);
+        }
+    }
+
+    /// Forgets all senders, and deletes their records.
+    pub(crate) fn delete_history(&mut self, effects: &mut Effects) {
+        for name in self.history_records().into_keys() {
+            effects.delete(SEEN, name);
+        }
+        self.forward_history = ForwardHistory::default();
+        self.inbound_streams = LazyBox::default();
+    }
+
+    /// The records of [`SEEN`], by name.
+    fn history_records(&self) -> BTreeMap<&str, Vec<u8>> {
+        let senders =
+            self.forward_history.last.iter().map(|(sender, last)| (sender.as_str(), stored::encode(last)));
+        senders.chain(self.inbound_streams.stored()).collect()
     }
 
     /// Restores a record of [`SEEN`].

@@ -24,6 +24,14 @@ pub(super) struct InboundStreams {
     count: u64,
 }
 
+impl InboundStreams {
+    /// The name and the value of each domain's record, if it has one.
+    pub(super) fn stored(&self) -> impl Iterator<Item = (&str, Vec<u8>)> {
+        let with_record = self.domains.iter().filter(|(_, streams)| streams.is_stored);
+        with_record.map(|(domain, streams)| (&**domain, stored::encode(streams)))
+    }
+}
+
 impl ConstEmpty for InboundStreams {
     const EMPTY: &'static Self = &Self { domains: BTreeMap::new(), count: 0 };
 }

@@ -143,6 +143,7 @@ impl User {
                     self.load_suspended(now, &suspended, effects);
                 }
                 self.delivery.retry(now, None, effects);
+                self.schedule_history_expiry(effects);
             }
             _ => self.is_unreadable = true,
         }

@@ -41,6 +41,8 @@ pub(crate) enum UserTimer {
     RoomCatchUp,
     /// Looks for messages that no client has acknowledged.
     Absence,
+    /// Deletes the records of senders that a removed account has left.
+    SenderHistory,
     /// Retries the query for a page of the log that could not be read for this attachment.
     ReadRetry(u64),
     /// Ends the time in which the lost stream of this attachment can be resumed.
@@ -73,6 +75,7 @@ impl UserTimer {
             Self::SelfPing => 8,
             Self::RoomCatchUp => 10,
             Self::Absence => 38,
+            Self::SenderHistory => 62,
             Self::ReadRetry(attachment) => READ_RETRY | attachment,
             Self::Resumption(attachment) => RESUMPTION | attachment,
             Self::Silence(attachment) => SILENCE | attachment,
@@ -95,6 +98,7 @@ impl UserTimer {
             8 => Self::SelfPing,
             10 => Self::RoomCatchUp,
             38 => Self::Absence,
+            62 => Self::SenderHistory,
             INITIAL_PRESENCE.. => Self::InitialPresence(token - INITIAL_PRESENCE),
             SILENCE.. => Self::Silence(token - SILENCE),
             RESUMPTION.. => Self::Resumption(token - RESUMPTION),
@@ -120,6 +124,7 @@ impl User {
             UserTimer::OnlineCleanup => self.clean_up_online(now, effects),
             UserTimer::ResyncAll => self.resync_if_due(now, effects),
             UserTimer::Absence => self.on_absence_timer(),
+            UserTimer::SenderHistory => self.on_history_timer(effects),
             UserTimer::Resync => self.resync_next(effects),
             UserTimer::ReadRetry(attachment) => self.on_page(attachment, None, effects),
             UserTimer::Resumption(attachment) => self.on_resumption_timer(now, attachment, effects),

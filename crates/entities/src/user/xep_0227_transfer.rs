@@ -16,7 +16,7 @@ use crate::transfer::{
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
 use stentor_auth::{Credential, HashAlgorithm};
-use stentor_engine::{Collection, Effects, LogId, Now, StoreWrite, StoredRecord};
+use stentor_engine::{Collection, Effects, LogId, Now, StoredRecord};
 use stentor_transfer::{
     ReimportDelta, TransferCredentials, TransferMessage, TransferRecord, TransferRecordKind,
 };
@@ -114,12 +114,11 @@ impl Importer for User {
         if self.jid.local().is_none() || self.imported.as_ref().is_none_or(|imported| imported.is_finished) {
             return;
         }
-        effects.write(StoreWrite::Erase);
+        self.erase_stored(effects);
         self.disabled = None;
         self.roster = Roster::default();
         self.inbox = Inbox::default();
         self.ids = ArchiveIdCipher::default();
-        self.delivery.rewrite_after_erase(effects);
         self.delivery.preserve_tail(effects);
         self.imported = None;
         self.blocklist = Blocklist::default();

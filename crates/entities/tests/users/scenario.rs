@@ -34,6 +34,8 @@ use stentor_xmpp::{BareJid, FullJid, Stanza, StanzaCounter};
 
 /// The time at which a scenario starts: 2023-11-14T22:13:20Z.
 const START: u64 = 1_700_000_000_000;
+/// The time for which a removed account leaves the records by which it has detected duplicates.
+pub(crate) const SENDERS_RETENTION_SECONDS: u64 = 300;
 
 /// Users, their store and their clients.
 pub(crate) struct Scenario {

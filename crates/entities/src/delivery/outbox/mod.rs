@@ -17,7 +17,7 @@ use stentor_engine::{
     Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome, ForwardedStanza,
     InjectedBugs, LogId, Now, StreamId,
 };
-use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// The token of the timer that retransmits forwards. The entity hands it to [`ReliableDelivery::on_retry_timer`].
 pub(crate) const RETRY_TIMER: u64 = 0;
@@ -52,9 +52,10 @@ pub(super) struct Outbox {
     is_retry_due: bool,
     /// Confirmed entries, which a later write settles in the log.
     settled: Vec<SettledEntry>,
-    /// True if one of the confirmed messages went to another server. The other server would show the message twice if
-    /// it were sent again after a crash.
-    has_remote_settled: bool,
+    /// True if one of the confirmed stanzas [must not be sent again](needs_prompt_settling) after a crash.
+    is_settling_urgent: bool,
+    /// True if one of the confirmed messages went to a room.
+    has_room_settled: bool,
     /// The receivers and ids of confirmed messages to other servers, because an error can still arrive for them.
     bounceable: Vec<DedupKey>,
 }
@@ -126,6 +127,20 @@ impl OutboxEntry {
             dropped_events: 0,
             rejection: None,
         }
+    }
+}
+
+/// True if the recipient that has accepted this stanza might not recognise it as a duplicate. Another server never does.
+/// An address without an account accepts presence, errors and headlines without a record, so a duplicate could reach an
+/// account that is created there later.
+fn needs_prompt_settling(target: &EntityKey, stanza: &Stanza) -> bool {
+    match target {
+        EntityKey::Domain(_) => true,
+        EntityKey::User(_) => {
+            stanza.kind() != StanzaKind::Message
+                || matches!(stanza.message_type(), MessageType::Error | MessageType::Headline)
+        }
+        _ => false,
     }
 }
 
@@ -385,7 +400,8 @@ impl ReliableDelivery {
             ForwardOutcome::Accepted => {
                 let OutboxEntry { target, message, .. } = self.outbox.remove(confirmation.id)?;
                 let OutgoingMessage { stanza, stream_position, dedup_key, is_archived, .. } = message;
-                self.outbox.has_remote_settled |= matches!(target, EntityKey::Domain(_));
+                self.outbox.is_settling_urgent |= needs_prompt_settling(&target, &stanza);
+                self.outbox.has_room_settled |= matches!(target, EntityKey::Room(_));
                 self.outbox.settled.push(SettledEntry {
                     id: confirmation.id,
                     is_archived,
@@ -435,13 +451,19 @@ impl ReliableDelivery {
     }
 
     /// True if confirmed entries have to be settled at once.
-    pub(crate) fn has_remote_settled(&self) -> bool {
-        self.outbox.has_remote_settled
+    pub(crate) fn is_settling_urgent(&self) -> bool {
+        self.outbox.is_settling_urgent
+    }
+
+    /// True if a confirmed message to a room is not settled in the log yet.
+    pub(crate) fn has_room_settled(&self) -> bool {
+        self.outbox.has_room_settled
     }
 
     /// Returns the confirmed entries, which the caller settles in the log. Their dedup keys are stored.
     pub(crate) fn take_settled(&mut self, now: Now, effects: &mut Effects) -> Vec<SettledEntry> {
-        self.outbox.has_remote_settled = false;
+        self.outbox.is_settling_urgent = false;
+        self.outbox.has_room_settled = false;
         let settled = std::mem::take(&mut self.outbox.settled);
         let mut dedup_keys: Vec<DedupKey> = settled.iter().filter_map(|settled| settled.dedup_key).collect();
         dedup_keys.append(&mut self.outbox.bounceable);
@@ -531,7 +553,7 @@ impl ReliableDelivery {
 mod tests {
     use super::*;
     use stentor_engine::OutgoingEffect;
-    use stentor_xmpp::{BareJid, MessageType};
+    use stentor_xmpp::BareJid;
 
     #[test]
     fn gap_reported_right_after_a_retry_is_retried_soon() {

@@ -94,6 +94,7 @@ impl User {
             return if self.account.is_some() { CommandReply::Exists } else { CommandReply::NotFound };
         }
         self.discard_import(now, effects);
+        self.cancel_history_expiry(effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1}}", now.unix));
         self.account = Some(AccountMetadata { created: now.unix, knows_services: true });

@@ -11,6 +11,7 @@ mod lifecycle;
 mod password_reset;
 mod removal;
 mod removed_names;
+mod sender_history;
 mod xep_0077_registration;
 mod xep_0175_guests;
 mod xep_0401_invitations;

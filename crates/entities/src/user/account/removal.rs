@@ -12,7 +12,7 @@ use crate::user::iq::{self, HandlerResult, IqRequest};
 use crate::user::messages::Inbox;
 use crate::user::{AccountFact, FEATURES, User};
 use stentor_engine::{
-    CommandReply, Effects, EntityKey, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery, StoreWrite,
+    CommandReply, Effects, EntityKey, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery,
 };
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{
@@ -134,7 +134,7 @@ impl User {
         Some((self.hosts.entity_of(error.to()?)?, error))
     }
 
-    /// Ends the sessions and subscriptions, and erases everything but the outbox.
+    /// Ends the sessions and subscriptions, and erases the account's data.
     pub(super) fn remove(&mut self, now: Now, effects: &mut Effects) -> CommandReply {
         let Some(account) = self.account.take() else { return CommandReply::NotFound };
         let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
@@ -143,10 +143,9 @@ impl User {
         for contact in contacts {
             self.cancel_subscriptions(now, &contact, effects);
         }
-        effects.write(StoreWrite::Erase);
+        self.erase_stored(effects);
         self.disabled = None;
         self.roster = Roster::default();
-        self.delivery.rewrite_after_erase(effects);
         if !stentor_xmpp::is_guest(&self.jid) {
             // The last id of the log then shows when the account was removed.
             self.delivery.next_id(now.unix);

@@ -298,9 +298,13 @@ impl User {
             return self.delivery.accept_bounce(now, &self.hosts, forward, effects);
         }
         let ForwardedStanza { name, previous, stanza } = forward;
-        // The outcome for an account that does not exist is always the same, so it need not be remembered.
+        // An address without an account records no outcomes, so it cannot see a gap. It still knows the last outcomes of
+        // a removed account.
         let exists = self.account.is_some();
-        let known_outcome = if exists { self.delivery.known_outcome(&name, previous) } else { None };
+        let known_outcome = self.delivery.known_outcome(&name, if exists { previous } else { None });
+        if matches!(name.sender, EntityKey::Room(_)) {
+            self.settle_sent_to_rooms(now, effects);
+        }
         match known_outcome {
             Some(outcome) => self.delivery.confirm(name, outcome, effects),
             None => match self.receive(now, stanza, true, effects) {

@@ -34,18 +34,29 @@ impl User {
         self.write_settled_sent(now, effects);
     }
 
+    /// Removes the settled entries of messages to rooms, before the account may become a participant of a room. That
+    /// can be a new room at the address of a destroyed one, which would accept the old messages after a crash.
+    pub(crate) fn settle_sent_to_rooms(&mut self, now: Now, effects: &mut Effects) {
+        if self.delivery.has_room_settled() {
+            self.write_settled_sent(now, effects);
+        }
+    }
+
     /// Removes settled entries together with another write, or soon. If no client is connected and nothing is to be
     /// sent, the store is informed. Then this user need not be loaded at start.
     pub(crate) fn settle_lazily(&mut self, now: Now, effects: &mut Effects) {
-        let is_quiet = self.delivery.is_idle() && !self.inbox.absence.is_watching;
-        if self.resources.is_empty() && self.account.is_some() && is_quiet {
-            self.delivery.record_idle(true, effects);
-        }
-        if self.delivery.settled_count() >= SETTLED_SENT_MAX || self.delivery.has_remote_settled() {
+        if self.delivery.settled_count() >= SETTLED_SENT_MAX || self.delivery.is_settling_urgent() {
             self.write_settled_sent(now, effects);
         } else if self.delivery.settled_count() > 0 && !self.is_sent_settle_due {
             self.is_sent_settle_due = true;
             UserTimer::SettleSent.set(SETTLE_SENT_DELAY, effects);
+        }
+        // Entries that are not settled are retransmitted after a crash. That must happen at once, while their
+        // recipients still recognise them, and not at the next login.
+        let is_quiet =
+            self.delivery.is_idle() && self.delivery.settled_count() == 0 && !self.inbox.absence.is_watching;
+        if self.resources.is_empty() && self.account.is_some() && is_quiet {
+            self.delivery.record_idle(true, effects);
         }
         if self.inbox.unrecorded() >= SETTLED_MAX {
             self.record_delivered(effects);

@@ -113,6 +113,7 @@ impl User {
         } else if to.is_bare() || stanza.size() > REQUEST_BYTES_MAX {
             // The room refuses it.
         } else if stanza.has_child("x", ns::MUC) {
+            self.settle_sent_to_rooms(now, effects);
             self.begin_occupant_session(index, stanza, effects);
         } else if let Some(id) = resource.occupant_session(room).map(|session| session.id) {
             if let Some(join) = resource.pending_join(room).and_then(|request| request.child("x", ns::MUC)) {

@@ -104,7 +104,7 @@ fn removed_account_leaves_no_data() {
     ] {
         assert!(got.contains(expected), "{expected}: {got}");
     }
-    scenario.advance_time(10);
+    scenario.advance_time(crate::scenario::SENDERS_RETENTION_SECONDS);
     assert_eq!(scenario.rows("alice@a.example"), 0);
     scenario.connects(A);
     scenario.assert_received(A, &["no resource: not-allowed"]);

@@ -1,9 +1,11 @@
 //! The removal of an account loses no message.
 
 use crate::Scenario;
-use stentor_engine::{CommandReply, EntityCommand};
+use crate::scenario::SENDERS_RETENTION_SECONDS;
+use stentor_engine::{Collection, CommandReply, EntityCommand};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::{DisableAccount, EnableUnlessSuspended, SetRole, SuspendAccount};
+use stentor_entities::user::SUSPENDED;
 
 const A: &str = "alice@a.example/x";
 const B: &str = "bob@a.example/x";
@@ -42,6 +44,43 @@ fn senders_of_offline_messages_get_one_error() {
     scenario.sends(B, "<presence/>");
     scenario.advance_time(10);
     assert_refused(&messages(&mut scenario, B), &["m1", "m2"]);
+    scenario.advance_time(SENDERS_RETENTION_SECONDS);
+    assert_eq!(scenario.rows("alice@a.example"), 0);
+}
+
+/// Alice's client gets a message of Bob. Then her account is removed, before his log shows that it has arrived.
+fn removed_after_a_message() -> Scenario {
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.sends(B, &chat("alice@a.example", "m1"));
+    assert_eq!(messages(&mut scenario, A).len(), 1);
+    scenario.closes(A);
+    assert_eq!(scenario.command("alice@a.example", EntityCommand::RemoveAccount), CommandReply::Done);
+    scenario
+}
+
+#[test]
+fn retransmitted_message_does_not_reach_the_next_account() {
+    let mut scenario = removed_after_a_message();
+    scenario.restarts();
+    scenario.come_online(&[A]);
+    scenario.wakes_all();
+    assert_eq!(messages(&mut scenario, A), [""; 0]);
+    scenario.come_online(&[B]);
+    scenario.sends(B, &chat("alice@a.example", "m2"));
+    assert_eq!(messages(&mut scenario, A).len(), 1);
+    assert_eq!(scenario.records("alice@a.example", SUSPENDED), 0);
+}
+
+#[test]
+fn records_of_senders_expire_only_while_the_server_runs() {
+    let mut scenario = removed_after_a_message();
+    scenario.restarts();
+    scenario.advance_time(86_400);
+    assert_eq!(scenario.records("alice@a.example", SUSPENDED), 1, "the next process loads the entity");
+    scenario.command("alice@a.example", EntityCommand::Flush);
+    scenario.advance_time(SENDERS_RETENTION_SECONDS - 1);
+    assert_eq!(scenario.records("alice@a.example", Collection("seen")), 1);
+    scenario.advance_time(1);
     assert_eq!(scenario.rows("alice@a.example"), 0);
 }
 

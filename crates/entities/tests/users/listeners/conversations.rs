@@ -307,7 +307,7 @@ fn list_is_private_and_ends_with_its_account() {
     scenario.assert_received(BOB, &["…<service-unavailable…"]);
     writes(&mut scenario, BOB, &["b2"]);
     scenario.command("alice@a.example", EntityCommand::RemoveAccount);
-    scenario.advance_time(60);
+    scenario.advance_time(crate::scenario::SENDERS_RETENTION_SECONDS);
     assert_eq!(scenario.rows("alice@a.example"), 0);
     scenario.come_online(&[ALICE]);
     assert_eq!(chats(&mut scenario), [""; 0]);

@@ -164,7 +164,7 @@ fn removed_account_leaves_all_member_lists() {
     scenario.advance_time(60);
     scenario.restarts();
     scenario.command("bob@b.example", stentor_engine::EntityCommand::RemoveAccount);
-    scenario.advance_time(60);
+    scenario.advance_time(crate::scenario::SENDERS_RETENTION_SECONDS);
     let is_his = |row: &stentor_store::OwnedRow| *row.owner.address == *"bob@b.example";
     let left: Vec<_> = scenario.memory.rows().filter(is_his).map(|row| row.row).collect();
     assert!(
