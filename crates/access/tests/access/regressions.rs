@@ -248,3 +248,16 @@ fn new_room_gets_no_message_of_a_destroyed_one_after_a_crash() {
     let old_room = [CREATE_ROOM, subscribe(Bob), say, destroy];
     check(&[&old_room, &subscribers, &[CRASH, Action::Connect(Tina.desk())]]);
 }
+
+#[test]
+fn stream_does_not_wait_for_an_address_that_another_device_has_blocked() {
+    let phone = Tina.phone();
+    let blocks = |address| Action::Block { by: phone, address, is_on: true };
+    let request = Action::RequestContact { by: Tina.desk(), to: Bob };
+    // The last action has to be refused at once.
+    let begin = [CREATE_ROOM, Action::Connect(phone)];
+    let leave = Action::Leave { by: Tina.desk(), room: ROOM };
+    let foreign_archive = Action::ReadArchive { by: Tina.desk(), of: Alice, is_search: false };
+    check(&[&begin, &[join(Tina), leave, blocks(Address::Room(ROOM)), join(Tina), foreign_archive]]);
+    check(&[&begin, &[request, blocks(Address::Person(Bob)), request, foreign_archive]]);
+}

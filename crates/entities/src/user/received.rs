@@ -179,7 +179,12 @@ impl User {
                 FilterStep::CONSUMED
             }
             StanzaKind::Message if self.is_from_blocked_occupant(stanza, is_reliable) => FilterStep::CONSUMED,
-            StanzaKind::Message | StanzaKind::Iq => FilterStep::Done(ForwardOutcome::Rejected(error)),
+            StanzaKind::Message => FilterStep::Done(ForwardOutcome::Rejected(error)),
+            StanzaKind::Iq => {
+                // The sender may have been blocked after the request. Later stanzas must not wait for this response.
+                self.finish_in_flight(stanza);
+                FilterStep::Done(ForwardOutcome::Rejected(error))
+            }
         }
     }
 
