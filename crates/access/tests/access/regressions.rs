@@ -261,3 +261,18 @@ fn stream_does_not_wait_for_an_address_that_another_device_has_blocked() {
     check(&[&begin, &[join(Tina), leave, blocks(Address::Room(ROOM)), join(Tina), foreign_archive]]);
     check(&[&begin, &[request, blocks(Address::Person(Bob)), request, foreign_archive]]);
 }
+
+#[test]
+fn subscriber_gets_a_message_from_before_a_crash_in_a_closed_domain() {
+    let room = Room::Club;
+    check(&[&[
+        Action::CreateRoom { by: Actor::Operator, room, owner: Alice },
+        Action::Subscribe { by: Tina.desk(), room, has_password: false },
+        Action::Disconnect(Tina.desk()),
+        Action::Post(room),
+        rule(Rule::TenantClosed, true),
+        CRASH,
+        rule(Rule::TenantClosed, false),
+        Action::Connect(Tina.phone()),
+    ]]);
+}

@@ -156,7 +156,8 @@ impl RoomListener for RoomMucSub {
         room.is_polling = false;
         let last = room.last_message();
         let told = LogId(room.progress.told);
-        if room.all.all().is_empty() || room.hosts().is_closed(room.jid().domain()) {
+        // A closed domain's room polls too, since nothing would load it when the domain is opened again.
+        if room.all.all().is_empty() {
             return;
         }
         if room.all.all().values().all(|subscriber| subscriber.confirmed.max(told) >= last) {
