@@ -4,13 +4,14 @@ use super::mucsub::{self, MucSubNode};
 use super::room::{RoomMucSubView, SUBSCRIBER_PREFIX};
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::{
-    RoomLogRange, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck, SubscriptionActor,
+    RoomLogRange, RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck,
+    SubscriptionActor,
 };
 use crate::room::collection::ROOM;
 use crate::room::{RoomLifecycle, RoomSubscriber};
 use crate::scripts::ScriptHook;
 use crate::{limit, stored};
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::{EntityKey, FormatLevel, LogId};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, ns};
 
@@ -77,11 +78,12 @@ impl RoomMucSubView<'_> {
 
     /// Ends the subscriptions of these people. They still get the messages up to now, unless the room has ended.
     pub(super) fn unsubscribe(&mut self, users: impl IntoIterator<Item = BareJid>, notice: ChangeNotice) {
-        let last = self.lifecycle().exists().then(|| self.last_message());
         let users: Vec<_> = users.into_iter().filter(|user| self.all.all().contains_key(user)).collect();
         let ended: Vec<_> =
             users.into_iter().filter_map(|user| Some((self.all.remove(&user)?, user))).collect();
         for (subscriber, user) in ended {
+            let last_readable = self.end_check(&user).unwrap_or(self.last_message());
+            let last = self.lifecycle().exists().then_some(last_readable);
             self.out.delete(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"));
             self.publish_subscriber("unsubscribe", &subscriber.nick);
             let mut message = if last.is_none() && notice == ChangeNotice::Text {
@@ -135,11 +137,31 @@ impl RoomMucSubView<'_> {
 
     /// Lets changed scripts decide about each subscriber. An occupant is asked at each visit, but a subscription lasts.
     pub(super) fn recheck_if_scripts_changed(&mut self) {
-        if self.record_scripts() && self.needs_claims() {
-            for user in self.all.all().keys().cloned().collect::<Vec<_>>() {
-                self.request_claims(&user, &SubscriberCheck {}.to_element());
+        let are_changed = self.record_scripts() && self.needs_claims();
+        // The previous entity of the room was lost during a check.
+        let interrupted = if self.unchecked.is_empty() { self.progress.unchecked_after } else { None };
+        if (!are_changed && interrupted.is_none()) || self.all.all().is_empty() {
+            return;
+        }
+        let last = interrupted.map_or(self.last_message(), LogId);
+        self.progress.unchecked_after.get_or_insert(last.0);
+        self.put_progress();
+        for user in self.all.all().keys().cloned().collect::<Vec<_>>() {
+            self.request_claims(&user, &SubscriberCheck {}.to_element());
+            self.unchecked.entry(user).or_insert(last);
+        }
+    }
+
+    /// Stops holding messages back from a subscriber. Returns the last one before that began, if it had.
+    fn end_check(&mut self, user: &BareJid) -> Option<LogId> {
+        let last = self.unchecked.remove(user)?;
+        if self.unchecked.is_empty() {
+            self.progress.unchecked_after = None;
+            if self.lifecycle().exists() {
+                self.put_progress();
             }
         }
+        Some(last)
     }
 
     /// Stores which scripts decide about access. Returns true if they have changed.
@@ -159,11 +181,18 @@ impl RoomMucSubView<'_> {
 
     /// Ends a subscription if the scripts refuse the person with these claims. A script that fails ends none.
     pub(super) fn recheck_subscriber(&mut self, user: BareJid, claims: &Stanza) {
-        if self.all.all().contains_key(&user)
-            && let Some(Err(error)) = self.authorize_person(&user, claims)
-            && error.kind != StanzaErrorType::Wait
-        {
+        if !self.all.all().contains_key(&user) {
+            return;
+        }
+        let Some(verdict) = self.authorize_person(&user, claims) else { return };
+        if verdict.is_err_and(|error| error.kind != StanzaErrorType::Wait) {
             self.unsubscribe([user], ChangeNotice::Text);
+            return;
+        }
+        let last = self.last_message();
+        if self.end_check(&user).is_some_and(|notified| notified < last) {
+            let notice = RoomLogTailNotice { id: last }.to_message(self.jid(), &user);
+            self.out.relay(EntityKey::User(user), notice);
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};
 use crate::user::ListenerRecoverFn;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityKey, LogId};
 use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
@@ -37,6 +37,9 @@ const POLL_INTERVAL: u64 = 5_000;
 pub(crate) struct RoomMucSub {
     pub(super) all: RoomSubscribers,
     pub(super) progress: MucSubProgress,
+    /// The subscribers about whom changed scripts have not decided yet, each with the last message before the change.
+    /// They are sent nothing meanwhile.
+    pub(super) unchecked: BTreeMap<BareJid, LogId>,
     is_polling: bool,
 }
 
@@ -49,6 +52,9 @@ pub(super) struct MucSubProgress {
     /// The digests of the scripts that have admitted the subscribers. It needs format level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scripts: Vec<String>,
+    /// The last message before those scripts, until they have decided about all subscribers. It needs format level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchecked_after: Option<u64>,
 }
 
 pub(super) type RoomMucSubView<'a> = RoomView<'a, RoomMucSub>;
@@ -199,7 +205,10 @@ impl RoomMucSubView<'_> {
     /// Sends a stanza to the accounts that `predicate` selects. The copies for one cluster member become one frame.
     fn send_all(&mut self, mut stanza: Stanza, predicate: impl Fn(&BareJid, &RoomSubscriber) -> bool) {
         let (state, out) = self.split();
-        for (user, _) in state.all.all().iter().filter(|(user, subscriber)| predicate(user, subscriber)) {
+        for (user, subscriber) in state.all.all() {
+            if !predicate(user, subscriber) || state.unchecked.contains_key(user) {
+                continue;
+            }
             stanza.set_to(Some(user.to_jid()));
             out.relay(EntityKey::User(user.clone()), stanza.clone());
         }

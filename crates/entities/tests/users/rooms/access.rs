@@ -263,3 +263,26 @@ fn changed_claims_end_a_subscription_and_refuse_a_new_nickname() {
     scenario.sends(C, &format!("<presence to='{R}/c'/>"));
     scenario.assert_received(C, &["<presence …type='error'>…<forbidden …"]);
 }
+
+/// The message is the room's first event under the script. Carol has the claim, and Bob has not.
+#[test]
+fn message_waits_until_a_changed_script_has_decided_about_subscribers() {
+    for is_room_lost in [false, true] {
+        let mut scenario = super::subscribers::new_scenario();
+        has_claim(&mut scenario, CAROL, true);
+        scenario.sends(C, &request("nick='carol'", &["messages"]));
+        scenario.clear();
+        installs_script(&mut scenario);
+        scenario.unreachable = is_room_lost.then(|| scenario.key_of("bob@b.example"));
+        scenario.sends(A, &says("1"));
+        assert_eq!(texts(&mut scenario, C), "[1]");
+        if is_room_lost {
+            scenario.unreachable = None;
+            scenario.room_dies(R);
+            scenario.wakes_room(R);
+        }
+        scenario.advance_time(20);
+        let got = scenario.take(B).concat();
+        assert!(got.contains("You no longer get the messages") && !got.contains("<body>1</body>"), "{got}");
+    }
+}
