@@ -15,7 +15,9 @@ use stentor_xmpp::{Jid, MessageType, PresenceType, Stanza, StanzaCondition, Stan
 
 /// The author that a message of any room names: the inviter, the person who declines, or the occupant who mentions.
 pub(crate) fn named_author(message: &Stanza) -> Option<Jid> {
-    message.from().filter(|from| from.is_bare())?;
+    if !message.from()?.is_bare() {
+        return None;
+    }
     let of_invitation = || {
         let x = message.child("x", ns::MUC_USER)?;
         let element = x.child("invite", ns::MUC_USER).or_else(|| x.child("decline", ns::MUC_USER))?;
