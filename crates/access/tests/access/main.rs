@@ -52,13 +52,16 @@ fn seeds() -> Range<u64> {
     }
 }
 
-/// Stops at the first failure. With `STENTOR_SURVEY=1`, it runs all seeds and prints each kind of failure.
+/// Stops at the first failure. With `STENTOR_SURVEY=1`, it runs all seeds, names each that fails, and prints
+/// each kind of failure.
 #[test]
 fn server_agrees_with_the_model() {
     let is_survey = std::env::var_os("STENTOR_SURVEY").is_some();
     let mut failures: BTreeMap<(&str, String), Vec<(u64, Failure)>> = BTreeMap::new();
     for seed in seeds() {
         let Err(failure) = run_seed(seed, InjectedBugs::default()) else { continue };
+        // Printed at once, so that a survey that is stopped has named its seeds.
+        println!("seed {seed} fails: {}", failure.violation.rule);
         let kind = (failure.violation.rule, failure.actions.last().unwrap().name());
         failures.entry(kind).or_default().push((seed, failure));
         if !is_survey {
@@ -67,7 +70,8 @@ fn server_agrees_with_the_model() {
     }
     let count: usize = failures.values().map(Vec::len).sum();
     for ((rule, action), failures) in failures {
-        println!("== {rule}, at {action}: {} seeds", failures.len());
+        let seeds: Vec<u64> = failures.iter().map(|(seed, _)| *seed).collect();
+        println!("== {rule}, at {action}: {} seeds {seeds:?}", seeds.len());
         print_distinct(failures);
     }
     assert_eq!(count, 0, "seeds have failed; STENTOR_SEEDS=NUMBER repeats one");

@@ -276,3 +276,41 @@ fn subscriber_gets_a_message_from_before_a_crash_in_a_closed_domain() {
         Action::Connect(Tina.phone()),
     ]]);
 }
+
+#[test]
+fn stream_that_survived_a_planned_restart_ends_in_a_crash() {
+    let phone = Bob.phone();
+    let asleep = [Action::Connect(phone), Action::Sleep(phone), Action::Disconnect(Bob.desk())];
+    check(&[&asleep, &[Action::Restart { is_crash: false }, CRASH, Action::Connect(phone)]]);
+}
+
+#[test]
+fn invited_person_who_has_subscribed_stays_a_member() {
+    let close =
+        Action::Configure { by: Actor::Operator, room: ROOM, setting: Setting::MembersOnly, is_on: true };
+    let invite = Action::Invite { by: Alice.desk(), room: ROOM, person: Bob };
+    let unsubscribe = Action::Unsubscribe { by: Bob.desk(), room: ROOM };
+    check(&[&[CREATE_ROOM, close, join(Alice), invite, subscribe(Bob), unsubscribe, POST]]);
+}
+
+#[test]
+fn backlog_ends_the_stream_of_a_sleeping_occupant() {
+    let phone = Bob.phone();
+    let join = Action::Join { by: phone, room: ROOM, has_password: false };
+    let visit = Action::VisitWhileCatchingUp { device: Alice.desk(), room: ROOM };
+    check(&[
+        &[CREATE_ROOM, Action::Connect(phone), join, Action::Sleep(phone)],
+        &[subscribe(Alice), Action::Disconnect(Alice.desk()), visit, Action::Connect(phone)],
+    ]);
+}
+
+#[test]
+fn crash_postpones_the_notification_of_a_contact_request() {
+    let request = Action::RequestContact { by: Bob.desk(), to: Alice };
+    let pause = [Action::ExportAccount(Bob); 30];
+    check(&[
+        &[Action::Connect(Alice.phone()), request, CRASH],
+        &pause,
+        &[Action::Connect(Alice.desk()), Action::Wait],
+    ]);
+}

@@ -3,8 +3,10 @@
 use super::Driver;
 use crate::cast::{Device, Node, Room};
 use crate::channels::Output;
+use stentor_engine::{EntityCommand, EntityKey, Slot};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::{DeviceLogin, RecordBoundResource};
+use stentor_store::{OwnerList, PreloadReason};
 use stentor_xmpp::Stanza;
 
 const PRESENCE: &str = "<presence><c xmlns='http://jabber.org/protocol/caps' hash='sha-1' node='checker' ver='unverified'/></presence>";
@@ -100,6 +102,7 @@ impl Driver {
         self.peer_counts.clear();
         self.scenario.crashes();
         self.connect_component();
+        self.preload_resting();
         if !is_crash {
             for device in connected {
                 self.resume(device);
@@ -107,6 +110,15 @@ impl Driver {
         }
         // A room learns that its occupants are gone when it is loaded.
         self.wake(Room::ALL.map(Room::jid));
+    }
+
+    /// Loads the entities with stored streams, timers or pending notifications, as the runtime does at its start.
+    fn preload_resting(&mut self) {
+        let list = OwnerList::InSlots(PreloadReason::Resting, Slot::all().collect());
+        for entry in self.scenario.memory.index_entries(&list, None, usize::MAX) {
+            let key = EntityKey::from_parts(entry.owner.kind, &entry.owner.address).unwrap();
+            self.scenario.command_entity(key, EntityCommand::Flush);
+        }
     }
 
     /// Reads and acknowledges the stanzas of all clients. Returns true if there were any.

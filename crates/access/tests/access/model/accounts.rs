@@ -33,7 +33,7 @@ pub(super) struct Account {
     /// The messages that the archive has to have.
     pub archive: BTreeSet<Token>,
     pub chats: BTreeMap<ChatWith, Chat>,
-    /// The last message that could notify, and arrived while the phone was online.
+    /// The last message that could notify, and arrived while the phone was online, or a restart soon after it.
     pub last_awaited: Option<Token>,
     /// The last message that could notify.
     pub last_notified: Option<Token>,
@@ -188,9 +188,23 @@ impl Model {
         }
     }
 
-    pub(super) fn crash(&mut self) {
+    pub(super) fn restart(&mut self, is_crash: bool) {
+        self.postpone_late_notifications();
+        if is_crash {
+            for device in Device::local() {
+                self.disconnect(device);
+            }
+        }
+    }
+
+    /// A room's backlog is more than the stream of a sleeping occupant can hold, so that stream ends.
+    pub(super) fn overflow_sleeping_streams(&mut self, room: Room) {
         for device in Device::local() {
-            self.disconnect(device);
+            let gets_backlog =
+                self.is_occupant(room, device) && !self.has_blocked(device.person, Address::Room(room));
+            if gets_backlog && self.connection(device) == Connection::Asleep {
+                self.disconnect(device);
+            }
         }
     }
 

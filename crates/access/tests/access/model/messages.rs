@@ -37,6 +37,7 @@ impl Model {
             }
             Action::VisitWhileCatchingUp { device, room } => {
                 self.room_mut(room).is_flooded = true;
+                self.overflow_sleeping_streams(room);
                 self.connect(device);
                 self.grant_log(room, device.person);
                 self.say(None, room, Some(Content::Text), is_accepted);
@@ -200,6 +201,15 @@ impl Model {
     pub(crate) fn may_wake(&self, person: Person) -> bool {
         let account = self.account(person);
         account.last_notified == Some(self.token) || self.is_recent(account.last_awaited)
+    }
+
+    /// After a restart, a phone gets time to reconnect before the notifications that were still due wake it.
+    pub(super) fn postpone_late_notifications(&mut self) {
+        for person in Person::LOCAL {
+            if self.is_recent(self.account(person).last_awaited) {
+                self.account_mut(person).last_awaited = Some(self.token);
+            }
+        }
     }
 
     /// True if the event `message.offline` without a token has a cause.

@@ -167,7 +167,7 @@ impl Model {
             Action::Block { by, address, is_on } => self.block(by.person, address, is_on),
             Action::GroupMember { account, is_on } => self.set_group_member(account, is_on),
             Action::SetRule { rule, is_on } => self.set_rule(rule, is_on),
-            Action::Restart { is_crash: true } => self.crash(),
+            Action::Restart { is_crash } => self.restart(is_crash),
             Action::CreateRoom { by, room, owner } => self.create_room(by, room, owner),
             Action::DestroyRoom { room, .. } => self.destroy_room(room),
             Action::Configure { by, room, setting, is_on } => self.configure(by, room, setting, is_on),
@@ -184,8 +184,8 @@ impl Model {
                 let participant = self.participant_mut(room, by.person);
                 participant.is_renamed = !participant.is_renamed;
             }
-            Action::Subscribe { by, room, .. } => self.subscribe(room, by.person, Verdict::Yes),
-            Action::SubscribeByApi { account, room } => self.subscribe(room, account, Verdict::Yes),
+            Action::Subscribe { by, room, .. } => self.subscribe_self(room, by.person),
+            Action::SubscribeByApi { account, room } => self.subscribe_self(room, account),
             Action::SubscribeOther { by, room, person } => self.subscribe_other(by.person, room, person),
             Action::Unsubscribe { by, room } => {
                 self.participant_mut(room, by.person).subscription = Verdict::No

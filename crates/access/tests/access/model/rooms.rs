@@ -13,7 +13,7 @@ const HISTORY_MIN: usize = 10;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Participant {
     pub affiliation: Affiliation,
-    /// True for a member by invitation who has not joined yet.
+    /// True for a member by invitation who has not joined or subscribed yet.
     pub is_invited: bool,
     pub subscription: Verdict,
     was_subscribed: bool,
@@ -311,6 +311,18 @@ impl Model {
         reach & Verdict::open_if(may_refuse_room) & self.is_admitted(room, person)
     }
 
+    pub(super) fn subscribe_self(&mut self, room: Room, person: Person) {
+        self.subscribe(room, person, Verdict::Yes);
+        self.accept_invitation(room, person);
+    }
+
+    /// An invited person who joins or subscribes becomes a member like any other.
+    fn accept_invitation(&mut self, room: Room, person: Person) {
+        if self.participant(room, person).is_invited {
+            self.set_affiliation(Some(person), room, person, Affiliation::Member);
+        }
+    }
+
     pub(super) fn subscribe_other(&mut self, by: Person, room: Room, person: Person) {
         let verdict = self.may_subscribe_other(Some(by), room, person);
         // A moderator can end a subscription anyway.
@@ -342,9 +354,7 @@ impl Model {
     pub(super) fn join(&mut self, device: Device, room: Room) {
         let person = device.person;
         self.room_mut(room).occupants.insert(device);
-        if self.participant(room, person).is_invited {
-            self.set_affiliation(Some(person), room, person, Affiliation::Member);
-        }
+        self.accept_invitation(room, person);
         self.grant_log(room, person);
         if self.blocks_anybody_in(person, room) || self.room(room).is_flooded {
             return;
