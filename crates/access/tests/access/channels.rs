@@ -24,6 +24,11 @@ pub(crate) enum Output {
         to: Person,
         payload: Value,
     },
+    /// A notification to the push service of an app (XEP-0357).
+    AppServerPush {
+        to: Person,
+        xml: String,
+    },
     /// An event for the webhook of this domain.
     Webhook {
         domain: Domain,
@@ -77,6 +82,10 @@ impl OutputCheck<'_> {
                     self.check_webhook(*domain, event)?,
                 ),
                 Output::Api(response) => (Destination::Api, self.check_response(&response.to_string())?),
+                Output::AppServerPush { to, xml } => {
+                    self.check_app_server_push(*to, xml)?;
+                    continue;
+                }
                 Output::Resumed(_) => continue,
             };
             seen.extend(tokens.into_iter().map(|token| (token, destination)));
@@ -184,6 +193,15 @@ impl OutputCheck<'_> {
             })?;
         }
         Ok(tokens)
+    }
+
+    /// The push service of an app is a third party. It learns neither what was written nor by whom.
+    fn check_app_server_push(&self, to: Person, xml: &str) -> Result<(), Violation> {
+        let detail = || format!("the push service of {:?} got {xml}", to.phone());
+        require(self.model.has_push(to), "a device without access gets a push notification", detail)?;
+        let names_sender = Person::ALL.into_iter().any(|person| person != to && xml.contains(person.jid()));
+        let has_token = Token::find_all(xml).next().is_some();
+        require(!has_token && !names_sender, "a push service learns a token or a sender", detail)
     }
 
     /// A badge has the count of the moment at which it is sent, which can be between the steps of an action. The

@@ -2,8 +2,12 @@
 
 use crate::actions::{AccessModel, Action, Actor, Address, Affiliation, Content, Rule, Sender, Setting};
 use crate::cast::Person::{Alice, Bob, Remy, Tina};
-use crate::cast::{Domain, Node, Person, Room};
+use crate::cast::{Domain, Node, Person, Room, Token};
+use crate::channels::Output;
+use crate::driver::Driver;
+use crate::model::Model;
 use crate::run::run_all;
+use stentor_engine::InjectedBugs;
 
 const ROOM: Room = Room::Lounge;
 const CREATE_ROOM: Action = Action::CreateRoom { by: Actor::Operator, room: ROOM, owner: Alice };
@@ -313,4 +317,15 @@ fn crash_postpones_the_notification_of_a_contact_request() {
         &pause,
         &[Action::Connect(Alice.desk()), Action::Wait],
     ]);
+}
+
+/// The model requires none of these notifications, so nothing else would notice if the driver collected none.
+#[test]
+fn driver_collects_notifications_to_an_app_server() {
+    let chat = Action::Chat { by: Sender::Client(Alice.desk()), to: Bob, content: Content::Text };
+    let (_, outputs) = Driver::new(InjectedBugs::default()).perform(chat, Token(1), &Model::new());
+    assert!(
+        outputs.iter().any(|output| matches!(output, Output::AppServerPush { to: Bob, .. })),
+        "{outputs:?}"
+    );
 }

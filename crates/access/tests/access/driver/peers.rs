@@ -46,6 +46,10 @@ impl Driver {
             let stanza = Stanza::parse(&xml).unwrap();
             if stanza.has_child("ping", ns::PING) {
                 self.arrive(&text(&stanza.result_reply(None)));
+            } else if stanza.to().is_some_and(|to| to.as_str() == app_server()) {
+                let to = Person::from_jid(stanza.from().unwrap().bare()).unwrap();
+                self.outputs.push(Output::AppServerPush { to, xml });
+                self.arrive(&text(&stanza.result_reply(None)));
             } else {
                 self.outputs.push(Output::Stanza { to: Person::Bot.desk(), xml });
             }
@@ -101,6 +105,11 @@ impl Driver {
         }
         has_read
     }
+}
+
+/// The address at the component that is the push service of an app (XEP-0357).
+pub(super) fn app_server() -> String {
+    format!("push@{}", Domain::Bridge.name())
 }
 
 pub(super) fn text(stanza: &Stanza) -> String {

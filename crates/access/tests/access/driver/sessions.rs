@@ -1,6 +1,7 @@
 //! The clients of local accounts. All use stream management and carbons, and acknowledge each stanza at once.
 
 use super::Driver;
+use super::peers::app_server;
 use crate::cast::{Device, Node, Room};
 use crate::channels::Output;
 use stentor_engine::{EntityCommand, EntityKey, Slot};
@@ -43,6 +44,7 @@ impl Driver {
         self.scenario.sends(&jid, "<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq>");
         if device.is_phone {
             self.scenario.sends(&jid, &push_registration(device));
+            self.scenario.sends(&jid, &app_server_registration());
         }
         self.scenario.sends(&jid, PRESENCE);
         self.streams.insert(device, Stream { jid, is_connected: true, received: 0 });
@@ -160,6 +162,13 @@ fn push_registration(device: Device) -> String {
          <field var='device_id'><value>{}</value></field></x></enable></iq>",
         device.person.domain().name(),
         device.person.name()
+    )
+}
+
+fn app_server_registration() -> String {
+    format!(
+        "<iq type='set' id='app-server'><enable xmlns='urn:xmpp:push:0' jid='{}' node='n'/></iq>",
+        app_server()
     )
 }
 
