@@ -1,11 +1,15 @@
 //! Performs actions on the real entities, and collects everything that leaves the server.
 //!
-//! - `requests.rs` turns an action into stanzas and commands, with the elements of `stanzas.rs`.
+//! - `requests.rs`, `rooms.rs` and `operator.rs` turn an action into stanzas and commands, with the elements of
+//!   `stanzas.rs`. `sending.rs` passes them to the server.
 //! - `sessions.rs` is the clients' end, and `peers.rs` that of other servers, components and web services.
 //! - `settings.rs` has the server's settings, and the operator's rules with their scripts.
 
+mod operator;
 mod peers;
 mod requests;
+mod rooms;
+mod sending;
 mod sessions;
 mod settings;
 mod stanzas;

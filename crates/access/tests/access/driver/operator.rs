@@ -1,0 +1,94 @@
+//! The operator's commands for accounts and groups, and the reading of chat lists and exports.
+
+use super::Driver;
+use crate::actions::Content;
+use crate::cast::{Domain, Person};
+use crate::channels::Output;
+use crate::scenario::{bare, key};
+use stentor_engine::EntityCommand;
+use stentor_entities::groups::{self, GroupChange, GroupEdit, NewGroupMember};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
+use stentor_entities::protocol::scripts::LoginClaims;
+use stentor_entities::transfer::{self, export_page, export_queries};
+use stentor_transfer::{ExportCursor, ImportBatch, TransferMessage, TransferRecord};
+
+impl Driver {
+    pub(super) fn create_account(&mut self, person: Person) {
+        self.scenario.account(person.jid());
+        self.store_claims(person);
+    }
+
+    pub(super) fn import_account(&mut self, person: Person) {
+        let head = format!("type='chat' from='{}' to='{}'", Person::Remy.jid(), person.jid());
+        let xml = format!("<message {head}>{}</message>", self.content(Content::Text, None));
+        let message =
+            TransferMessage { at: 1_600_000_000_000, xml, is_archived: true, ..TransferMessage::default() };
+        let pieces = vec![TransferRecord::Message(message)];
+        let batch = ImportBatch { source: self.stanza_id(), pieces, is_last: true, ..ImportBatch::default() };
+        self.command(key(person.jid()), transfer::request(&batch));
+        self.store_claims(person);
+    }
+
+    /// The tenant's login provider gives each account a claim.
+    fn store_claims(&mut self, person: Person) {
+        if person.domain() == Domain::Tenant {
+            self.operator_request(person, LoginClaims { json: r#"{"club":true}"#.to_owned() }.to_iq());
+        }
+    }
+
+    pub(super) fn add_contact(&mut self, person: Person, contact: Person) {
+        if person.is_local() {
+            let command = EntityCommand::AddContact { jid: bare(contact.jid()), name: String::new() };
+            self.command(key(person.jid()), command);
+        }
+    }
+
+    pub(super) fn create_group(&mut self) {
+        let name = "Sales".to_owned();
+        self.edit_group(GroupEdit::Put {
+            name,
+            has_room: true,
+            members: Vec::new(),
+            is_new: true,
+            imported: None,
+            entry: None,
+        });
+    }
+
+    pub(super) fn set_group_member(&mut self, person: Person, is_on: bool) {
+        let local = person.name().to_owned();
+        let created =
+            groups::account_created_at(&self.scenario.read(person.jid(), &groups::account_query())).unwrap();
+        let edit = if is_on {
+            GroupEdit::Add(vec![NewGroupMember { local, created, name: None }])
+        } else {
+            GroupEdit::Remove(vec![local])
+        };
+        self.edit_group(edit);
+    }
+
+    fn edit_group(&mut self, edit: GroupEdit) {
+        let change = GroupChange { id: "sales".to_owned(), is_directory: false, created: None, edit };
+        self.command(groups::key(&bare(Domain::Home.name())), change.command());
+    }
+
+    pub(super) fn list_chats(&mut self, account: Person) {
+        let request = ListChats { after: None, limit: None, is_only_unread: false };
+        let response = self.operator_request(account, request.to_iq());
+        if let Some(list) = response.as_ref().and_then(ListChatsResponse::from_stanza) {
+            self.outputs.push(Output::Api(serde_json::json!(list)));
+        }
+    }
+
+    pub(super) fn export(&mut self, address: &str) {
+        let key = self.scenario.key_of(address);
+        let mut next = Some(ExportCursor::default());
+        while let Some(cursor) = next {
+            let rows = self.scenario.read(address, &export_queries(&key, &cursor));
+            let page = export_page(&key, &cursor, &rows).unwrap();
+            self.outputs.push(Output::Api(serde_json::json!(page.pieces)));
+            next = page.next;
+        }
+    }
+}
