@@ -300,6 +300,7 @@ impl Entity for User {
         self.emit(now, AccountFact::Retiring, effects);
         self.store_suspended(now, effects);
         self.write_settled(now, effects);
+        self.record_idle_if_quiet(effects);
         self.flush_resyncs(now, effects);
     }
 

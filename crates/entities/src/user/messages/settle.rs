@@ -42,15 +42,8 @@ impl User {
         }
     }
 
-    /// Removes settled entries together with another write, or soon. If no client is connected and nothing is to be
-    /// sent, the store is informed. Then this user need not be loaded at start.
-    pub(crate) fn settle_lazily(&mut self, now: Now, effects: &mut Effects) {
-        if self.delivery.settled_count() >= SETTLED_SENT_MAX || self.delivery.is_settling_urgent() {
-            self.write_settled_sent(now, effects);
-        } else if self.delivery.settled_count() > 0 && !self.is_sent_settle_due {
-            self.is_sent_settle_due = true;
-            UserTimer::SettleSent.set(SETTLE_SENT_DELAY, effects);
-        }
+    /// Informs the store if no client is connected and nothing is to be sent. Then this user need not be loaded at start.
+    pub(crate) fn record_idle_if_quiet(&mut self, effects: &mut Effects) {
         // Entries that are not settled are retransmitted after a crash. That must happen at once, while their
         // recipients still recognise them, and not at the next login.
         let is_quiet =
@@ -58,6 +51,17 @@ impl User {
         if self.resources.is_empty() && self.account.is_some() && is_quiet {
             self.delivery.record_idle(true, effects);
         }
+    }
+
+    /// Removes settled entries together with another write, or soon.
+    pub(crate) fn settle_lazily(&mut self, now: Now, effects: &mut Effects) {
+        if self.delivery.settled_count() >= SETTLED_SENT_MAX || self.delivery.is_settling_urgent() {
+            self.write_settled_sent(now, effects);
+        } else if self.delivery.settled_count() > 0 && !self.is_sent_settle_due {
+            self.is_sent_settle_due = true;
+            UserTimer::SettleSent.set(SETTLE_SENT_DELAY, effects);
+        }
+        self.record_idle_if_quiet(effects);
         if self.inbox.unrecorded() >= SETTLED_MAX {
             self.record_delivered(effects);
         }
