@@ -26,8 +26,7 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<(u64, u64)> {
     Some((down, down + u64::from(nanoseconds % 1_000_000 != 0)))
 }
 
-/// Adds the time since which `domain` has kept the message. If the message already has one from this domain, that
-/// stays.
+/// Adds the time since which `domain` has kept the message. It replaces an earlier delay from this domain.
 pub(crate) fn stamp(stanza: &mut Stanza, domain: &str, unix: u64) {
     strip(stanza, |from| from == domain);
     let delay = ElementBuilder::new("delay", ns::DELAY).attr("from", domain).attr("stamp", timestamp(unix));
