@@ -3,7 +3,8 @@
 
 use super::RemoteDomain;
 use super::connections::served_domain;
-use super::link::{PeerConnection, RemoteLink, RemoteLinkState};
+use super::link::{RemoteLink, RemoteLinkState};
+use super::peer_connection::PeerConnection;
 use crate::protocol::remote::{self, ConnectRemote, RemoteLinkList, RemoteLinkRequest};
 use crate::protocol::{InternalElement, IqPayload};
 use stentor_engine::{CommandReply, Effects, Now};

@@ -2,7 +2,8 @@
 //! stream.
 
 use super::RemoteDomain;
-use super::link::{PeerConnection, RemoteLinkState};
+use super::link::RemoteLinkState;
+use super::peer_connection::PeerConnection;
 use crate::hosts::privileged::{delegation_advertisement, privilege_advertisement};
 use stentor_engine::{Effects, FromSession, LogId, Now, PeerCommand, PeerDisconnect, SessionKey, ToSession};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, StreamCondition};

@@ -5,7 +5,8 @@
 
 use super::RemoteDomain;
 use super::limits::CONFLICT_PROBE_TIMEOUT;
-use super::link::{PeerConnection, RemoteLinkState};
+use super::link::RemoteLinkState;
+use super::peer_connection::PeerConnection;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Now, PeerConnectionId, SessionKey, ToSession};
 use stentor_xmpp::{StreamCondition, StreamError};

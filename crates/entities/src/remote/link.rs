@@ -5,11 +5,12 @@ use super::limits::{
     IN_FLIGHT_MAX, PERMANENT_FAILURE_TTL, PRESENCE_MAX, RECONNECT_DELAYS, SHORT_OUTAGE, STREAM_FAILURES_MAX,
     WAITING_BYTES_MAX, WAITING_MAX,
 };
+use super::peer_connection::PeerConnection;
 use super::superseded::SupersedingPresence;
 use super::watchers::PresenceWatchers;
 use crate::stanza::xep_0334_hints;
 use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{Effects, ForwardId, Now, PeerConnectionId, PeerDisconnect, SessionKey};
+use stentor_engine::{Effects, ForwardId, Now, PeerConnectionId, PeerDisconnect};
 use stentor_xmpp::{BareJid, MessageType, PresenceType, Stanza, StanzaError, StanzaKind};
 
 /// A stanza for the remote domain.
@@ -113,53 +114,6 @@ pub(super) enum RemoteLinkState {
         /// True if messages are refused at once. Otherwise they wait.
         is_permanent: bool,
     },
-}
-
-/// An open connection.
-#[derive(Debug)]
-pub(super) struct PeerConnection {
-    pub(super) link: PeerConnectionId,
-    /// The session that holds it, if it is a component's.
-    pub(super) session: Option<SessionKey>,
-    /// True if the peer acknowledges stanzas by itself. If not, pings find out which stanzas it has handled.
-    pub(super) is_managed: bool,
-    pub(super) stanza_bytes_max: Option<u32>,
-    /// The number of stanzas sent.
-    pub(super) sent: u64,
-    /// Sent stanzas that the peer has to confirm, with their numbers.
-    pub(super) in_flight: VecDeque<(u64, QueuedStanza)>,
-    /// When the peer last confirmed a stanza, or was sent the first one to confirm.
-    pub(super) last_progress: u64,
-    /// When a stanza was last sent.
-    pub(super) last_used: u64,
-    /// The last ping, until its response is received.
-    pub(super) pending_ping: Option<AckPing>,
-}
-
-/// A ping that asks the peer to confirm stanzas.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct AckPing {
-    /// The number of stanzas before it.
-    pub(super) stanzas_before: u64,
-    /// When it was sent, on the monotonic clock.
-    pub(super) at: u64,
-}
-
-impl PeerConnection {
-    /// A connection on which nothing was sent yet. A session holds it, if there is one.
-    pub(super) fn new(now: Now, link: PeerConnectionId, session: Option<SessionKey>) -> Self {
-        Self {
-            link,
-            session,
-            is_managed: false,
-            stanza_bytes_max: None,
-            sent: 0,
-            in_flight: VecDeque::new(),
-            last_progress: now.monotonic,
-            last_used: now.monotonic,
-            pending_ping: None,
-        }
-    }
 }
 
 impl RemoteLink {

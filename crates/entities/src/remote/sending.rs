@@ -4,7 +4,8 @@ use super::connections::served_domain;
 use super::limits::{
     ACK_TIMEOUT, DELAY_STAMP_THRESHOLD, IDLE_TIMEOUT, PING_RETRY_INTERVAL, POLL_INTERVAL_RANGE,
 };
-use super::link::{AckPing, PeerConnection, QueuedStanza, RemoteLink, RemoteLinkState};
+use super::link::{QueuedStanza, RemoteLink, RemoteLinkState};
+use super::peer_connection::{AckPing, PeerConnection};
 use super::outage::OutageKind;
 use super::{RemoteDomain, component};
 use stentor_engine::{

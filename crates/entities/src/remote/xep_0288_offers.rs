@@ -3,7 +3,8 @@
 //! acknowledged by pings.
 
 use super::RemoteDomain;
-use super::link::{PeerConnection, RemoteLinkState};
+use super::link::RemoteLinkState;
+use super::peer_connection::PeerConnection;
 use stentor_engine::{Effects, MemberId, Now, SessionKey, ToSession};
 use stentor_xmpp::StanzaCondition;
 
