@@ -1,7 +1,7 @@
 //! Bounces: errors for messages from other servers. Such a server forgets its message as soon as this one has
 //! acknowledged it, so the error has to be stored first.
 //!
-//! An account or a room stores it in its own outbox. An address at which nothing exists must store nothing, because
+//! An account, a room or a node stores it in its own outbox. An address at which nothing exists must store nothing, because
 //! anybody could fill the store by inventing addresses. It *delegates* the error to the entity of its host, and holds
 //! its replies to inbound streams until the host has stored the error. If it is lost before, the stream retransmits the
 //! message. For a message to a service or from a banned sender, the stream itself delivers the error to the host
@@ -10,12 +10,13 @@
 use super::ReliableDelivery;
 use crate::Hosts;
 use crate::lazy_box::ConstEmpty;
+use crate::stanza::xep_0334_hints;
 use std::collections::VecDeque;
 use stentor_engine::{
     CommandReply, Effects, EntityEvent, EntityKey, FormatLevel, ForwardConfirmation, ForwardId,
     ForwardOutcome, ForwardedStanza, LogId, Now, RequestId,
 };
-use stentor_xmpp::{BareJid, Stanza};
+use stentor_xmpp::{BareJid, Stanza, StanzaError};
 
 /// Bounces and replies of one entity that wait for its host. Further stanzas are refused, and their streams retry.
 const WAITING_MAX: usize = 4_096;
@@ -67,7 +68,7 @@ impl DelegatedBounces {
     }
 }
 
-/// Sends a bounce for which there is no room in the store.
+/// Sends a bounce that cannot be stored.
 fn send_unstored(domain: EntityKey, error: Stanza, effects: &mut Effects) {
     effects.limit_reached(format!(
         "An error for a sender at {} cannot be stored now. It is sent, but a failure can lose it.",
@@ -76,11 +77,48 @@ fn send_unstored(domain: EntityKey, error: Stanza, effects: &mut Effects) {
     effects.send(domain, EntityEvent::Relay(error));
 }
 
+impl Hosts {
+    /// The host that stores the bounces of addresses at this domain, even if it is closed.
+    pub(crate) fn bounce_host(&self, domain: &str) -> Option<EntityKey> {
+        if self.level < FormatLevel::V4 {
+            return None;
+        }
+        let served = self.domains.find(domain)?;
+        BareJid::new(None, &served.host.domain).ok().map(EntityKey::User)
+    }
+}
+
 impl ReliableDelivery {
+    /// Refuses a message that was not sent by reliable delivery. The error for another server is stored until it has
+    /// arrived, if the message would have been. `exists` is false if nothing exists at this entity's address.
+    pub(crate) fn reject_message(
+        &mut self,
+        now: Now,
+        hosts: &Hosts,
+        message: &Stanza,
+        error: StanzaError,
+        exists: bool,
+        effects: &mut Effects,
+    ) {
+        let sender = message.from().and_then(|from| hosts.entity_of(from));
+        if !matches!(sender, Some(EntityKey::Domain(_))) || !xep_0334_hints::is_storable(message) {
+            return hosts.reject(message, error, effects);
+        }
+        let Some(reply) = message.error_reply(error) else { return };
+        if exists {
+            self.store_bounce(now, hosts, reply, effects);
+        } else {
+            self.delegate_bounce(now, hosts, reply, effects);
+        }
+    }
+
     /// Sends an error to another server from this entity's outbox.
     pub(crate) fn store_bounce(&mut self, now: Now, hosts: &Hosts, error: Stanza, effects: &mut Effects) {
         let Some(domain) = error.to().and_then(|to| hosts.entity_of(to)) else { return };
-        if self.has_capacity_for_bounce(&domain, error.size()) {
+        // Further errors would keep the erasure of a host from finishing, or outlast it.
+        let own = self.key.jid();
+        let is_being_erased = own.local().is_none() && hosts.is_being_removed(own.domain());
+        if !is_being_erased && self.has_capacity_for_bounce(&domain, error.size()) {
             self.post(now, domain, error, effects);
         } else {
             send_unstored(domain, error, effects);
@@ -90,9 +128,7 @@ impl ReliableDelivery {
     /// Sends an error to another server from the outbox of this entity's host.
     pub(crate) fn delegate_bounce(&mut self, now: Now, hosts: &Hosts, error: Stanza, effects: &mut Effects) {
         let Some(domain) = error.to().and_then(|to| hosts.entity_of(to)) else { return };
-        let host = hosts.host_of_source(self.key.jid().domain());
-        let is_stored = hosts.level >= FormatLevel::V4 && !hosts.is_closed(host);
-        let (true, Ok(host)) = (is_stored, BareJid::new(None, host)) else {
+        let Some(host) = hosts.bounce_host(self.key.jid().domain()) else {
             return effects.send(domain, EntityEvent::Relay(error));
         };
         if self.bounces.waiting.len() >= WAITING_MAX {
@@ -102,7 +138,6 @@ impl ReliableDelivery {
         self.bounces.last_id = now.unix.max(self.bounces.last_id + 1);
         let name = ForwardId { sender: self.key.clone(), id: LogId(self.bounces.last_id) };
         let forward = ForwardedStanza { name, previous: None, stanza: error };
-        let host = EntityKey::User(host);
         effects.send(host.clone(), EntityEvent::Forward(forward.clone()));
         let bounce = DelegatedBounce { forward, host, domain, retries: 0 };
         self.bounces.waiting.push_back(WaitingItem::Bounce(Box::new(bounce)));

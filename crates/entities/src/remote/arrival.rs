@@ -4,7 +4,7 @@ use super::sending::is_ping_response;
 use crate::stanza::xep_0334_hints;
 use crate::user::{is_for_operator, strip_forged};
 use crate::{Hosts, RouteTarget, protocol};
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::EntityKey;
 use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaKind};
 
 /// How to handle a stanza from another server.
@@ -70,14 +70,11 @@ impl Hosts {
         let Some((sender, error)) = sender.zip(stanza.error_reply(condition.into())) else {
             return InboundRoute::Drop;
         };
-        let host = stanza.to().map_or("", |to| self.host_of_source(to.domain()));
-        let is_stored = self.level >= FormatLevel::V4
-            && matches!(sender, EntityKey::Domain(_))
+        let is_stored = matches!(sender, EntityKey::Domain(_))
             && stanza.kind() == StanzaKind::Message
-            && xep_0334_hints::is_storable(stanza)
-            && !self.is_closed(host);
-        match BareJid::new(None, host) {
-            Ok(host) if is_stored => InboundRoute::Deliver(EntityKey::User(host), error),
+            && xep_0334_hints::is_storable(stanza);
+        match stanza.to().and_then(|to| self.bounce_host(to.domain())) {
+            Some(host) if is_stored => InboundRoute::Deliver(host, error),
             _ => InboundRoute::Relay(sender, error),
         }
     }

@@ -419,7 +419,10 @@ impl Room {
             StanzaKind::Presence => self.handle_presence(now, &stanza, effects),
             StanzaKind::Iq => self.handle_iq(now, &stanza, effects),
             StanzaKind::Message => match self.handle_message(now, stanza.clone(), effects) {
-                ForwardOutcome::Rejected(error) => self.reject_message(now, &stanza, error, effects),
+                ForwardOutcome::Rejected(error) => {
+                    let exists = self.lifecycle.exists();
+                    self.delivery.reject_message(now, &self.hosts, &stanza, error, exists, effects);
+                }
                 outcome => return outcome != ForwardOutcome::Deferred,
             },
         }

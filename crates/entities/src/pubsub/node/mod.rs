@@ -180,7 +180,7 @@ impl Entity for ServiceNode {
                     self.handle_stanza(now, &delivery.stanza, effects);
                     self.delivery.record_inbound(&delivery, effects)
                 });
-                effects.reply(request_id, reply);
+                self.delivery.reply_to_stream(request_id, reply, effects);
             }
             EntityEvent::Command(request_id, EntityCommand::Flush) => {
                 effects.reply(request_id, CommandReply::Done)
@@ -219,6 +219,7 @@ impl Entity for ServiceNode {
     }
 
     fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
+        self.delivery.flush_bounces(effects);
         self.settle(now, effects);
     }
 
@@ -282,7 +283,8 @@ impl ServiceNode {
             }
             StanzaKind::Message if !stanza.is_error() => {
                 if let Err(error) = self.handle_approval(now, stanza, effects) {
-                    self.hosts.reject(stanza, error, effects);
+                    let exists = self.creation.is_some();
+                    self.delivery.reject_message(now, &self.hosts, stanza, error, exists, effects);
                 }
             }
             StanzaKind::Presence => self.on_subscriber_available(stanza, effects),

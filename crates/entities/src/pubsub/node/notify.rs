@@ -160,7 +160,8 @@ impl ServiceNode {
     /// Removes refused messages from the log.
     pub(super) fn remove_rejected(&mut self, now: Now, effects: &mut Effects) {
         while let Some((id, stanza, error)) = self.delivery.first_rejected() {
-            let to = stanza.to().cloned();
+            // An undeliverable error says nothing about its recipient's subscription.
+            let to = if stanza.is_error() { None } else { stanza.to().cloned() };
             let error = error.clone();
             self.delivery.remove_rejected(id);
             effects.remove(id);

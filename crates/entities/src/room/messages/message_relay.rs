@@ -3,11 +3,10 @@
 
 use crate::room::Room;
 use crate::room::collection::RELAYED_MESSAGES;
-use crate::stanza::xep_0334_hints;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityKey, LogId, Now, StoredRecord};
+use stentor_engine::{Effects, LogId, Now, StoredRecord};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The original of a message that the room relays.
@@ -92,27 +91,6 @@ impl Room {
         effects.put(RELAYED_MESSAGES, name(log_id), stored::encode_sorted(&relayed));
         self.relayed_messages.0.insert(log_id, relayed);
         true
-    }
-
-    /// Refuses a message that was not sent by reliable delivery. The error for another server is stored until it has
-    /// arrived, if the message would have been.
-    pub(crate) fn reject_message(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        error: StanzaError,
-        effects: &mut Effects,
-    ) {
-        let sender = stanza.from().and_then(|from| self.hosts.entity_of(from));
-        if !matches!(sender, Some(EntityKey::Domain(_))) || !xep_0334_hints::is_storable(stanza) {
-            return self.hosts.reject(stanza, error, effects);
-        }
-        let Some(reply) = stanza.error_reply(error) else { return };
-        if self.lifecycle.exists() {
-            self.delivery.store_bounce(now, &self.hosts, reply, effects);
-        } else {
-            self.delivery.delegate_bounce(now, &self.hosts, reply, effects);
-        }
     }
 
     /// Removes delivered and rejected messages from the log. The original sender of a rejected one gets the error.

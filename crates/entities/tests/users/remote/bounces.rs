@@ -3,7 +3,7 @@
 use crate::Scenario;
 use crate::scenario::key;
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, RequestId};
-use stentor_entities::{HostRules, InboundDispatch};
+use stentor_entities::{DomainState, HostRules, InboundDispatch, RemovalStep};
 
 const ALICE: &str = "alice@a.example/x";
 const THERE: &str = "there.example";
@@ -61,6 +61,45 @@ fn error_for_a_banned_sender_survives_a_crash() {
     scenario.crashes();
     let sent = errors(&mut scenario);
     assert!(matches!(&*sent, [error] if error.contains("<forbidden ")), "{sent:?}");
+}
+
+#[test]
+fn error_of_a_node_survives_a_crash() {
+    const PUBSUB: &str = "http://jabber.org/protocol/pubsub";
+    for node in ["news", "nowhere"] {
+        let mut scenario = Scenario::federated(&[ALICE]);
+        let create = format!("<pubsub xmlns='{PUBSUB}'><create node='news'/></pubsub>");
+        scenario.sends(ALICE, &format!("<iq type='set' id='c' to='pubsub.a.example'>{create}</iq>"));
+        let field = format!("<field var='pubsub#node'><value>{node}</value></field>");
+        let form = format!("</body><x xmlns='jabber:x:data' type='submit'>{field}</x>");
+        scenario.arrives(&message("pubsub.a.example", "normal").replace("</body>", &form));
+        scenario.domain_dies(THERE);
+        scenario.crashes();
+        let sent = errors(&mut scenario);
+        assert!(matches!(&*sent, [error] if error.contains("<forbidden ")), "{node}: {sent:?}");
+    }
+}
+
+#[test]
+fn error_of_a_closed_domain_survives_a_crash() {
+    for to in ["nobody@t.example", "nowhere@rooms.t.example", "rooms.t.example"] {
+        let mut scenario = Scenario::federated(&[]);
+        scenario.stores_domain("t.example", DomainState::Closed);
+        scenario.arrives(&message(to, "chat"));
+        scenario.domain_dies(THERE);
+        scenario.crashes();
+        assert_eq!(errors(&mut scenario).len(), 1, "{to}");
+    }
+}
+
+#[test]
+fn domain_that_is_being_erased_reports_an_unstored_error() {
+    let mut scenario = Scenario::federated(&[]);
+    scenario.stores_domain("t.example", DomainState::Removing(RemovalStep::Nodes));
+    scenario.arrives(&message("nobody@t.example", "chat"));
+    assert_eq!(scenario.rows("t.example"), 0);
+    assert_eq!(scenario.limits_reached.len(), 1);
+    assert_eq!(errors(&mut scenario).len(), 1);
 }
 
 #[test]
