@@ -31,6 +31,8 @@ pub(super) enum RoomTimer {
     Domains,
     /// Polls other servers that have not acknowledged all presence.
     Receipts,
+    /// Retries the joins that wait for the probe response of an earlier occupant.
+    BlockedJoins,
 }
 
 /// Handles a timer that has run out.
@@ -54,6 +56,7 @@ const HANDLERS: &[(RoomTimer, RoomTimerHandler)] = &[
     (RoomTimer::Changes, Room::expire_changes),
     (RoomTimer::Domains, |room, _, effects| room.poll_domains(effects)),
     (RoomTimer::Receipts, Room::request_receipts),
+    (RoomTimer::BlockedJoins, Room::retry_blocked_joins),
 ];
 
 impl RoomTimer {

@@ -87,10 +87,11 @@ impl Room {
                     }
                 }
                 // The client waits to enter. Its presence waits behind its request.
-                None if self.probes.has_deferred(from) && self.probes.defer(stanza) => {}
+                None if self.probes.has_deferred(from) && self.probes.defer(from, stanza) => {}
                 None => self.send_not_in_room(from, &address, stanza, effects),
             },
-            (_, Some(_)) if self.probes.defer(stanza) => {}
+            (_, Some(_)) if self.probes.defer(from, stanza) => {}
+            (None, Some(_)) if self.defer_if_blocked(from, &address, stanza, effects) => {}
             // 7.1: a client that asks to enter first gets the list of occupants.
             (None, Some(join)) => {
                 let address = self.free_address(from, &address);
@@ -364,16 +365,20 @@ impl Room {
         JoinRequest { user, address, password, .. }: JoinRequest<'_>,
     ) -> Result<(), StanzaError> {
         self.check_access(user)?;
-        let max_occupants = self.config.occupants_max()
-            + if self.affiliations.effective(user) >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
         if !self.config.accepts_password(password) {
             Err(StanzaCondition::NotAuthorized.into())
-        } else if self.occupants.len() >= max_occupants && self.occupants.get(address.resource()).is_none() {
-            // A further client of a person who is in the room already does not count for the limit.
+        } else if self.is_full_for(user, address) {
             Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_type(StanzaErrorType::Wait))
         } else {
             Ok(())
         }
+    }
+
+    /// True if the room has no place for this person. A further client of an occupant needs none.
+    pub(super) fn is_full_for(&self, user: &BareJid, address: &FullJid) -> bool {
+        let reserve = if self.affiliations.effective(user) >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
+        self.occupants.len() >= self.config.occupants_max() + reserve
+            && self.occupants.get(address.resource()).is_none()
     }
 
     /// Checks that somebody may use this nickname (7.2.8). Several clients of one person can share it.

@@ -1,6 +1,7 @@
 //! Occupants of a room that was loaded again. The room sends each of them a presence probe from the occupant's own
 //! address in the room. The user entity responds (RFC 6121 4.3.2). Clients that want to enter wait for the responses,
-//! at most for a moment, so they see nobody who has left.
+//! at most for a moment, so they see nobody who has left. A join that an occupant without a response *blocks*, by
+//! having its nickname or by filling the room, waits much longer.
 //!
 //! The room then reports the end of its log to the account, since the client may have missed messages
 //! (`readers/catch_up.rs`).
@@ -18,6 +19,10 @@ use stentor_xmpp::{FullJid, PresenceType, Stanza};
 
 /// Milliseconds for which clients that want to enter wait for the responses.
 const PROBE_WAIT_TIMEOUT: u64 = 1_000;
+/// Milliseconds after which blocked joins are tried again.
+const BLOCKED_RETRY_INTERVAL: u64 = 1_000;
+/// Retries of blocked joins after which the occupants count as present. They outlast [`RETRY_INTERVAL`].
+const BLOCKED_RETRIES_MAX: u32 = 45;
 /// Milliseconds after which a client that has not responded is probed again.
 const RETRY_INTERVAL: u64 = 30_000;
 /// Milliseconds until a probe is retried in a cluster, where it can be lost with a member.
@@ -39,12 +44,20 @@ pub(crate) struct OccupantProbes {
     is_awaited: bool,
     /// Presence of clients that wait to enter.
     deferred: Option<Vec<Stanza>>,
+    /// Blocked joins, and the later presence of their clients.
+    blocked: Vec<Stanza>,
+    blocked_retries: u32,
+    is_blocked_timer_set: bool,
+}
+
+fn is_from(stanza: &Stanza, client: &FullJid) -> bool {
+    stanza.from().is_some_and(|from| from.as_str() == client.as_str())
 }
 
 impl OccupantProbes {
     /// True if responses are missing, or clients wait to enter.
     pub(crate) fn is_waiting(&self) -> bool {
-        !self.clients.is_empty() || self.deferred.is_some()
+        !self.clients.is_empty() || self.deferred.is_some() || !self.blocked.is_empty()
     }
 
     /// Stops waiting for this client's response.
@@ -59,34 +72,33 @@ impl OccupantProbes {
         self.deferred.get_or_insert_default();
     }
 
-    /// Keeps a stanza until the occupants are known. Returns false if there is no need to wait, or the queue is full.
-    pub(crate) fn defer(&mut self, stanza: &Stanza) -> bool {
-        let Some(deferred) = self.deferred.as_mut().filter(|deferred| deferred.len() < DEFERRED_MAX) else {
-            return false;
-        };
-        deferred.push(stanza.clone());
+    /// Keeps a client's stanza until the occupants are known. Returns false if there is no need to wait, or the queue
+    /// is full.
+    pub(crate) fn defer(&mut self, client: &FullJid, stanza: &Stanza) -> bool {
+        let is_blocked = self.blocked.iter().any(|waiting| is_from(waiting, client));
+        let queue = if is_blocked { Some(&mut self.blocked) } else { self.deferred.as_mut() };
+        let Some(queue) = queue.filter(|queue| queue.len() < DEFERRED_MAX) else { return false };
+        queue.push(stanza.clone());
         true
     }
 
     /// True if a stanza of this client is waiting.
     pub(crate) fn has_deferred(&self, client: &FullJid) -> bool {
-        let is_from_client =
-            |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
-        self.deferred.iter().flatten().any(is_from_client)
+        self.deferred.iter().flatten().chain(&self.blocked).any(|stanza| is_from(stanza, client))
     }
 
     /// Drops the stanzas of a client that no longer wants to enter.
     pub(crate) fn drop_deferred(&mut self, client: &FullJid) {
-        let is_from_client =
-            |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
-        if let Some(deferred) = &mut self.deferred {
-            deferred.retain(|stanza| !is_from_client(stanza));
+        for queue in self.deferred.iter_mut().chain([&mut self.blocked]) {
+            queue.retain(|stanza| !is_from(stanza, client));
         }
     }
 
-    /// Returns the stanzas that waited. Later ones do not wait.
+    /// Returns the stanzas that waited. Later ones wait only if they are blocked.
     pub(crate) fn take_deferred(&mut self) -> Vec<Stanza> {
-        self.deferred.take().unwrap_or_default()
+        let mut stanzas = std::mem::take(&mut self.blocked);
+        stanzas.extend(self.deferred.take().unwrap_or_default());
+        stanzas
     }
 }
 
@@ -159,6 +171,55 @@ impl Room {
             self.end_probe_wait(now, effects);
         }
         true
+    }
+
+    /// True if an occupant who has not responded may be the reason for refusing this join.
+    fn is_blocked_by_probes(&self, client: &FullJid, address: &FullJid) -> bool {
+        if self.probes.clients.is_empty() {
+            return false;
+        }
+        let user = client.to_bare();
+        let nick = address.resource();
+        // The holder of a similar nickname is not looked up, and counts as unconfirmed.
+        let is_holder_confirmed = self.occupants.get(nick).is_some_and(|holder| {
+            holder.clients.iter().any(|own| !self.probes.numbers.contains_key(&own.jid))
+        });
+        self.is_full_for(&user, address) || (self.occupants.is_nick_taken(nick, &user) && !is_holder_confirmed)
+    }
+
+    /// Keeps a join request that is blocked. Returns false if it has to be decided now.
+    pub(super) fn defer_if_blocked(
+        &mut self,
+        client: &FullJid,
+        address: &FullJid,
+        request: &Stanza,
+        effects: &mut Effects,
+    ) -> bool {
+        if !self.is_blocked_by_probes(client, address) {
+            return false;
+        }
+        let probes = &mut self.probes;
+        if probes.blocked_retries >= BLOCKED_RETRIES_MAX || probes.blocked.len() >= DEFERRED_MAX {
+            effects.limit_reached(format!(
+                "The limit of joins that wait until a reloaded room knows its occupants is {DEFERRED_MAX}, for \
+                 {BLOCKED_RETRIES_MAX} seconds. A join can be refused because of an occupant who has gone."
+            ));
+            return false;
+        }
+        probes.blocked.push(request.clone());
+        if !std::mem::replace(&mut probes.is_blocked_timer_set, true) {
+            RoomTimer::BlockedJoins.set(BLOCKED_RETRY_INTERVAL, effects);
+        }
+        true
+    }
+
+    /// Handles the blocked joins again.
+    pub(crate) fn retry_blocked_joins(&mut self, now: Now, effects: &mut Effects) {
+        self.probes.is_blocked_timer_set = false;
+        self.probes.blocked_retries += 1;
+        for stanza in std::mem::take(&mut self.probes.blocked) {
+            self.handle_presence(now, &stanza, effects);
+        }
     }
 
     /// Ends the wait for responses, because the occupants are known or the timeout has expired.

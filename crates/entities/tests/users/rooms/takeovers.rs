@@ -59,6 +59,44 @@ fn join_fails_if_the_room_stays_unloadable() {
         .assert_received(B, &["<presence …/bob' type='error'><error type='wait'><internal-server-error …"]);
 }
 
+/// The room is loaded again, and Bob's account does not get its probes. Carol asks for his nickname.
+fn with_blocked_join() -> Scenario {
+    let mut scenario = new_scenario();
+    entered(&mut scenario, &[(B, "bob")]);
+    scenario.room_dies(R);
+    scenario.cut_off = Some((key(B), Vec::new()));
+    scenario.sends(C, &join("bob"));
+    scenario.advance_time(12);
+    scenario.assert_received(C, &[]);
+    scenario
+}
+
+#[test]
+fn join_waits_for_the_nickname_of_an_occupant_who_has_gone() {
+    let mut scenario = with_blocked_join();
+    scenario.forgets(B);
+    scenario.cut_off = None;
+    scenario.advance_time(20);
+    assert_eq!(texts(&mut scenario, C), "123.");
+}
+
+#[test]
+fn blocked_join_is_refused_when_the_occupant_responds() {
+    let mut scenario = with_blocked_join();
+    scenario.cut_off = None;
+    scenario.advance_time(10);
+    scenario.assert_received(C, &["<presence …<conflict …"]);
+    assert_eq!(scenario.limits_reached, [""; 0]);
+}
+
+#[test]
+fn blocked_join_is_refused_and_reported_if_the_occupant_stays_silent() {
+    let mut scenario = with_blocked_join();
+    scenario.advance_time(60);
+    scenario.assert_received(C, &["<presence …<conflict …"]);
+    assert_eq!(scenario.limits_reached.len(), 1);
+}
+
 #[test]
 fn refusals_of_the_accounts_own_presence_are_hidden() {
     let mut scenario = new_scenario();
