@@ -20,8 +20,9 @@ pub(crate) enum OccupantSignal<'a> {
     /// In a client's presence to the room, and in the room's presence about that client: the occupant session's id.
     Session(u64),
     /// In the presence that lets a client in: its first message follows this position. With `has_history`, the history
-    /// is part of the sequence of messages, and a [`Self::HistoryEnd`] follows it. That needs format level 4.
-    Welcome { session_id: u64, position: &'a str, has_history: bool },
+    /// is part of the sequence of messages, and a [`Self::HistoryEnd`] follows it. That needs format level 4, and so
+    /// does the first [`Self::PresencePosition`].
+    Welcome { session_id: u64, position: &'a str, has_history: bool, presence_position: Option<u64> },
     /// In the subject that follows the history. It counts only at the position `after`, and moves the reader to `id`.
     /// It has no `id` if it responds to a request.
     HistoryEnd { after: &'a str, id: Option<&'a str> },
@@ -33,9 +34,11 @@ pub(crate) enum OccupantSignal<'a> {
     /// From the room, which may have failed to deliver something: the position at which the reader should be. `None` if
     /// the client is not in the room.
     LastPosition(Option<&'a str>),
+    /// From the room: it has sent all changes of presence up to this position. That needs format level 4.
+    PresencePosition(u64),
     /// From the account: requests the messages after a position. Without one, the client waits to enter or to leave.
-    /// With `wants_history`, it lacks the end of the history. It may have missed presence from the time `changes_since`
-    /// on, in milliseconds since 1970 UTC.
+    /// With `wants_history`, it lacks the end of the history. It may have missed presence after the
+    /// [`Self::PresencePosition`] in `changes_since`.
     CatchUp {
         session_id: u64,
         after: Option<&'a str>,
@@ -69,7 +72,9 @@ impl<'a> OccupantSignal<'a> {
                 session_id: session_id()?,
                 position: text("id")?,
                 has_history: has("history"),
+                presence_position: number("presence"),
             },
+            "presence-position" => Self::PresencePosition(number("is")?),
             "history-end" => Self::HistoryEnd { after: text("after")?, id: text("id") },
             "refusal" => Self::Rejection { session_id: session_id()?, retained: number("kept") },
             "said" => Self::Message { after: text("after")?, id: text("id") },
@@ -106,10 +111,11 @@ impl<'a> OccupantSignal<'a> {
         let text = |text: &str| Some(text.to_owned());
         let element = match self {
             Self::Session(session_id) => element("stay", [("stay", number(session_id))]),
-            Self::Welcome { session_id, position, has_history } => element(
+            Self::Welcome { session_id, position, has_history, presence_position } => element(
                 "welcome",
-                [("stay", number(session_id)), ("id", text(position)), ("history", flag(has_history))],
+                [("stay", number(session_id)), ("id", text(position)), ("history", flag(has_history)), ("presence", presence_position.and_then(number))],
             ),
+            Self::PresencePosition(position) => element("presence-position", [("is", number(position))]),
             Self::HistoryEnd { after, id } => {
                 element("history-end", [("after", text(after)), ("id", id.and_then(text))])
             }

@@ -225,7 +225,8 @@ impl Entity for Room {
             return;
         }
         if self.hosts.is_clustered {
-            self.occupants.begin_event(now.unix);
+            let position = self.next_presence_position(now);
+            self.occupants.begin_event(position);
         }
         if !self.are_rules_applied {
             self.apply_server_rules(now, effects);

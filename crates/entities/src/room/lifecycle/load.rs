@@ -98,7 +98,7 @@ impl Room {
             self.occupants.recover(&self.jid, record, self.occupant_id_key.occupant_id(&user))
         });
         let restored: Vec<_> = restored.collect();
-        self.presence_changes.recover_marker(&room);
+        self.presence_changes.recover(&room);
         self.recover_changes(now, &restored, &left);
         self.recover_unconfirmed(&unconfirmed, effects);
         let restored = restored.into_iter().map(|(client, _)| client).collect();

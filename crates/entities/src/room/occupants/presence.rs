@@ -145,6 +145,7 @@ impl Room {
                 session_id: client.session.id,
                 position: &self.ids.encode(details.history_after.unwrap_or(client.session.start)),
                 has_history: details.history_after.is_some(),
+                presence_position: self.reported_presence_position(),
             }
             .add_to(&mut own);
         } else {

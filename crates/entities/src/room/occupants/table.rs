@@ -108,8 +108,8 @@ pub(crate) struct OccupantTable {
     /// Nicknames whose presence has changed for others since the last call of
     /// [`take_changed`](OccupantTable::take_changed).
     changed: Vec<Box<str>>,
-    /// The time that records of clients get, in milliseconds since 1970 UTC. Zero if they need none.
-    now: u64,
+    /// The [position](super::changes) that records of clients get. Zero if they need none.
+    position: u64,
 }
 
 /// Occupants, sorted by nickname. They are in boxes, because the vector moves its values when somebody enters.
@@ -130,7 +130,7 @@ struct OccupantRecord {
     /// The others cannot see him.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_hidden: bool,
-    /// When it was written, in milliseconds since 1970 UTC. Zero outside a cluster.
+    /// The position among the room's changes at which it was written. Zero outside a cluster.
     #[serde(default, skip_serializing_if = "is_zero")]
     at: u64,
     /// The fields of its [`OccupantSession`].
@@ -160,7 +160,7 @@ impl OccupantTable {
         own.map(|occupant| occupant.nick().to_owned()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Restores a client of a room from its record, which was written at the time returned with it. `None` if the record
+    /// Restores a client of a room from its record, which was written at the position returned with it. `None` if the record
     /// cannot be read.
     pub(crate) fn recover(
         &mut self,
@@ -252,7 +252,7 @@ impl OccupantTable {
         let session = client.session.id;
         let start = client.session.start.0;
         let record =
-            OccupantRecord { v: 1, nick, role, presence, is_hidden, at: self.now, stay: session, start };
+            OccupantRecord { v: 1, nick, role, presence, is_hidden, at: self.position, stay: session, start };
         effects.put(OCCUPANTS, jid.as_str(), stored::encode_sorted(&record));
     }
 
@@ -374,9 +374,9 @@ impl OccupantTable {
         std::mem::take(&mut self.has_left)
     }
 
-    /// Sets the time for the records that the current event writes. Only called in a cluster.
-    pub(crate) fn begin_event(&mut self, now: u64) {
-        self.now = now;
+    /// Sets the position for the records that the current event writes. Only called in a cluster.
+    pub(crate) fn begin_event(&mut self, position: u64) {
+        self.position = position;
     }
 
     /// Records a nickname that is about to change. The others must not learn of one that they neither saw nor will see.

@@ -10,7 +10,7 @@ use crate::user::received::FilterStep;
 use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
-use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, Now};
+use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
 /// The id of sync requests to rooms, by which their errors are recognised.
@@ -19,31 +19,8 @@ const SYNC_REQUEST_ID: &str = "stay-question";
 const TICK_INTERVAL: u64 = 1_000;
 /// Ticks over which the sync requests of all accounts are spread after the loss of a member.
 const JITTER_TICKS: usize = 4;
-/// The property with the time up to which a client has got the presence of its rooms, in milliseconds since 1970 UTC.
-const PRESENCE_TIME_PROPERTY: &str = "room-presence";
-/// Milliseconds after which that time is renewed. Each renewal costs a snapshot.
-const PRESENCE_TIME_INTERVAL: u64 = 5_000;
-
-fn presence_time(resource: &Resource) -> Option<u64> {
-    resource.properties.get(PRESENCE_TIME_PROPERTY)?.parse().ok()
-}
 
 impl User {
-    /// Tells the session of the client at `index` that it has the presence that rooms have sent so far. If this user
-    /// is lost, the next one asks for the changes from then on, however long the takeover lasts.
-    pub(super) fn record_presence_time(&mut self, now: Now, index: usize, effects: &mut Effects) {
-        if !self.hosts.is_clustered || self.hosts.level < FormatLevel::V4 {
-            return;
-        }
-        let Some(resource) = self.resources.get_mut(index) else { return };
-        let is_due =
-            presence_time(resource).is_none_or(|at| at.saturating_add(PRESENCE_TIME_INTERVAL) <= now.unix);
-        if is_due && !self.rooms.sync_requests.awaits_changes(&resource.jid) {
-            resource.properties.set(PRESENCE_TIME_PROPERTY, Some(&now.unix.to_string()));
-            resource.send_snapshot(effects);
-        }
-    }
-
     /// The client at `index` has attached to this user, which replaces a lost one. Asks its rooms what it has missed.
     pub(crate) fn request_missed(&mut self, index: usize) {
         if let Some(resource) = self.resources.get(index) {
@@ -89,8 +66,8 @@ impl User {
             query.set_id(Some(SYNC_REQUEST_ID));
             let session_id = session_id.map_or(0, |session_id| session_id.id);
             let wants_changes = request.wants_changes;
-            let changes_since =
-                if wants_changes && is_takeover { resource.and_then(presence_time) } else { None };
+            let presence_position = resource.and_then(|resource| resource.presence_position(&request.room));
+            let changes_since = if wants_changes && is_takeover { presence_position } else { None };
             let wants_history = resource.is_some_and(|resource| resource.awaits_history(&request.room));
             OccupantSignal::CatchUp { session_id, after, wants_changes, changes_since, wants_history }
                 .add_to(&mut query);
@@ -160,8 +137,14 @@ impl User {
                 if is_in {
                     let has_all = is_whole && !has_more && !resource.awaits_history(room);
                     self.rooms.sync_requests.on_response(&resource.jid, room, has_all);
-                    self.record_presence_time(now, index, effects);
                 }
+            }
+            // After a takeover, the position stays until the room has repeated the changes since then.
+            Some(OccupantSignal::PresencePosition(position))
+                if !self.rooms.sync_requests.awaits_changes(&resource.jid) =>
+            {
+                resource.set_presence_position(room, Some(position));
+                resource.send_snapshot(effects);
             }
             Some(OccupantSignal::NotJoined(signal_id)) if signal_id == session_id.id => {
                 self.on_not_joined(now, index, stanza, room, effects)

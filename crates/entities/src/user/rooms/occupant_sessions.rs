@@ -21,6 +21,8 @@ use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaEr
 const JOIN_PROPERTY_PREFIX: &str = "enters ";
 /// The prefix of the properties that mark an incomplete history. The room's address follows.
 const HISTORY_PROPERTY_PREFIX: &str = "history ";
+/// The prefix of the properties with the position up to which a client has a room's presence. The room's address follows.
+const PRESENCE_PROPERTY_PREFIX: &str = "room-presence ";
 /// The maximum size in bytes of a join request that is kept. The room's own limit is lower.
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
 
@@ -63,6 +65,17 @@ impl Resource {
 
     pub(super) fn set_awaits_history(&mut self, room: &str, awaits: bool) {
         self.properties.set(&format!("{HISTORY_PROPERTY_PREFIX}{room}"), awaits.then_some(""));
+    }
+
+    /// The position up to which the resource has the presence of this room. If its user is lost, the next one asks for
+    /// the later changes, however long the takeover lasts.
+    pub(super) fn presence_position(&self, room: &str) -> Option<u64> {
+        self.properties.get(&format!("{PRESENCE_PROPERTY_PREFIX}{room}"))?.parse().ok()
+    }
+
+    pub(super) fn set_presence_position(&mut self, room: &str, position: Option<u64>) {
+        let text = position.map(|position| position.to_string());
+        self.properties.set(&format!("{PRESENCE_PROPERTY_PREFIX}{room}"), text.as_deref());
     }
 
     /// Makes this its only address in the room. Returns whether that is a change.
@@ -190,6 +203,7 @@ impl User {
             room_cursors.end(room);
         }
         resource.set_awaits_history(room, false);
+        resource.set_presence_position(room, None);
         resource.set_pending_join(room, None);
         let is_moved = resource.set_occupant_jid(room, None);
         self.rooms.sync_requests.forget(resource.jid.as_str(), room);
@@ -229,11 +243,6 @@ impl User {
             StanzaKind::Message => return self.handle_room_message(now, stanza, effects),
             StanzaKind::Presence => OccupantSignal::parse(stanza),
         };
-        if matches!(stanza.presence_type(), PresenceType::Available | PresenceType::Unavailable)
-            && let Some(index) = self.addressed_resource(stanza)
-        {
-            self.record_presence_time(now, index, effects);
-        }
         let Some(signal) = signal else {
             return self.handle_room_presence(now, stanza, from.bare(), effects);
         };
@@ -318,7 +327,8 @@ impl User {
         let is_gone = stanza.presence_type() == PresenceType::Unavailable;
         let mut is_moved = false;
         match signal {
-            OccupantSignal::Welcome { session_id: id, position, has_history } => {
+            OccupantSignal::Welcome { session_id: id, position, has_history, presence_position } => {
+                resource.set_presence_position(room, presence_position);
                 resource.set_room_cursor(room, Some(position));
                 resource.set_awaits_history(room, has_history);
                 if id == current && !is_leaving {

@@ -31,6 +31,13 @@ fn texts(scenario: &mut Scenario, client: &str) -> Vec<String> {
     scenario.take(client).iter().filter_map(text).collect()
 }
 
+/// Time passes while no stanza reaches Bob's account.
+pub(super) fn passes_unreachable(scenario: &mut Scenario, seconds: u64) {
+    scenario.cut_off = Some((key(B), Vec::new()));
+    scenario.advance_time(seconds);
+    scenario.cut_off = None;
+}
+
 /// The member of Bob's account dies, and another one takes the account over.
 pub(super) fn account_is_lost(scenario: &mut Scenario) {
     scenario.moves("bob@b.example");
@@ -112,7 +119,7 @@ fn first_message_survives_a_slow_takeover() {
     scenario.clear();
     sends_undelivered(&mut scenario, "2");
     scenario.forgets("bob@b.example");
-    scenario.advance_time(600);
+    passes_unreachable(&mut scenario, 600);
     account_is_lost(&mut scenario);
     gets_late(&mut scenario, B, &["2"]);
 }

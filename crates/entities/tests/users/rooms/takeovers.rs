@@ -1,6 +1,6 @@
 //! Clients that enter a room, or are in it, while the room or their account is taken over.
 
-use super::catching_up::{account_is_lost, sends_undelivered};
+use super::catching_up::{account_is_lost, passes_unreachable, sends_undelivered};
 use super::{A, B, C, R, configures, entered, join, said, says};
 use crate::Scenario;
 use crate::scenario::{bare, key};
@@ -178,7 +178,7 @@ fn list_is_right_after_a_long_takeover_of_the_account() {
     for room_moves in [false, true] {
         let mut scenario = with_missed_changes();
         scenario.forgets(B);
-        scenario.advance_time(3_600);
+        passes_unreachable(&mut scenario, 3_600);
         if room_moves {
             scenario.room_dies(R);
         }
@@ -194,4 +194,35 @@ fn list_is_right_after_a_long_takeover_of_the_room() {
     scenario.advance_time(3_600);
     scenario.wakes_room(R);
     assert_changes_received(&mut scenario);
+}
+
+#[test]
+fn list_is_right_although_the_clocks_of_members_differ() {
+    const DAY: u64 = 86_400_000;
+    let mut scenario = new_scenario();
+    scenario.now.unix += DAY;
+    entered(&mut scenario, &[(B, "bob")]);
+    scenario.advance_time(600);
+    // The room's next member is a day behind the account's.
+    scenario.room_dies(R);
+    scenario.now.unix -= DAY;
+    scenario.wakes_room(R);
+    scenario.clear();
+    scenario.cut_off = Some((key(B), Vec::new()));
+    scenario.sends(C, &join("carol"));
+    scenario.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
+    scenario.forgets(B);
+    passes_unreachable(&mut scenario, 3_600);
+    account_is_lost(&mut scenario);
+    assert_changes_received(&mut scenario);
+}
+
+#[test]
+fn takeover_repeats_no_changes_from_long_before() {
+    let mut scenario = new_scenario();
+    entered(&mut scenario, &[(B, "bob"), (C, "carol")]);
+    scenario.advance_time(600);
+    scenario.clear();
+    account_is_lost(&mut scenario);
+    assert!(!scenario.take(B).concat().contains("/carol'"));
 }
