@@ -31,6 +31,9 @@ pub(crate) enum AccountFact<'a> {
     ClientExpiring(&'a str),
     /// The client with this name has ended its stream, or was told to.
     ClientEnded(&'a str),
+    /// The clients that have survived a crash are known, and rooms are about to learn that the others are gone. It can
+    /// be emitted more than once.
+    SurvivorsKnown,
     /// A client has left a room, or was removed from it.
     OccupantSessionEnded,
     /// A client's nickname in a room has changed.

@@ -73,13 +73,18 @@ impl AccountListener for AccountWebhooks {
                 account.request_missed_messages();
                 account.drop_ended_positions();
             }
+            AccountFact::SurvivorsKnown => account.request_missed_messages(),
             AccountFact::Retiring => account.store_positions(),
             _ if !account.has_webhook(WebhookEventKind::RoomMessageOffline) => {}
             AccountFact::DeliveredTransient(message) => {
                 account.emit_missed_in_room(message);
                 account.track_room_message(message);
             }
-            AccountFact::Undeliverable { message, room } => account.emit_for_lost_client(message, room),
+            AccountFact::Undeliverable { message, room } => {
+                // The error for this message can end the room.
+                account.request_missed_messages();
+                account.emit_for_lost_client(message, room);
+            }
             AccountFact::OccupantSessionEnded | AccountFact::ClientEnded(_) => account.on_session_ended(),
             // After a crash, the stored nickname tells the client's own messages from those that it has missed.
             AccountFact::OccupantRenamed => account.store_positions(),

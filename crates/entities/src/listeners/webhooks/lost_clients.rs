@@ -3,6 +3,9 @@
 //! The room counted the client as present, and the account knew only in memory what it had not acknowledged. So the
 //! account stores the positions of its clients from time to time. If it is loaded and a client is gone, it asks the room
 //! for the later messages, and emits their events. The client may have received some of them. That needs format level 4.
+//!
+//! The request has to reach the room before the news that the client is gone, which ends a temporary room. For a room
+//! of another server, the account itself has the messages (`user/rooms/journal.rs`).
 
 use super::account::AccountWebhooksView;
 use super::room::RoomWebhooks;

@@ -8,7 +8,7 @@
 
 use super::rfc_6121_presence::bare_presence;
 use crate::stored;
-use crate::user::User;
+use crate::user::{AccountFact, User};
 use crate::user::collection::ONLINE;
 use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
@@ -166,6 +166,7 @@ impl User {
         if !self.online.records.values().any(is_found) {
             return;
         }
+        self.emit(now, AccountFact::SurvivorsKnown, effects);
         let is_handed_over = self.handover_at.is_some();
         let mut records: Vec<_> = std::mem::take(&mut self.online.records).into_iter().collect();
         // Only the last ended resources are remembered, so those of which contacts are notified here come last.

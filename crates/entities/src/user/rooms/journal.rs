@@ -9,18 +9,23 @@
 //! The presence of other occupants counts as a message here. The list that a client gets on entering does not: if that
 //! is lost, the client enters again.
 //!
+//! If the stream is lost as well, its messages are reported as undeliverable, for the event `room.message.offline`. If
+//! somebody wants that event, a single server also keeps journals, and a journal records that it is *settled*: its
+//! messages were acknowledged, or have had their events.
+//!
 //! A stream that is not managed (XEP-0198) has no journal, since its client has no delivery guarantee.
 
 use crate::lazy_box::ConstEmpty;
 use crate::stanza::xep_0334_hints;
 use crate::stored;
-use crate::user::User;
+use crate::user::{AccountFact, User};
+use crate::webhooks::WebhookEventKind;
 use crate::user::collection::STATE;
 use crate::user::sessions::Resource;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, FormatLevel, ForwardOutcome, Now, StreamId};
-use stentor_xmpp::{MessageType, Stanza, StanzaKind};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaKind};
 
 /// The prefix of the records in the collection `state`, and the property with the number of a client's last message.
 pub(crate) const JOURNAL: &str = "groupchat";
@@ -55,6 +60,10 @@ struct GroupchatJournal {
     at: u64,
     /// True if this user has had the stream. Then the journal ends with it.
     is_claimed: bool,
+    /// True if the record of the last message says so.
+    is_settled: bool,
+    /// The messages of others that were not settled when this user was loaded.
+    recovered: Vec<Stanza>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -64,6 +73,19 @@ struct StoredJournalEntry {
     number: u64,
     at: u64,
     stanza: String,
+    /// The client itself has sent the message.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_own: bool,
+    /// This message and all earlier ones are settled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_settled: bool,
+}
+
+impl StoredJournalEntry {
+    fn new(stream: StreamId, number: u64, at: u64, stanza: &Stanza) -> Self {
+        let stanza = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
+        Self { v: 1, stream: stream.to_string(), number, at, stanza, is_own: false, is_settled: false }
+    }
 }
 
 /// The name of a record. The names of one stream sort by number.
@@ -126,7 +148,19 @@ impl GroupchatJournal {
     fn push(&mut self, number: u64, at: u64, stanza: Stanza) {
         self.bytes += stanza.size();
         self.at = at;
+        self.is_settled = false;
         self.messages.push_back((number, stanza));
+    }
+
+    /// Records that no message needs an event after a crash.
+    fn settle(&mut self, stream: StreamId, effects: &mut Effects) {
+        if !std::mem::replace(&mut self.is_settled, true)
+            && let Some((number, stanza)) = self.messages.back()
+        {
+            let entry = StoredJournalEntry::new(stream, *number, self.at, stanza);
+            let settled = StoredJournalEntry { is_settled: true, ..entry };
+            effects.put(STATE, name(stream, *number), stored::encode(&settled));
+        }
     }
 
     /// Removes all but the last `kept` messages.
@@ -141,24 +175,38 @@ impl GroupchatJournal {
 impl User {
     /// Restores a record.
     pub(crate) fn recover_journal(&mut self, value: &[u8]) {
-        let Some(StoredJournalEntry { stream, number, at, stanza, .. }) = stored::decode(value) else {
+        let Some(StoredJournalEntry { stream, number, at, stanza, is_own, is_settled, .. }) = stored::decode(value) else {
             return;
         };
-        if let Some((stream, stanza)) = StreamId::parse(&stream).zip(Stanza::parse(&stanza).ok()) {
-            self.rooms.journals.0.entry(stream).or_default().push(number, at, stanza);
+        let Some((stream, stanza)) = StreamId::parse(&stream).zip(Stanza::parse(&stanza).ok()) else { return };
+        let journal = self.rooms.journals.0.entry(stream).or_default();
+        if is_settled {
+            journal.recovered.clear();
+        } else if !is_own && stanza.kind() == StanzaKind::Message {
+            journal.recovered.push(stanza.clone());
         }
+        journal.push(number, at, stanza);
+        journal.is_settled = is_settled;
+    }
+
+    /// True if the messages of a stream that is lost in a crash get events.
+    fn reports_lost_messages(&self) -> bool {
+        self.hosts.level >= FormatLevel::V4
+            && self.hosts.has_webhook(WebhookEventKind::RoomMessageOffline, self.jid.domain())
     }
 
     /// True if a stanza from another server belongs into a journal.
     fn is_for_journal(&self, stanza: &Stanza) -> bool {
-        let is_of_room = || match stanza.kind() {
+        let is_needed = match stanza.kind() {
             StanzaKind::Message => {
-                stanza.message_type() == MessageType::Groupchat && xep_0334_hints::is_storable(stanza)
+                stanza.message_type() == MessageType::Groupchat
+                    && (self.hosts.is_clustered || self.reports_lost_messages())
+                    && xep_0334_hints::is_storable(stanza)
             }
-            StanzaKind::Presence => self.changes_occupants(stanza),
+            StanzaKind::Presence => self.hosts.is_clustered && self.changes_occupants(stanza),
             StanzaKind::Iq => false,
         };
-        self.hosts.is_clustered && self.stores_messages() && is_of_room()
+        is_needed && self.stores_messages()
     }
 
     /// Decides a stanza from another server, and stores it if it is a room's message that was accepted.
@@ -201,8 +249,8 @@ impl User {
         let number = position(resource) + 1;
         let at = now.unix;
         advance(resource, number, effects);
-        let text = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
-        let stored = StoredJournalEntry { v: 1, stream: stream.to_string(), number, at, stanza: text };
+        let is_own = stanza.from().is_some_and(|from| resource.occupant_jid(from.bare()) == Some(from));
+        let stored = StoredJournalEntry { is_own, ..StoredJournalEntry::new(stream, number, at, stanza) };
         effects.put(STATE, name(stream, number), stored::encode(&stored));
         let journals = &mut self.rooms.journals.0;
         let all: usize = journals.values().map(|journal| journal.messages.len()).sum();
@@ -261,8 +309,18 @@ impl User {
         }
         self.replay_journal(now, effects);
         let is_writing = !effects.writes().is_empty();
+        let reports_lost = self.reports_lost_messages();
+        let mut lost = Vec::new();
         self.rooms.journals.0.retain(|stream, journal| {
             let resource = self.resources.iter().find(|resource| stream_of(resource) == Some(*stream));
+            let recovered = std::mem::take(&mut journal.recovered);
+            if reports_lost && resource.is_none() {
+                lost.extend(recovered);
+            }
+            let is_in_flight = resource.is_some_and(|resource| {
+                let mut unacknowledged = resource.management.iter().flat_map(|management| management.queue.iter());
+                resource.session.is_some() && unacknowledged.next().is_some()
+            });
             match resource.and_then(|resource| Some((resource.session, resource.management.as_deref()?))) {
                 // Nothing is acknowledged. The queue says nothing, since that of a sleeping client is compacted.
                 Some((None, _)) => journal.is_claimed = true,
@@ -280,7 +338,14 @@ impl User {
                 }
                 None => {}
             }
+            if reports_lost && !is_in_flight {
+                journal.settle(*stream, effects);
+            }
             !journal.messages.is_empty()
         });
+        for message in &lost {
+            let room = message.from().map_or("", Jid::bare);
+            self.emit(now, AccountFact::Undeliverable { message, room }, effects);
+        }
     }
 }

@@ -274,6 +274,9 @@ impl User {
         let Some((index, resource)) =
             index.zip(resource.filter(|resource| resource.occupant_session(room).is_some()))
         else {
+            if stanza.presence_type() == PresenceType::Probe {
+                self.flush_to_room(now, stanza, effects);
+            }
             // The error is about an earlier stream with this resource. Its client would take it for the refusal of a
             // join request that it has just sent.
             return FilterStep::consumed_if(is_temporary_error(stanza));
@@ -306,6 +309,16 @@ impl User {
                 FilterStep::consumed_if(is_temporary_error(stanza) && (is_earlier_join || is_probe_response))
             }
         }
+    }
+
+    /// A reloaded room probes a client that is gone. The response can end the room, so the account's messages to the room
+    /// have to arrive first.
+    fn flush_to_room(&mut self, now: Now, probe: &Stanza, effects: &mut Effects) {
+        let Some(room) = probe.from().map(|from| EntityKey::Room(from.to_bare())) else { return };
+        if self.delivery.last_unconfirmed(&room).is_some() {
+            self.delivery.retry(now, Some(&room), effects);
+        }
+        self.emit(now, AccountFact::SurvivorsKnown, effects);
     }
 
     /// Handles the room's presence about the client at `index` itself.

@@ -10,7 +10,7 @@ use super::resource::{DeliveryMode, Resource, StreamManagementState};
 use super::unacknowledged::{StanzaSource, UnackedStanza};
 use crate::Hosts;
 use crate::stanza::xep_0334_hints;
-use crate::user::User;
+use crate::user::{AccountFact, User};
 use crate::user::load::epoch_of;
 use crate::user::timer::UserTimer;
 use std::collections::VecDeque;
@@ -130,6 +130,7 @@ impl User {
     /// No further sessions are expected. All waiting events are handled.
     fn finish_reattach(&mut self, now: Now, effects: &mut Effects) {
         let Some(reattach) = self.reattach.take() else { return };
+        self.emit(now, AccountFact::SurvivorsKnown, effects);
         for lost in reattach.lost {
             self.end_missing_resource(now, lost, effects);
         }

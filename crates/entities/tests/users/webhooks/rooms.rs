@@ -187,6 +187,54 @@ fn messages_in_flight_at_a_crash_get_their_events() {
 }
 
 #[test]
+fn temporary_room_that_ends_in_a_crash_has_its_late_events() {
+    for is_clustered in [false, true] {
+        let mut scenario = webhook_scenario(&[WebhookEventKind::RoomMessageOffline]);
+        scenario.hosts_mut().is_clustered = is_clustered;
+        scenario.reconfigures();
+        enters(&mut scenario, JULIET, "j");
+        shows_addresses_to(&mut scenario, "moderators");
+        connect_resumable(&mut scenario, ROMEO);
+        enters(&mut scenario, ROMEO, "r");
+        says(&mut scenario, JULIET, "unacknowledged");
+        scenario.sends(JULIET, &format!("<presence to='{ROOM}/j' type='unavailable'/>"));
+        scenario.forgets(ROMEOS);
+        scenario.room_dies(ROOM);
+        scenario.wakes_room(ROOM);
+        assert_events(&mut scenario, &["unacknowledged"]);
+    }
+}
+
+#[test]
+fn messages_of_a_remote_room_in_flight_at_a_crash_get_their_events() {
+    const REMOTE: &str = "den@rooms.there.example";
+    let arrives = |scenario: &mut Scenario, nick: &str, id: &str| {
+        let head = format!("<message from='{REMOTE}/{nick}' to='{ROMEO}' type='groupchat' id='{id}'>");
+        scenario.arrives(&format!("{head}<body>{id}</body></message>"));
+    };
+    for is_clustered in [false, true] {
+        let mut scenario = Scenario::federated_as(is_clustered, &[]);
+        scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::RoomMessageOffline])]);
+        connect_resumable(&mut scenario, ROMEO);
+        let join = format!("<presence to='{REMOTE}/r'><x xmlns='http://jabber.org/protocol/muc'/></presence>");
+        scenario.sends(ROMEO, &join);
+        let own = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
+        scenario.arrives(&format!("<presence from='{REMOTE}/r' to='{ROMEO}'>{own}</presence>"));
+        arrives(&mut scenario, "j", "acknowledged");
+        let count = scenario.take(ROMEO).iter().filter(|got| got.contains(REMOTE)).count();
+        scenario.acks(ROMEO, count as u32);
+        arrives(&mut scenario, "r", "own");
+        arrives(&mut scenario, "j", "unacknowledged");
+        assert_events(&mut scenario, &[]);
+        for expected in [&["unacknowledged"][..], &[]] {
+            scenario.forgets(ROMEOS);
+            scenario.command(ROMEOS, stentor_engine::EntityCommand::Flush);
+            assert_events(&mut scenario, expected);
+        }
+    }
+}
+
+#[test]
 fn client_that_survives_a_takeover_causes_no_event() {
     let mut scenario = ball(&[WebhookEventKind::RoomMessageOffline]);
     connect_resumable(&mut scenario, ROMEO);
