@@ -120,7 +120,7 @@ impl User {
                 Some(QueryResult::Records(log_records)),
                 Some(QueryResult::Log(log)),
             ) => {
-                self.account = account.map(|_| AccountMetadata { created: 0, knows_services: false });
+                self.account = account.map(|_| AccountMetadata { created: 0, knows_services: false, previous_removed: 0 });
                 self.delivery.recover_tail(tail);
                 self.delivery.recover_unsettled(&log_records, !log.is_empty());
                 self.load_roster(&roster);
@@ -164,8 +164,9 @@ impl User {
                     let created = field(&record.value, "at").unwrap_or(0);
                     self.delivery.begin_at(created);
                     let knows_services = field(&record.value, "services").is_some();
+                    let previous_removed = field(&record.value, "previous").unwrap_or(0);
                     if let Some(account) = &mut self.account {
-                        *account = AccountMetadata { created, knows_services };
+                        *account = AccountMetadata { created, knows_services, previous_removed };
                     }
                 }
                 DISABLED => self.disabled = Some(Box::new(DisabledRecord::recover(&record.value))),

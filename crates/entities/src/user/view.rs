@@ -9,6 +9,7 @@ use super::messages::Inbox;
 use super::received::{FilterStep, ReceivedStanza};
 use super::sessions::{ClientListenerData, Resource};
 use super::{User, UserContinuation};
+use crate::delivery::id_timestamp;
 use crate::Hosts;
 use crate::account_status::AccountStatus;
 use crate::archive::ArchiveIdCipher;
@@ -128,6 +129,13 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
     /// A view of all listeners, for lookups such as the groups of the account.
     pub(crate) fn all_listeners(&self) -> AllListeners<'_> {
         self.user.all_listeners()
+    }
+
+    /// When the last account with this name was removed, in milliseconds since 1970 UTC. Zero if none was. A removal
+    /// keeps the log's last id.
+    pub(crate) fn last_removal(&self) -> u64 {
+        let account = self.user.account.as_ref();
+        account.map_or_else(|| id_timestamp(self.user.delivery.tail()), |account| account.previous_removed)
     }
 
     /// When the account was created here, in milliseconds since 1970 UTC.

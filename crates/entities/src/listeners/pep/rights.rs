@@ -5,11 +5,13 @@
 //! account remembers it. The nodes of other hosts' services do the same, so that the account need not ask every one.
 //!
 //! A removed account sends reliable messages to the service of its own host, and to these services and accounts. The
-//! write that erases the account also stores these messages. If the notice of a right arrives after the removal, the
-//! removed account responds with such a message.
+//! write that erases the account also stores these messages. If the notice of a right arrives after the removal, its
+//! sender gets such a message in response, even if the name has a new account by then.
+//!
+//! A grant and a removal pass through no common entity, so only their times can order them. In a cluster these come from
+//! two clocks, and a close decision is reported to the operator.
 
 use super::PepView;
-use crate::delivery::id_timestamp;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{GrantNotice, NodeUserRemoval};
 use crate::pubsub::model::{NodeRecord, PubSubError};
@@ -25,6 +27,8 @@ use stentor_xmpp::{BareJid, Jid, Stanza, is_guest};
 pub(super) const RIGHTS_RECORD: &str = "rights";
 /// Accounts that are remembered because they have given this one a right.
 const GRANTORS_MAX: usize = 5_000;
+/// Minutes between a grant and a removal within which the clocks of members may have reversed their order.
+const CLOSE_MINUTES: u64 = 5;
 
 /// Where an account has rights, and who has lost rights at its nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -121,16 +125,26 @@ impl PepView<'_> {
         }
     }
 
-    /// The message that reports this account's removal to a service or an account.
+    /// The message that reports this account's removal to a service, a node or an account.
     fn removal_message(&self, to: &str) -> Option<(EntityKey, Stanza)> {
         let to = BareJid::parse(to).ok()?;
         let target = self.hosts().entity_of(&to.to_jid())?;
         Some((target, NodeUserRemoval { jid: None }.to_message(self.jid(), &to)))
     }
 
-    /// True if there is no account, and one was removed at or after this time. A removal keeps the log's last id.
-    fn was_removed_since(&self, at: u64) -> bool {
-        !self.status().exists && at <= id_timestamp(self.delivery().tail())
+    /// Returns true if a right that was granted at this time belongs to a removed account. Reports a close decision.
+    fn check_late_grant(&mut self, grantor: &Jid, granted_at: u64) -> bool {
+        let removed_at = self.last_removal();
+        let is_before_account = !self.status().exists || granted_at < self.created();
+        let is_revoked = granted_at <= removed_at && is_before_account;
+        if self.hosts().is_clustered && granted_at.abs_diff(removed_at) <= CLOSE_MINUTES * 60_000 {
+            let outcome = if is_revoked { "revoked" } else { "kept" };
+            self.out.limit_reached(format!(
+                "{grantor} granted this name a permission within {CLOSE_MINUTES} minutes of its account's deletion. It \
+                 was {outcome} according to the clocks of two members. Check it if these clocks differ."
+            ));
+        }
+        is_revoked
     }
 
     /// Handles a message in which another account or a node reports that it granted this one a right, or was removed.
@@ -151,8 +165,9 @@ impl PepView<'_> {
         }
         let Some(GrantNotice { at }) = GrantNotice::from_stanza(stanza) else { return FilterStep::Continue };
         let is_service = self.hosts().is_pubsub_service(from.domain());
-        if at.is_some_and(|at| self.was_removed_since(at)) {
-            let removal = self.removal_message(if is_service { from.domain() } else { from.as_str() });
+        if at.is_some_and(|at| self.check_late_grant(from, at)) {
+            // The node's service must not get it, because a new account may have rights at other nodes.
+            let removal = self.removal_message(from.as_str());
             self.post(removal);
         } else if is_service {
             self.change_rights(|rights| rights.services.insert(from.domain().into()));

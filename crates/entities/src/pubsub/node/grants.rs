@@ -2,13 +2,38 @@
 //!
 //! A removed account notifies only its own host's service, and the services that it knows of. So a node notifies the
 //! accounts of other hosts. It also notifies an account if the report to the service was delayed, since the service may
-//! have handled the account's removal before. A removed account responds by reporting its removal again.
+//! have handled the account's removal before. If the right is that of a removed account, the node gets its removal
+//! in response.
 
 use super::ServiceNode;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{GrantNotice, NodeUserUpdates};
-use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardOutcome, Now};
-use stentor_xmpp::{BareJid, is_guest};
+use std::collections::BTreeMap;
+use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardOutcome, LogId, Now};
+use stentor_xmpp::{BareJid, Stanza, is_guest};
+
+/// The last report about each person among those that the node retransmits after a crash. Only that one causes a notice.
+/// An earlier one can be about a removed account, and would revoke a right that the name has got since.
+#[derive(Debug, Default)]
+pub(super) struct RecoveredReports(BTreeMap<BareJid, LogId>);
+
+impl RecoveredReports {
+    /// Notes an entry of the outbox, if it is a report. Entries are added in order.
+    pub(super) fn add(&mut self, id: LogId, stanza: &Stanza) {
+        if let Some(report) = NodeUserUpdates::from_stanza(stanza) {
+            self.0.extend(report.all.into_iter().map(|rights| (rights.jid, id)));
+        }
+    }
+
+    /// Notes that a report about this person was confirmed. Returns false if a later one follows.
+    fn confirm(&mut self, who: &BareJid, id: LogId) -> bool {
+        let is_last = self.0.get(who).is_none_or(|last| *last <= id);
+        if is_last {
+            self.0.remove(who);
+        }
+        is_last
+    }
+}
 
 impl ServiceNode {
     /// Notifies each of these people who has a relation with the node, and an account at another host.
@@ -34,7 +59,9 @@ impl ServiceNode {
         let Some(report) = NodeUserUpdates::from_stanza(entry.stanza) else { return };
         let granted_at = entry.at;
         for rights in report.all {
-            self.send_grant(now, &rights.jid, granted_at, effects);
+            if self.recovered_reports.confirm(&rights.jid, confirmation.id) {
+                self.send_grant(now, &rights.jid, granted_at, effects);
+            }
         }
     }
 

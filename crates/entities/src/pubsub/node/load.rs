@@ -111,6 +111,7 @@ impl ServiceNode {
             {
                 self.subscribers.track_leaving(relay, &updates);
             }
+            self.recovered_reports.add(row.id, &stanza);
             let message = OutgoingMessage::internal(stanza);
             self.delivery.recover_sent(row.id, at, message, &self.hosts);
         }

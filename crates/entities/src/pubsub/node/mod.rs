@@ -46,6 +46,7 @@ use crate::transfer::handle_request;
 use crate::{Hosts, erasure};
 use dedup::ItemlessPublications;
 use expiry::NodeExpiry;
+use grants::RecoveredReports;
 use items::ItemIndex;
 use last_item::WaitingLastItems;
 use load::NodeCreationRecord;
@@ -106,6 +107,7 @@ pub struct ServiceNode {
     queries: PendingQueries<NodeQuery>,
     relations: PendingRelationRequests,
     last_items: WaitingLastItems,
+    recovered_reports: RecoveredReports,
     /// The number of notifications since it was loaded.
     event_count: u64,
     is_settle_due: bool,
@@ -137,6 +139,7 @@ impl Entity for ServiceNode {
             queries: PendingQueries::default(),
             relations: PendingRelationRequests::default(),
             last_items: WaitingLastItems::default(),
+            recovered_reports: RecoveredReports::default(),
             event_count: 0,
             is_settle_due: false,
             expiry: NodeExpiry::default(),
@@ -240,14 +243,15 @@ impl Entity for ServiceNode {
 }
 
 impl ServiceNode {
-    /// Handles a reliable message: an owner approves a subscription. It is decided once, and each retransmission gets
-    /// the same outcome.
+    /// Handles a reliable message: an owner approves a subscription, or an account reports its roster or its removal.
+    /// It is decided once, and each retransmission gets the same outcome.
     fn handle_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
         let ForwardedStanza { name, previous, stanza } = forward;
         let is_report = nodes::RosterRelations::is_in(&stanza);
+        let is_removal = NodeUserRemoval::is_in(&stanza);
         if self.creation.is_none() {
             // The outcome for a node that does not exist is always the same, so it need not be remembered.
-            let outcome = if is_report {
+            let outcome = if is_report || is_removal {
                 ForwardOutcome::Accepted
             } else {
                 ForwardOutcome::Rejected(StanzaCondition::ItemNotFound.into())
@@ -257,6 +261,13 @@ impl ServiceNode {
         }
         match self.delivery.known_outcome(&name, previous) {
             Some(outcome) => self.delivery.confirm(name, outcome, effects),
+            None if is_removal => {
+                self.on_account_removed(now, name.sender.jid(), effects);
+                if self.creation.is_some() {
+                    self.delivery.record_outcome(&name, previous, &ForwardOutcome::Accepted, effects);
+                }
+                self.delivery.confirm(name, ForwardOutcome::Accepted, effects);
+            }
             None if is_report => {
                 self.on_relations_report(now, &stanza, effects);
                 self.delivery.record_and_confirm(name, previous, ForwardOutcome::Accepted, effects);

@@ -2,6 +2,7 @@
 
 use super::access::AccessScope;
 use super::external;
+use crate::delivery::id_timestamp;
 use crate::protocol::IqPayload;
 use crate::protocol::operators::DirectRequest;
 use crate::transfer::{self, Importer};
@@ -19,6 +20,8 @@ pub(crate) struct AccountMetadata {
     pub created: u64,
     /// False for an account from a version in which nodes did not notify it of its rights at other hosts' services.
     pub knows_services: bool,
+    /// When an earlier account with this name was removed, in milliseconds since 1970 UTC. Zero if there was none.
+    pub previous_removed: u64,
 }
 
 /// The name of the only record in [`ACCOUNT`].
@@ -96,8 +99,11 @@ impl User {
         self.discard_import(now, effects);
         self.cancel_history_expiry(effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
-        effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1}}", now.unix));
-        self.account = Some(AccountMetadata { created: now.unix, knows_services: true });
+        // A removal keeps the log's last id. An import has ids of its own.
+        let previous_removed = if self.imported.is_none() { id_timestamp(self.delivery.tail()) } else { 0 };
+        let previous = if previous_removed > 0 { format!(",\"previous\":{previous_removed}") } else { String::new() };
+        effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1{previous}}}", now.unix));
+        self.account = Some(AccountMetadata { created: now.unix, knows_services: true, previous_removed });
         self.delivery.begin_at(now.unix);
         self.roster.version = now.unix;
         self.put_roster_version(effects);

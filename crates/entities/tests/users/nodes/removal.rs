@@ -142,6 +142,48 @@ fn right_that_is_reported_after_the_removal_ends() {
     }
 }
 
+/// Horatio gets a right that nobody learns of before a crash. Then his account is removed and created again.
+fn recreates_before_the_report(scenario: &mut Scenario, home: &str) {
+    creates_at(scenario, home, &[("access_model", "whitelist")]);
+    scenario.loses_forwards = true;
+    affiliates(scenario, home, NAME);
+    scenario.restarts();
+    assert_eq!(scenario.command(NAME, EntityCommand::RemoveAccount), CommandReply::Done);
+    scenario.account(NAME);
+    scenario.restarts();
+    scenario.loses_forwards = false;
+    // The service handles the removal before the node's report.
+    scenario.command(NAME, EntityCommand::Flush);
+    scenario.wakes_all();
+    scenario.advance_time(60);
+    scenario.come_online(&[HAMLET, HORATIO]);
+}
+
+#[test]
+fn right_that_is_reported_after_a_new_registration_ends() {
+    for home in HOMES {
+        let mut scenario = online_scenario();
+        recreates_before_the_report(&mut scenario, home);
+        assert!(!may_read(&mut scenario, HORATIO, home), "{home}");
+        affiliates(&mut scenario, home, NAME);
+        scenario.restarts();
+        scenario.wakes_all();
+        scenario.advance_time(60);
+        scenario.come_online(&[HORATIO]);
+        assert!(may_read(&mut scenario, HORATIO, home), "{home}");
+        assert_eq!(scenario.limits_reached, [""; 0]);
+    }
+}
+
+#[test]
+fn cluster_reports_a_right_that_is_close_to_the_removal() {
+    for home in HOMES {
+        let mut scenario = Scenario::clustered(&[HAMLET, HORATIO]);
+        recreates_before_the_report(&mut scenario, home);
+        assert!(scenario.limits_reached.iter().any(|text| text.contains("was revoked")), "{home}");
+    }
+}
+
 #[test]
 fn right_that_is_older_than_its_account_ends_with_it() {
     for home in HOMES {
