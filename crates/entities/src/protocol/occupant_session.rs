@@ -113,7 +113,12 @@ impl<'a> OccupantSignal<'a> {
             Self::Session(session_id) => element("stay", [("stay", number(session_id))]),
             Self::Welcome { session_id, position, has_history, presence_position } => element(
                 "welcome",
-                [("stay", number(session_id)), ("id", text(position)), ("history", flag(has_history)), ("presence", presence_position.and_then(number))],
+                [
+                    ("stay", number(session_id)),
+                    ("id", text(position)),
+                    ("history", flag(has_history)),
+                    ("presence", presence_position.and_then(number)),
+                ],
             ),
             Self::PresencePosition(position) => element("presence-position", [("is", number(position))]),
             Self::HistoryEnd { after, id } => {

@@ -5,8 +5,8 @@ use super::limits::{
     ACK_TIMEOUT, DELAY_STAMP_THRESHOLD, IDLE_TIMEOUT, PING_RETRY_INTERVAL, POLL_INTERVAL_RANGE,
 };
 use super::link::{QueuedStanza, RemoteLink, RemoteLinkState};
-use super::peer_connection::{AckPing, PeerConnection};
 use super::outage::OutageKind;
+use super::peer_connection::{AckPing, PeerConnection};
 use super::{RemoteDomain, component};
 use stentor_engine::{
     Effects, ForwardOutcome, Now, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent,

@@ -120,7 +120,11 @@ impl User {
                 Some(QueryResult::Records(log_records)),
                 Some(QueryResult::Log(log)),
             ) => {
-                self.account = account.map(|_| AccountMetadata { created: 0, knows_services: false, previous_removed: 0 });
+                self.account = account.map(|_| AccountMetadata {
+                    created: 0,
+                    knows_services: false,
+                    previous_removed: 0,
+                });
                 self.delivery.recover_tail(tail);
                 self.delivery.recover_unsettled(&log_records, !log.is_empty());
                 self.load_roster(&roster);

@@ -138,7 +138,8 @@ impl Room {
     pub(crate) fn record_changes(&mut self, now: Now, changed: Vec<Box<str>>, effects: &mut Effects) {
         if self.hosts.is_clustered && !changed.is_empty() {
             let keeps_older = self.keeps_older_changes();
-            let change = PresenceChange { position: self.next_presence_position(now), monotonic: now.monotonic };
+            let change =
+                PresenceChange { position: self.next_presence_position(now), monotonic: now.monotonic };
             self.presence_changes.last = Some(change);
             let departure = if keeps_older {
                 stored::encode(&PositionRecord { v: 1, at: change.position })
@@ -170,7 +171,8 @@ impl Room {
         let changes = &mut self.presence_changes;
         changes.is_timer_set = false;
         let reported_before = changes.reported;
-        let is_expired = |change: &PresenceChange| change.monotonic.saturating_add(CHANGE_TTL) <= now.monotonic;
+        let is_expired =
+            |change: &PresenceChange| change.monotonic.saturating_add(CHANGE_TTL) <= now.monotonic;
         for (nick, change) in changes.at.extract_if(.., |_, change| is_expired(change)) {
             changes.older.insert(nick, change.position);
             changes.reported = changes.reported.max(change.position);

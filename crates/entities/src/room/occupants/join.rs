@@ -376,7 +376,8 @@ impl Room {
 
     /// True if the room has no place for this person. A further client of an occupant needs none.
     pub(super) fn is_full_for(&self, user: &BareJid, address: &FullJid) -> bool {
-        let reserve = if self.affiliations.effective(user) >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
+        let reserve =
+            if self.affiliations.effective(user) >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
         self.occupants.len() >= self.config.occupants_max() + reserve
             && self.occupants.get(address.resource()).is_none()
     }

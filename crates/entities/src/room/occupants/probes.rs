@@ -184,7 +184,8 @@ impl Room {
         let is_holder_confirmed = self.occupants.get(nick).is_some_and(|holder| {
             holder.clients.iter().any(|own| !self.probes.numbers.contains_key(&own.jid))
         });
-        self.is_full_for(&user, address) || (self.occupants.is_nick_taken(nick, &user) && !is_holder_confirmed)
+        self.is_full_for(&user, address)
+            || (self.occupants.is_nick_taken(nick, &user) && !is_holder_confirmed)
     }
 
     /// Keeps a join request that is blocked. Returns false if it has to be decided now.

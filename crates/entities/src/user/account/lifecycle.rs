@@ -101,7 +101,8 @@ impl User {
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         // A removal keeps the log's last id. An import has ids of its own.
         let previous_removed = if self.imported.is_none() { id_timestamp(self.delivery.tail()) } else { 0 };
-        let previous = if previous_removed > 0 { format!(",\"previous\":{previous_removed}") } else { String::new() };
+        let previous =
+            if previous_removed > 0 { format!(",\"previous\":{previous_removed}") } else { String::new() };
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1{previous}}}", now.unix));
         self.account = Some(AccountMetadata { created: now.unix, knows_services: true, previous_removed });
         self.delivery.begin_at(now.unix);

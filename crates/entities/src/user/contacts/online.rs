@@ -8,10 +8,10 @@
 
 use super::rfc_6121_presence::bare_presence;
 use crate::stored;
-use crate::user::{AccountFact, User};
 use crate::user::collection::ONLINE;
 use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
+use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -18,10 +18,10 @@
 use crate::lazy_box::ConstEmpty;
 use crate::stanza::xep_0334_hints;
 use crate::stored;
-use crate::user::{AccountFact, User};
-use crate::webhooks::WebhookEventKind;
 use crate::user::collection::STATE;
 use crate::user::sessions::Resource;
+use crate::user::{AccountFact, User};
+use crate::webhooks::WebhookEventKind;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, FormatLevel, ForwardOutcome, Now, StreamId};
@@ -175,10 +175,14 @@ impl GroupchatJournal {
 impl User {
     /// Restores a record.
     pub(crate) fn recover_journal(&mut self, value: &[u8]) {
-        let Some(StoredJournalEntry { stream, number, at, stanza, is_own, is_settled, .. }) = stored::decode(value) else {
+        let Some(StoredJournalEntry { stream, number, at, stanza, is_own, is_settled, .. }) =
+            stored::decode(value)
+        else {
             return;
         };
-        let Some((stream, stanza)) = StreamId::parse(&stream).zip(Stanza::parse(&stanza).ok()) else { return };
+        let Some((stream, stanza)) = StreamId::parse(&stream).zip(Stanza::parse(&stanza).ok()) else {
+            return;
+        };
         let journal = self.rooms.journals.0.entry(stream).or_default();
         if is_settled {
             journal.recovered.clear();
@@ -318,7 +322,8 @@ impl User {
                 lost.extend(recovered);
             }
             let is_in_flight = resource.is_some_and(|resource| {
-                let mut unacknowledged = resource.management.iter().flat_map(|management| management.queue.iter());
+                let mut unacknowledged =
+                    resource.management.iter().flat_map(|management| management.queue.iter());
                 resource.session.is_some() && unacknowledged.next().is_some()
             });
             match resource.and_then(|resource| Some((resource.session, resource.management.as_deref()?))) {

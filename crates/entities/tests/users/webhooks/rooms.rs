@@ -216,7 +216,8 @@ fn messages_of_a_remote_room_in_flight_at_a_crash_get_their_events() {
         let mut scenario = Scenario::federated_as(is_clustered, &[]);
         scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::RoomMessageOffline])]);
         connect_resumable(&mut scenario, ROMEO);
-        let join = format!("<presence to='{REMOTE}/r'><x xmlns='http://jabber.org/protocol/muc'/></presence>");
+        let join =
+            format!("<presence to='{REMOTE}/r'><x xmlns='http://jabber.org/protocol/muc'/></presence>");
         scenario.sends(ROMEO, &join);
         let own = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
         scenario.arrives(&format!("<presence from='{REMOTE}/r' to='{ROMEO}'>{own}</presence>"));
