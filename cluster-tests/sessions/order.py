@@ -7,25 +7,20 @@ that each client gets from each sender.
 
 import argparse
 import dataclasses
-import itertools
 import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from generator import CLIENTS, FINAL_READERS, STANDARD_SUBJECTS, Session, generate
+from generator import CLIENTS, STANDARD_SUBJECTS, Session, generate
 from player import Play, Tree, add, name_of, written
 from setups import running
 
 # Sessions that are played at the same time.
 CONCURRENCY = 8
-# For messages and reports that are still on their way when the last response has arrived. It only catches a loss.
+# For messages that are still on their way when the last response has arrived. It only catches a loss.
 DEADLINE_SECONDS = 30
-# The reads that a service answers from the reports of its rooms or nodes. In a cluster, a request can overtake a report
-# (a known bug, see "Order of requests" in docs/protocol.md), even if the client waits for each response. So there, only
-# the final lists are compared.
-SERVICE_LISTS = {"node list", "room list", "own subscriptions", "own affiliations"}
 
 
 def play_sequentially(play: Play) -> None:
@@ -83,40 +78,9 @@ def differences(session: Session, members: list[Any], number: int) -> list[str]:
         time.sleep(0.1)
         for play in plays:
             play.barrier(CLIENTS, [])
-    found = []
-    if len(members) > 1:
-        for label in service_list_labels(session):
-            del sequential[label], pipelined[label]
-        found += final_list_differences(session, plays)
     for play in plays:
         play.close()
-    return [*compare(" ", sequential, pipelined), *found]
-
-
-def service_list_labels(session: Session) -> list[str]:
-    """The labels under which `record` puts the responses to the session's SERVICE_LISTS."""
-    steps = enumerate(itertools.chain.from_iterable(session.turns), start=1)
-    return [f"step{number}: response to {step.client}" for number, step in steps if step.name in SERVICE_LISTS]
-
-
-def final_list_differences(session: Session, plays: list[Play]) -> list[str]:
-    """Reads the services' lists until both plays agree. No request shows that all reports have arrived."""
-    deadline = time.monotonic() + DEADLINE_SECONDS
-    while True:
-        sequential, pipelined = (read_service_lists(session, play) for play in plays)
-        if sequential == pipelined or time.monotonic() > deadline:
-            return list(compare(" final lists", sequential, pipelined))
-        time.sleep(0.1)
-
-
-def read_service_lists(session: Session, play: Play) -> Tree:
-    """Repeats the SERVICE_LISTS among the reads of the final state."""
-    for turn in session.turns[-len(FINAL_READERS):]:
-        if reads := [step for step in turn if step.name in SERVICE_LISTS]:
-            play.send(reads)
-    responses = ((client, stanza) for client, stanza in play.take() if name_of(stanza) == "iq")
-    return {f"{stanza.get('id')}: response to {client}": play.tree(stanza)
-            for client, stanza in responses if stanza.get("type") in ("result", "error")}
+    return list(compare(" ", sequential, pipelined))
 
 
 def compare(path: str, sequential: Any, pipelined: Any) -> Iterator[str]:

@@ -5,12 +5,15 @@
 //! - [`DirectoryIndex`] keeps the list of public entries and the counts. It builds them for a store that has none.
 //! - [`RequestQueue`] holds requests until the reports before them are applied, and the store has responded.
 //! - [`DirectoryPager`] reads one page.
+//! - [`HeldResponses`] lets a room or node confirm a change only when its service has the report.
 
+mod held_responses;
 mod index;
 mod pager;
 mod reports;
 mod requests;
 
+pub(crate) use held_responses::HeldResponses;
 pub(crate) use index::{BUILD_TIMER, DirectoryEntry, DirectoryIndex};
 pub(crate) use pager::{DirectoryPager, PageSource};
 pub(crate) use reports::ReportQueue;

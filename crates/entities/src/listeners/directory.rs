@@ -3,7 +3,6 @@
 use crate::protocol::{InternalElement, rooms};
 use crate::room::{RoomFact, RoomLifecycle, RoomListener, RoomView};
 use crate::room_service::RoomListing;
-use stentor_engine::EntityKey;
 
 /// Milliseconds after which a changed number of occupants is reported to the service.
 const COUNT_REPORT_DELAY: u64 = 10 * 60_000;
@@ -65,6 +64,6 @@ impl RoomView<'_, RoomListingReporter> {
         });
         let service = self.jid().to_domain();
         let stanza = rooms::RoomListingUpdate { listing }.to_message(self.jid(), &service);
-        self.post([(EntityKey::Service(service), stanza)]);
+        self.report_to_service(stanza);
     }
 }

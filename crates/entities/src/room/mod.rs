@@ -41,6 +41,7 @@ use crate::Hosts;
 use crate::admin_tasks::AdminCommand;
 use crate::archive::{ArchiveExpiry, ArchiveIdCipher, ArchiveQuery};
 use crate::delivery::ReliableDelivery;
+use crate::directory::HeldResponses;
 use crate::lazy_box::LazyBox;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::ClearRoomHistory;
@@ -148,6 +149,7 @@ pub struct Room {
     /// Requests to the archive that wait for their turn.
     archive_requests: VecDeque<Stanza>,
     delivery: ReliableDelivery,
+    held_responses: HeldResponses<Stanza>,
     relayed_messages: RelayedMessages,
     remote_invitations: RemoteInvitations,
     relayed_iqs: LazyBox<RelayedIqs>,
@@ -199,6 +201,7 @@ impl Entity for Room {
             queries: PendingQueries::default(),
             archive_requests: VecDeque::new(),
             delivery: ReliableDelivery::new(key, hosts.injected_bugs),
+            held_responses: HeldResponses::default(),
             relayed_messages: RelayedMessages::default(),
             remote_invitations: RemoteInvitations::default(),
             relayed_iqs: LazyBox::default(),
@@ -245,6 +248,9 @@ impl Entity for Room {
         self.emit_fact(now, RoomFact::PresenceChanged(&changed), effects);
         self.record_changes(now, changed, effects);
         self.emit_fact(now, RoomFact::EventHandled, effects);
+        if self.held_responses.last_report().is_some() {
+            self.release_responses(now, effects);
+        }
         self.report_settled(effects);
         self.delivery.record_skew(effects);
     }
@@ -276,6 +282,7 @@ impl Entity for Room {
         self.flush_pending_presence(effects);
         self.delivery.flush_bounces(effects);
         self.notify_missed(effects);
+        self.flush_responses(effects);
     }
 
     fn is_idle(&self) -> bool {

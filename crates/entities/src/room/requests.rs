@@ -3,6 +3,7 @@
 
 use super::messages::{FASTEN_NS, LEGACY_MODERATE_NS};
 use super::occupants::is_response;
+use super::timer::RoomTimer;
 use super::{Room, occupants};
 use crate::stanza::response::{self, IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField};
@@ -68,11 +69,38 @@ impl Room {
             return;
         }
         if !is_response(stanza) {
-            if let Some(reply) = self.reply_to(now, stanza, effects) {
-                self.hosts.send(reply, effects);
-            }
+            self.respond_after_reports(now, stanza, effects);
         } else if !self.on_list_pong(now, stanza, effects) {
             self.relay_response(stanza, effects);
+        }
+    }
+
+    /// Handles a request. If it changes the room's listing, its response waits until the service has confirmed that. A
+    /// ping waits for any report, because accounts use it to find out that presence was handled.
+    fn respond_after_reports(&mut self, now: Now, request: &Stanza, effects: &mut Effects) {
+        let earlier_report = self.held_responses.last_report();
+        let Some(reply) = self.reply_to(now, request, effects) else { return };
+        let is_ping = || request.to().is_some_and(Jid::is_bare) && request.has_child("ping", ns::PING);
+        match self.held_responses.last_report() {
+            Some(report) if Some(report) != earlier_report || is_ping() => {
+                let bytes = reply.size();
+                self.held_responses.hold(report, reply, bytes);
+            }
+            _ => self.hosts.send(reply, effects),
+        }
+    }
+
+    /// Sends the responses whose reports were confirmed, or have timed out.
+    pub(super) fn release_responses(&mut self, now: Now, effects: &mut Effects) {
+        for reply in self.held_responses.take_ready(now, &self.delivery, RoomTimer::Reports as u64, effects) {
+            self.hosts.send(reply, effects);
+        }
+    }
+
+    /// Sends all responses, because a retiring room gets no confirmations.
+    pub(super) fn flush_responses(&mut self, effects: &mut Effects) {
+        for reply in self.held_responses.take_all() {
+            self.hosts.send(reply, effects);
         }
     }
 

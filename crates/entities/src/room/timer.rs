@@ -33,6 +33,8 @@ pub(super) enum RoomTimer {
     Receipts,
     /// Retries the joins that wait for the probe response of an earlier occupant.
     BlockedJoins,
+    /// Sends the responses whose reports to the service have timed out.
+    Reports,
 }
 
 /// Handles a timer that has run out.
@@ -57,6 +59,7 @@ const HANDLERS: &[(RoomTimer, RoomTimerHandler)] = &[
     (RoomTimer::Domains, |room, _, effects| room.poll_domains(effects)),
     (RoomTimer::Receipts, Room::request_receipts),
     (RoomTimer::BlockedJoins, Room::retry_blocked_joins),
+    (RoomTimer::Reports, Room::release_responses),
 ];
 
 impl RoomTimer {

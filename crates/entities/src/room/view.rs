@@ -233,6 +233,13 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         self.room.delivery.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
+    /// Sends a report to the room's service. The response to the request that has caused it waits for its confirmation.
+    pub(crate) fn report_to_service(&mut self, report: Stanza) {
+        let room = &mut *self.room;
+        room.delivery.post(self.now, EntityKey::Service(room.jid.to_domain()), report, self.out.effects);
+        room.held_responses.await_report(self.now, room.delivery.tail(), &room.hosts);
+    }
+
     /// Notifies the listeners of an event, and sends it to each webhook that wants it.
     pub(crate) fn emit_event(&mut self, event_draft: EventDraft<'_>) {
         self.room.emit_fact(self.now, RoomFact::EventEmitted(&event_draft), self.out.effects);

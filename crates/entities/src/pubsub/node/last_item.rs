@@ -5,13 +5,15 @@
 
 use super::ServiceNode;
 use super::read::NodeQuery;
+use super::responses::NodeResponse;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::RelayedLastItem;
-use crate::pubsub::model::{address, event, item};
+use crate::pubsub::model::item::ItemRecord;
+use crate::pubsub::model::{address, event};
 use crate::stanza::response::IqResponse;
 use crate::stanza::xep_0203_delay;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, LogId, Now, QueryResult};
+use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, LogId, Now};
 use stentor_xmpp::{Jid, Stanza};
 
 /// The subscribers whose last item waits, by the entity that has to confirm a message first, with that message's id.
@@ -77,6 +79,11 @@ impl ServiceNode {
                 to.clear();
             }
         }
+        for response in self.held_responses.iter_mut() {
+            if let NodeResponse::LastItem { to, .. } = response {
+                to.clear();
+            }
+        }
     }
 
     /// The relay for the subscription of this address, or else for that of its bare address.
@@ -107,16 +114,15 @@ impl ServiceNode {
         &mut self,
         now: Now,
         id: &str,
+        item: &ItemRecord,
         subscribers: BTreeSet<Jid>,
-        query_result: Option<&QueryResult>,
         effects: &mut Effects,
     ) {
         // The item, or the node, may have been deleted meanwhile.
         if self.items.get(id).is_none() {
             return;
         }
-        let Some(item) = item::parse_item(query_result) else { return };
-        let event = event::published(&self.name, id, &item, &self.node.config, self.first_owner());
+        let event = event::published(&self.name, id, item, &self.node.config, self.first_owner());
         let mut stanza = self.notification(now, &event);
         xep_0203_delay::stamp(&mut stanza, self.service.as_str(), item.at);
         // A relay confirms the notifications that it keeps in its backlog, so only it knows whether any still wait.

@@ -30,6 +30,7 @@ mod relation;
 mod relay;
 mod relay_backlog;
 mod requests;
+mod responses;
 mod submitted;
 mod subscribe;
 mod subscribers;
@@ -38,6 +39,7 @@ mod transfer;
 use super::model::{NodeAffiliation, NodeRecord, address};
 use super::service::shards;
 use crate::delivery::{RETRY_TIMER, ReliableDelivery};
+use crate::directory::HeldResponses;
 use crate::protocol::nodes::{self, NodeUserRemoval, WakeNode};
 use crate::protocol::operators::DirectRequest;
 use crate::protocol::{InternalElement, IqPayload};
@@ -54,6 +56,7 @@ use paced_forwards::PacedForwards;
 use rate_limit::PublishRateLimiter;
 use read::NodeQuery;
 use relation::PendingRelationRequests;
+use responses::NodeResponse;
 use std::sync::Arc;
 use stentor_engine::{
     Collection, CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
@@ -81,6 +84,8 @@ mod timer {
     pub(super) const EXPIRE: u64 = 2;
     /// Sends further durable notifications of a large node.
     pub(super) const PACE: u64 = 3;
+    /// Sends the responses whose reports have timed out.
+    pub(super) const REPORTS: u64 = 4;
 }
 
 /// The entity of one PubSub node.
@@ -108,6 +113,7 @@ pub struct ServiceNode {
     relations: PendingRelationRequests,
     last_items: WaitingLastItems,
     recovered_reports: RecoveredReports,
+    held_responses: HeldResponses<NodeResponse>,
     /// The number of notifications since it was loaded.
     event_count: u64,
     is_settle_due: bool,
@@ -140,6 +146,7 @@ impl Entity for ServiceNode {
             relations: PendingRelationRequests::default(),
             last_items: WaitingLastItems::default(),
             recovered_reports: RecoveredReports::default(),
+            held_responses: HeldResponses::default(),
             event_count: 0,
             is_settle_due: false,
             expiry: NodeExpiry::default(),
@@ -207,6 +214,7 @@ impl Entity for ServiceNode {
             EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             _ => {}
         }
+        self.release_responses(now, effects);
         self.sync_relays(now, effects);
         self.detect_use(expired, effects);
     }
@@ -223,6 +231,7 @@ impl Entity for ServiceNode {
 
     fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
         self.delivery.flush_bounces(effects);
+        self.flush_responses(now, effects);
         self.settle(now, effects);
     }
 

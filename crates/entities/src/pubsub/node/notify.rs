@@ -238,7 +238,7 @@ impl ServiceNode {
         let by = self.creation.as_ref().map(|creation| (*creation.by).into());
         let (title, is_public) = by.as_ref().map(|_| (self.node.config.title().into(), is_public)).unzip();
         let listing = NodeListingUpdate { by, title, is_public }.to_element();
-        self.send_to_service(now, None, listing, effects);
+        self.report_change(now, None, listing, effects);
     }
 
     /// Reports to the service the affiliations and subscriptions of these people.
@@ -254,14 +254,16 @@ impl ServiceNode {
         }
         for (shard, users) in by_shard {
             for users in users.chunks(USERS_PER_REPORT_MAX) {
-                self.send_to_service(
-                    now,
-                    shard,
-                    NodeUserUpdates { all: users.to_vec() }.to_element(),
-                    effects,
-                );
+                let updates = NodeUserUpdates { all: users.to_vec() }.to_element();
+                self.report_change(now, shard, updates, effects);
             }
         }
+    }
+
+    /// Sends a report that changes a list of the service. Responses wait until it is confirmed.
+    fn report_change(&mut self, now: Now, shard: Option<u16>, content: Element, effects: &mut Effects) {
+        self.send_to_service(now, shard, content, effects);
+        self.held_responses.await_report(now, self.delivery.tail(), &self.hosts);
     }
 
     /// The shard of the service to which the node reports this person.

@@ -3,6 +3,7 @@
 use super::ServiceNode;
 use super::items::ItemHeader;
 use super::requests::NodeRequest;
+use super::responses::NodeResponse;
 use crate::pubsub::model::PubSubError;
 use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::page::{self, ItemSelection};
@@ -108,9 +109,11 @@ impl ServiceNode {
             }
             NodeQuery::Last { id, to, responses } => {
                 for (_, response) in responses {
-                    self.hosts.send(response, effects);
+                    self.send_after_reports(now, NodeResponse::Iq(response), effects);
                 }
-                self.deliver_last(now, &id, to, query_result.first(), effects);
+                if let Some(item) = item::parse_item(query_result.first()) {
+                    self.send_after_reports(now, NodeResponse::LastItem { id, item, to }, effects);
+                }
             }
         }
     }

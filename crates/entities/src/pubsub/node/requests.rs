@@ -4,7 +4,7 @@ use super::ServiceNode;
 use super::relation::RequesterRelation;
 use crate::pubsub::model::{AccessModel, NodeAffiliation, NodeHost, PubSubError, action_element};
 use crate::pubsub::service::names_node;
-use crate::stanza::response::{IqResponse, IqResult};
+use crate::stanza::response::{IqResponse, IqResult, reply_to};
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{Effects, Now};
@@ -58,7 +58,9 @@ impl ServiceNode {
             }
             _ => Err(StanzaCondition::BadRequest.into()),
         };
-        self.hosts.respond(stanza, result, effects);
+        if let Some(reply) = reply_to(stanza, result) {
+            self.send_reply(now, stanza, reply, effects);
+        }
     }
 
     fn dispatch_request(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {

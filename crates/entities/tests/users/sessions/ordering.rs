@@ -1,8 +1,8 @@
 //! RFC 6120 10.1: stanzas that a client sends together have the same results as if it had waited for each response.
 
 use crate::Scenario;
-use crate::scenario::key;
-use stentor_engine::{EntityEvent, FromSession};
+use crate::scenario::{bare, key};
+use stentor_engine::{EntityEvent, EntityKey, FromSession};
 
 const ANN: &str = "ann@a.example/phone";
 const BOB: &str = "bob@a.example/desk";
@@ -167,4 +167,55 @@ fn stanzas_that_wait_are_handled_by_the_next_user() {
     scenario.cut_off = None;
     scenario.reloads(ANN);
     assert!(scenario.take(ANN).iter().any(|stanza| stanza.contains("type='result' id='second'")));
+}
+
+#[test]
+fn list_request_does_not_overtake_a_late_report_in_a_cluster() {
+    let create = pubsub("set", SERVICE, "<create node='n'/>");
+    let publish = pubsub("set", SERVICE, PUBLISH);
+    let subscribe = pubsub("set", SERVICE, "<subscribe node='n' jid='ann@a.example'/>");
+    let join = format!("<presence to='{ROOM}/ann'><x xmlns='{MUC}'/></presence>");
+    let unlock = submitted("muc#roomconfig_persistentroom", "0");
+    let unlock = iq("set", ROOM, &format!("<query xmlns='{MUC}#owner'>{unlock}</query>"));
+    let leave = format!("<presence to='{ROOM}/ann' type='unavailable'/>");
+    let nodes = disco("items", SERVICE, "");
+    let subscriptions = pubsub("get", SERVICE, "<subscriptions/>");
+    let rooms = disco("items", "rooms.a.example", "");
+    // The setup, the change, the request for a list, and a part of its response.
+    let cases: [(&[&str], &str, &str, &str); 5] = [
+        (&[], &create, &nodes, "node='n'"),
+        (&[&create], &subscribe, &subscriptions, "'subscribed'"),
+        (&[&create, &publish], &subscribe, &subscriptions, "'subscribed'"),
+        (&[&join], &unlock, &rooms, "jid='tea@"),
+        (&[&join, &unlock], &leave, &rooms, "#items'/>"),
+    ];
+    for (setup, change, list, expected) in cases {
+        let mut scenario = Scenario::clustered(&[ANN]);
+        for stanza in setup {
+            scenario.sends(ANN, stanza);
+        }
+        scenario.clear();
+        scenario.loses_forwards = true;
+        scenario.sends_together(ANN, &[change.to_owned(), list.replace("ID", "list")]);
+        let early = scenario.take(ANN).concat();
+        assert!(!early.contains("<iq ") && !early.contains(">new<"), "{change}: {early}");
+        scenario.loses_forwards = false;
+        scenario.advance_time(6);
+        let received = scenario.take(ANN);
+        let is_expected = |stanza: &String| stanza.contains("id='list'") && stanza.contains(expected);
+        assert!(received.iter().any(is_expected), "{change}: {received:?}");
+    }
+}
+
+#[test]
+fn unreachable_service_delays_all_but_publications_until_the_timeout() {
+    let mut scenario = Scenario::clustered(&[ANN, BOB]);
+    scenario.unreachable = Some(EntityKey::Service(bare(SERVICE)));
+    scenario.sends(ANN, &pubsub("set", SERVICE, "<create node='n'/>"));
+    scenario.advance_time(7);
+    scenario.assert_received(ANN, &[]);
+    scenario.sends(BOB, &pubsub("set", SERVICE, PUBLISH));
+    scenario.assert_received(BOB, &["<iq …<forbidden…"]);
+    scenario.advance_time(2);
+    scenario.assert_received(ANN, &["<iq …type='result'…"]);
 }
