@@ -1,4 +1,4 @@
-//! What a client's stanza reads or changes, and which stanzas therefore depend on each other.
+//! The data that a client's stanza reads or changes, and the resulting dependencies between stanzas.
 
 use crate::pubsub::model::{action_element, address};
 use crate::user::contacts::SubscriptionType;
@@ -23,13 +23,20 @@ pub(super) enum Scope {
     Blocklist,
     /// Another account, a room or a node of this server.
     Entity(EntityKey),
-    /// What a service knows about its rooms or nodes.
+    /// A service's lists of its rooms or nodes.
     Directory(BareJid),
     /// Nothing that a request to this server reads or changes.
     Unrelated,
 }
 
-/// How a stanza uses its scope.
+impl Scope {
+    /// True if the response has to come from another entity than the sender's account.
+    pub(super) fn is_other_entity(&self) -> bool {
+        matches!(self, Self::Entity(_) | Self::Directory(_) | Self::Roster(Some(_)))
+    }
+}
+
+/// The kind of a stanza's access to its scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Read,
@@ -42,7 +49,7 @@ pub(super) enum Access {
     Subscribe,
 }
 
-/// What a stanza reads or changes.
+/// The scope of a stanza, and its access to it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Footprint {
     pub scope: Scope,
@@ -130,7 +137,7 @@ impl Footprint {
     fn of_service_request(request: &Stanza, service: BareJid, access: Access, hosts: &Hosts) -> Option<Self> {
         let payload = request.payload()?;
         let action = action_element(&payload).map_or("", |action| action.name());
-        let name = address::named_node(&payload).filter(|_| hosts.is_pubsub_service(service.domain()));
+        let name = if hosts.is_pubsub_service(service.domain()) { address::named_node(&payload) } else { None };
         let node = name.and_then(|name| address::node_address(&service, name));
         Some(match node.map(|node| Scope::Entity(EntityKey::Node(node))) {
             // The service passes a creation on to the node, and the node reads items from the store.

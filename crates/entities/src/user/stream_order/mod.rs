@@ -4,6 +4,8 @@
 //! parked, with the rest of its stream. All other stanzas pass, so independent requests still run concurrently.
 //!
 //! Presence has no response. If a stanza depends on it, the account pings the recipient, and waits for that response.
+//!
+//! After a timeout, nothing waits for that recipient until it responds again, or another timeout period has passed.
 
 mod footprint;
 
@@ -28,10 +30,12 @@ pub(crate) struct InFlightStanzas {
     stanzas: VecDeque<InFlightStanza>,
     /// The footprint of the stanza that is parked behind them.
     parked: Option<Footprint>,
+    /// The stanzas that have just timed out, each with a new deadline. Until then, their scopes are not tracked.
+    timed_out: Vec<InFlightStanza>,
 }
 
 impl ConstEmpty for InFlightStanzas {
-    const EMPTY: &'static Self = &Self { stanzas: VecDeque::new(), parked: None };
+    const EMPTY: &'static Self = &Self { stanzas: VecDeque::new(), parked: None, timed_out: Vec::new() };
 }
 
 #[derive(Debug)]
@@ -51,6 +55,37 @@ impl InFlightStanzas {
         self.parked.as_ref().is_some_and(|parked| self.blocks(parked))
     }
 
+    /// Adds a stanza, unless its recipient has just timed out.
+    fn push(&mut self, stanza: InFlightStanza) {
+        if !self.has_timed_out(&stanza.footprint.scope) {
+            self.stanzas.push_back(stanza);
+        }
+    }
+
+    fn has_timed_out(&self, scope: &Scope) -> bool {
+        self.timed_out.iter().any(|stanza| stanza.footprint.scope == *scope)
+    }
+
+    /// Removes the stanzas whose deadline has passed. If one had no response, later ones of its scope go with it.
+    fn expire(&mut self, now: Now) {
+        self.timed_out.retain(|stanza| stanza.deadline > now.monotonic);
+        let (expired, pending): (VecDeque<_>, VecDeque<_>) =
+            self.stanzas.drain(..).partition(|stanza| stanza.deadline <= now.monotonic);
+        for stanza in expired {
+            // Presence expects no response until it is pinged.
+            if stanza.id.is_some() && stanza.footprint.scope.is_other_entity() && !self.has_timed_out(&stanza.footprint.scope) {
+                self.timed_out.push(InFlightStanza { deadline: now.monotonic + RESPONSE_TIMEOUT, ..stanza });
+            }
+        }
+        for stanza in pending {
+            self.push(stanza);
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.stanzas.is_empty() && self.timed_out.is_empty()
+    }
+
     fn blocks(&self, later: &Footprint) -> bool {
         match self.stanzas.back() {
             _ if self.stanzas.len() >= IN_FLIGHT_MAX => true,
@@ -64,7 +99,7 @@ impl InFlightStanzas {
 impl LazyBox<InFlightStanzas> {
     /// Frees the memory if nothing is in flight.
     fn shrink(&mut self) {
-        if self.stanzas.is_empty() {
+        if self.is_empty() {
             *self = Self::default();
         }
     }
@@ -141,7 +176,7 @@ impl User {
         effects: &mut Effects,
     ) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        if !resource.in_flight.stanzas.is_empty() {
+        if resource.in_flight.parked.is_some() {
             resource.in_flight.parked = None;
         }
         if let Scope::Roster(Some(contact)) = &footprint.scope {
@@ -159,7 +194,7 @@ impl User {
             }
             _ if footprint.scope == Scope::Unrelated => {}
             (StanzaKind::Presence, Some(to)) => self.track_presence(now, index, to, footprint, effects),
-            (StanzaKind::Iq, to) => resource.in_flight.stanzas.push_back(InFlightStanza {
+            (StanzaKind::Iq, to) => resource.in_flight.push(InFlightStanza {
                 footprint,
                 recipient: to.cloned().unwrap_or_else(|| self.jid.to_jid()),
                 id: Some(stanza.id().unwrap_or_default().into()),
@@ -190,7 +225,7 @@ impl User {
                 || earlier.footprint.scope != footprint.scope
         });
         let deadline = now.monotonic + RESPONSE_TIMEOUT;
-        resource.in_flight.stanzas.push_back(InFlightStanza { footprint, recipient, id: None, deadline });
+        resource.in_flight.push(InFlightStanza { footprint, recipient, id: None, deadline });
         self.set_order_timer(now, effects);
     }
 
@@ -214,6 +249,10 @@ impl User {
         let is_match =
             |stanza: &InFlightStanza| stanza.id.as_deref() == id && stanza.recipient.bare() == recipient;
         for resource in &mut self.resources {
+            if !resource.in_flight.timed_out.is_empty() {
+                resource.in_flight.timed_out.retain(|stanza| stanza.recipient.bare() != recipient);
+                resource.in_flight.shrink();
+            }
             if name.is_none_or(|name| name == resource.name())
                 && let Some(position) = resource.in_flight.stanzas.iter().position(is_match)
             {
@@ -244,7 +283,10 @@ impl User {
     pub(super) fn on_order_timer(&mut self, now: Now, effects: &mut Effects) {
         self.is_order_timer_set = false;
         for resource in &mut self.resources {
-            resource.in_flight.forget(|stanza| stanza.deadline <= now.monotonic);
+            if !resource.in_flight.is_empty() {
+                resource.in_flight.expire(now);
+                resource.in_flight.shrink();
+            }
         }
         self.set_order_timer(now, effects);
     }
@@ -254,7 +296,7 @@ impl User {
         if self.is_order_timer_set {
             return;
         }
-        let in_flight = self.resources.iter().flat_map(|resource| &resource.in_flight.stanzas);
+        let in_flight = self.resources.iter().flat_map(|resource| resource.in_flight.stanzas.iter().chain(&resource.in_flight.timed_out));
         if let Some(deadline) = in_flight.map(|stanza| stanza.deadline).min() {
             self.is_order_timer_set = true;
             // The extra second joins the timeouts of a burst.

@@ -136,6 +136,25 @@ fn lost_request_delays_only_dependent_stanzas_until_the_timeout() {
 }
 
 #[test]
+fn recipient_that_has_timed_out_delays_nothing_until_it_responds() {
+    let mut scenario = Scenario::online(&[ANN]);
+    let request = iq("get", "carol@a.example", "<vCard xmlns='vcard-temp'/>");
+    let dependent = iq("set", "", "<unblock xmlns='urn:xmpp:blocking'/>");
+    let pair = [request.clone(), dependent];
+    let results = |scenario: &mut Scenario| scenario.take(ANN).concat().matches("type='result'").count();
+    scenario.cut_off = Some((key("carol@a.example"), Vec::new()));
+    scenario.sends_together(ANN, &[pair.clone(), pair.clone(), pair.clone()].concat());
+    scenario.advance_time(12);
+    assert_eq!(results(&mut scenario), 3);
+    let cut_off = scenario.cut_off.take();
+    scenario.sends(ANN, &request);
+    scenario.clear();
+    scenario.cut_off = cut_off;
+    scenario.sends_together(ANN, &pair);
+    assert_eq!(results(&mut scenario), 0);
+}
+
+#[test]
 fn stanzas_behind_a_creation_survive_the_end_of_the_stream() {
     let mut scenario = Scenario::online(&[ANN, BOB]);
     let (session, _) = scenario.would_attach(ANN);
