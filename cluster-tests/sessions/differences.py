@@ -25,8 +25,6 @@ REQUIRED_BY_SPECIFICATIONS = [
                r"^(leave|unavailable): .* / destroy: extra", is_lasting=True),
     Difference("Presence for the sender's own clients is addressed to the account (RFC 6121 4.2.2, 4.4.2).",
                r"gets presence:\w+ from SELF/\w+ / @to: peers SELF/\w+, Stentor SELF$"),
-    Difference("The response to a probe is the last presence as it was sent, without a delay (RFC 6121 4.3.2).",
-               r"gets presence:normal from \S+ / \S+}delay: missing"),
     Difference("A denied contact request causes a roster push (RFC 6121 3.2.2).",
                r"^unsubscribed: SELF/\w+ gets iq:set from SELF: extra"),
     Difference("Unblocking sends the current presence (XEP-0191 3.4), and asks for the presence that was missed.",
@@ -37,8 +35,6 @@ REQUIRED_BY_SPECIFICATIONS = [
                r"^[\w ]*(chat|typing|message): \S+ gets message:received .*: extra"),
     Difference("Invitations are copied to the account's other clients (XEP-0280 6.1).",
                r"^invite: \S+ gets message:(sent|received) .*: extra"),
-    Difference("An invitation by a room has neither a body nor the element of a direct one (XEP-0045 7.8.2).",
-               r"^invite: .* gets message:invite from ROOM / (body|\S+conference}x\[ROOM]): missing"),
     Difference("A join without a nickname is refused, also from an occupant (XEP-0045 7.2.1).",
                r"^join without nickname: .*(: missing|Stentor jid-malformed)$"),
     Difference("An occupant who joins under another nickname gets the change, and then all that a join sends "
@@ -54,8 +50,6 @@ REQUIRED_BY_SPECIFICATIONS = [
                r"^room archive: .* / \S+muc#user}x: extra"),
     Difference("Each message and presence of an occupant has its occupant id (XEP-0421 4).",
                r"occupant-id\[\*]: extra"),
-    Difference("A page of an archive has no count. XEP-0059 2.1 leaves it out where counting is expensive.",
-               r"fin / \S+ / count: missing"),
     Difference("A request breaks two rules, and the specification has an error for each.",
                r"^groupchat to an occupant: .*: peers not-acceptable, Stentor bad-request"
                r"|^(pep|node) subscribe somebody else: .*: peers item-not-found, Stentor bad-request"),
@@ -92,8 +86,6 @@ REQUIRED_BY_EARLIER_RELEASES = [
 ]
 
 OTHER = [
-    Difference("Bookmarks of both formats are stored in one node, and only that node is listed.",
-               r"^pep list: .* / item\[storage:bookmarks]: missing"),
     Difference("Debian's Prosody has no push, so it refuses what ejabberd refuses for another reason.",
                r"^push .*: peers \S+ or service-unavailable, Stentor result"),
 ]

@@ -22,6 +22,9 @@ const PAGE_BYTES_MAX: usize = 256 * 1024;
 const IDS_MAX: usize = 250;
 /// The number of entries to read next if the first ones did not fill the page, or if messages are only counted.
 const NEXT_BATCH_SIZE: u32 = 100;
+/// The minimum number of entries to read for the first page. A page has a count if all results were read for it, so a
+/// short archive always has one. The log has no index from which a longer one could be counted (XEP-0059 2.2).
+const FIRST_BATCH_MIN: u32 = 32;
 /// The maximum number of entries that are read to count messages. If there are more, the response has no count.
 const COUNTED_MAX: usize = 10_000;
 
@@ -99,6 +102,9 @@ impl ArchiveSearch {
                 field.children().filter(|v| v.is("value", ns::DATA_FORMS)).map(ElementRef::text).collect();
             search.apply_filter(field.attribute("var").unwrap_or_default(), &values, known)?;
         }
+        if search.is_first_page() {
+            search.limit = search.limit.max(FIRST_BATCH_MIN);
+        }
         search.limit = search.words.batch_size(search.limit);
         if let Some(with) = &search.with {
             search.contact = archive.contact(with)?;
@@ -166,6 +172,11 @@ impl ArchiveSearch {
             _ => return Err(StanzaCondition::FeatureNotImplemented.into()),
         }
         Ok(())
+    }
+
+    /// True if the page begins at one end of the results.
+    fn is_first_page(&self) -> bool {
+        self.page.after.is_none() && self.page.before.is_none()
     }
 
     /// The store query for the next entries.
@@ -242,27 +253,29 @@ impl ArchiveSearch {
             }
         }
         let wanted: &[LogRow] = if self.page.max == 0 { &[] } else { rows };
-        for row in wanted {
+        let mut unread = wanted.iter();
+        while let Some(row) = unread.next() {
             let Some((stanza, at)) = message(row) else { continue };
             if self.found.len() >= self.page.max || self.bytes >= PAGE_BYTES_MAX {
-                return self.respond(false);
+                let remaining = is_end.then(|| 1 + unread.filter_map(message).count());
+                return self.respond(remaining);
             }
             let forwarded = ForwardedMessage::new(&stanza, Some(at));
             self.bytes += forwarded.size();
             self.found.push((row.id, aliases::public_id(row, archive.ids()), forwarded));
         }
         if is_end {
-            return self.respond(true);
+            return self.respond(Some(0));
         }
-        let Some(last) = rows.last() else { return self.respond(true) };
+        let Some(last) = rows.last() else { return self.respond(Some(0)) };
         if !words.is_empty() && !words.consume_budget(rows) {
             if self.page.max == 0 {
-                return self.respond(false);
+                return self.respond(None);
             }
             let position = rows.iter().rfind(|row| archive.is_position(row));
             self.cursor = position.map(|row| aliases::public_id(row, archive.ids()));
             if self.cursor.is_some() {
-                return self.respond(false);
+                return self.respond(None);
             }
         }
         match self.page.is_backward {
@@ -276,8 +289,11 @@ impl ArchiveSearch {
         ArchiveStep::Query(ArchiveQuery::Search(self), vec![query])
     }
 
-    /// 4.2, 4.3: the messages for the client, and then the result of the query.
-    fn respond(self: Box<Self>, is_complete: bool) -> ArchiveStep {
+    /// 4.2, 4.3: the messages for the client, and then the result of the query. `remaining` is the number of messages
+    /// behind the page, if it is known.
+    fn respond(self: Box<Self>, remaining: Option<usize>) -> ArchiveStep {
+        let is_complete = remaining == Some(0);
+        let count = if self.is_first_page() { remaining.map(|remaining| self.found.len() + remaining) } else { None };
         let Self { mut found, page, is_flipped, query_id, cursor, .. } = *self;
         if page.is_backward {
             found.reverse();
@@ -300,7 +316,7 @@ impl ArchiveSearch {
             start_tag.push_str("'>");
             ArchiveResult { id, start_tag, forwarded }
         };
-        ArchiveStep::Respond(found.into_iter().map(result).collect(), fin(is_complete, set(edges, None)))
+        ArchiveStep::Respond(found.into_iter().map(result).collect(), fin(is_complete, set(edges, count)))
     }
 }
 

@@ -1,14 +1,15 @@
 //! Reading nodes: their items (XEP-0060 6.5), and their service discovery (5.2 to 5.5).
 
-use super::{PepView, node_name, parse_nodes, query_all, with_node};
+use super::xep_0402_bookmarks::CURRENT;
+use super::{PepView, node_name, parse_node, parse_nodes, query, query_all, with_node};
 use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::page::{self, ItemSelection};
-use crate::pubsub::model::{NodeHost, NodeRecord, options};
+use crate::pubsub::model::{NodeHost, NodeRecord, PubSubError, options};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then, require_get};
 use stentor_engine::QueryResult;
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::StanzaCondition;
-use stentor_xmpp::ns::{DISCO_INFO, DISCO_ITEMS, PUBSUB, RESULT_SETS};
+use stentor_xmpp::ns::{BOOKMARKS, DISCO_INFO, DISCO_ITEMS, OLD_BOOKMARKS, PUBSUB, RESULT_SETS};
 
 /// Items with their ids, the oldest first.
 type ItemList = Vec<(Box<str>, ItemRecord)>;
@@ -76,11 +77,29 @@ fn select_items(
     Ok((all.into_iter().skip(first).take(ids.len()).collect(), set))
 }
 
+/// Continues with the node of the legacy bookmarks. Unless a client has created it, it exists as long as [`BOOKMARKS`].
+fn with_legacy_bookmarks(
+    next: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, NodeRecord) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| -> HandlerResult {
+        let node = parse_node(query_result.first()).or_else(|| parse_node(query_result.get(1)));
+        next(account, request, node.ok_or(PubSubError::NodeNotFound)?)
+    };
+    query_then(vec![query(OLD_BOOKMARKS), query(BOOKMARKS)], next)
+}
+
 impl PepView<'_> {
     /// The nodes that the sender may read (XEP-0163 6.2), or the items of one of them (5.5).
     pub(crate) fn disco_items(&self, request: &IqRequest<'_>) -> HandlerResult {
         require_get(request)?;
         if let Some(name) = request.payload.attribute("node") {
+            if self.is_legacy_bookmarks(request, name) {
+                return with_legacy_bookmarks(|account, _, _| {
+                    let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", OLD_BOOKMARKS);
+                    let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
+                    Ok(HandlerResponse::Payload(item.attr("name", CURRENT).build()))
+                });
+            }
             let name: Box<str> = name.into();
             return with_node(&name.clone(), move |account, request, node| {
                 account.check_access(&node, request.from)?;
@@ -116,24 +135,35 @@ impl PepView<'_> {
                     title => item.attr("name", title).close(),
                 }
             });
+            let has_node = |wanted: &str| nodes.iter().any(|(name, _)| &**name == wanted);
+            if account.is_legacy_bookmarks(request, OLD_BOOKMARKS) && has_node(BOOKMARKS) && !has_node(OLD_BOOKMARKS) {
+                let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
+                return Ok(HandlerResponse::Payload(item.attr("node", OLD_BOOKMARKS).build()));
+            }
             Ok(HandlerResponse::Payload(list.build()))
         };
         query_then(vec![query_all(self.usage)], next)
     }
 
+    /// True if the owner asks for the node with all bookmarks in one list. It is a view of the node [`BOOKMARKS`].
+    fn is_legacy_bookmarks(&self, request: &IqRequest<'_>, name: &str) -> bool {
+        name == OLD_BOOKMARKS && request.from.bare() == self.jid().as_str()
+    }
+
     /// The identity, features and metadata of a node (5.3, 5.4).
     pub(crate) fn node_info(&self, request: &IqRequest<'_>, name: &str) -> HandlerResult {
         require_get(request)?;
-        let name: Box<str> = name.into();
-        with_node(&name.clone(), move |account, request, node| {
+        let shown_name: Box<str> = name.into();
+        let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, node: NodeRecord| -> HandlerResult {
             account.check_access(&node, request.from)?;
-            let info = ElementBuilder::new("query", DISCO_INFO).attr("node", &*name);
+            let info = ElementBuilder::new("query", DISCO_INFO).attr("node", &*shown_name);
             let info =
                 info.open("identity", DISCO_INFO).attr("category", "pubsub").attr("type", "leaf").close();
             let info = info.open("feature", DISCO_INFO).attr("var", PUBSUB).close();
             let owner = ("owner", "jid-multi", vec![account.jid().as_str()]);
             let form = node.config.to_meta_data(NodeHost::Account, &[owner]);
             Ok(HandlerResponse::Payload(info.child(form.root()).build()))
-        })
+        };
+        if self.is_legacy_bookmarks(request, name) { with_legacy_bookmarks(next) } else { with_node(name, next) }
     }
 }

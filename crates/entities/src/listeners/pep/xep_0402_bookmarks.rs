@@ -26,7 +26,7 @@ pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
 };
 
 /// The id of the item with the complete list (XEP-0048 4.1).
-const CURRENT: &str = "current";
+pub(super) const CURRENT: &str = "current";
 
 /// Continues with the complete list.
 type BookmarkListCallback = fn(&mut PepView<'_>, &IqRequest<'_>, &Element) -> HandlerResult;

@@ -11,6 +11,8 @@ use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaErr
 
 /// Invitations in one message.
 const INVITEES_MAX: usize = 500;
+/// Bytes of a reason that is repeated for clients that do not know mediated invitations.
+const REPEATED_REASON_MAX: usize = 1_024;
 
 impl Room {
     /// Handles a message that asks the room itself for something.
@@ -104,15 +106,27 @@ impl Room {
         Ok(())
     }
 
-    /// A mediated invitation (7.8.2), without `to`.
+    /// A mediated invitation (7.8.2), without `to`. For clients that do not know these, it also has the element of a
+    /// direct invitation (XEP-0249), and a body.
     pub(crate) fn invitation(&self, from: &Jid, invite: Option<ElementRef<'_>>) -> Stanza {
         let x = ElementBuilder::new("x", ns::MUC_USER).open("invite", ns::MUC_USER);
         let children = invite.into_iter().flat_map(ElementRef::children);
         let mut x = children.fold(x.attr("from", from.as_str()), ElementBuilder::child).close();
+        let mut direct = ElementBuilder::new("x", ns::CONFERENCE).attr("jid", self.jid.as_str());
         if let Some(password) = self.config.password() {
             x = x.open("password", ns::MUC_USER).text(password).close();
+            direct = direct.attr("password", password);
         }
-        Stanza::message(MessageType::Normal).with_from(&self.jid).with(&x.build())
+        let mut text = format!("You are invited to the room {}.", self.jid);
+        let reason = invite.and_then(|invite| invite.child("reason", ns::MUC_USER)).map(ElementRef::text);
+        if let Some(reason) = reason
+            && (1..=REPEATED_REASON_MAX).contains(&reason.len())
+        {
+            direct = direct.attr("reason", &reason);
+            text = format!("{text} Reason: {reason}");
+        }
+        let body = ElementBuilder::new("body", ns::CLIENT).text(&text).build();
+        Stanza::message(MessageType::Normal).with_from(&self.jid).with(&x.build()).with(&direct.build()).with(&body)
     }
 
     /// An invitation could not be delivered. If the person is a member only by this invitation, that ends: clients

@@ -3,6 +3,7 @@
 use super::presence_resync::{AVAILABILITY_PROBE_ID, RESYNC_PROBE_ID};
 use super::sharing::GROUP_PROBE_ID;
 use crate::RouteTarget;
+use crate::stanza::xep_0203_delay;
 use crate::user::messages::StrandedScope;
 use crate::user::sessions::{AvailablePresence, StanzaSource};
 use crate::user::{AccountFact, Resource, User};
@@ -25,7 +26,7 @@ impl User {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let is_initial = resource.presence.is_none();
         let accepted_messages = resource.accepts_messages();
-        resource.presence = Some(Box::new(available));
+        resource.presence = Some(Box::new(AvailablePresence { sent_at: Some(now.unix), ..available }));
         self.ended.retain(|ended| *ended != resource.jid);
         if priority >= 0 && !accepted_messages {
             self.begin_accepting(index);
@@ -154,7 +155,7 @@ impl User {
     pub(crate) fn send_own_presences(&mut self, index: usize, effects: &mut Effects) {
         let others = self.resources.iter().enumerate().filter(|(other, _)| *other != index);
         let presences: Vec<Stanza> =
-            others.filter_map(|(_, other)| other.presence.as_ref().map(|p| p.stanza.clone())).collect();
+            others.filter_map(|(_, other)| self.last_presence(other)).collect();
         for presence in presences {
             self.reply(index, &presence.with_to(&self.jid), effects);
         }
@@ -209,17 +210,27 @@ impl User {
         self.resources.iter().filter_map(|resource| Some(resource.presence.as_ref()?.stanza.clone()))
     }
 
+    /// The last presence of an available resource, with the time at which it was sent (XEP-0203).
+    fn last_presence(&self, resource: &Resource) -> Option<Stanza> {
+        let presence = resource.presence.as_ref()?;
+        let mut stanza = presence.stanza.clone();
+        if let Some(sent_at) = presence.sent_at {
+            xep_0203_delay::stamp(&mut stanza, self.jid.as_str(), sent_at);
+        }
+        Some(stanza)
+    }
+
     /// The last presence of each available resource (4.3.2, 4). If there is none, the time since which nobody is
     /// available (3).
     fn full_presence(&self, probe: &Stanza) -> Vec<Stanza> {
-        let presences: Vec<Stanza> = self.current_presences().collect();
+        let presences: Vec<Stanza> = self.resources.iter().filter_map(|resource| self.last_presence(resource)).collect();
         if !presences.is_empty() {
             return presences;
         }
         let mut away = bare_presence(PresenceType::Unavailable, self.jid.to_jid());
         away.set_id(probe.id());
         if let Some((at, _)) = &self.last_activity {
-            crate::stanza::xep_0203_delay::stamp(&mut away, self.jid.as_str(), *at);
+            xep_0203_delay::stamp(&mut away, self.jid.as_str(), *at);
         }
         vec![away]
     }

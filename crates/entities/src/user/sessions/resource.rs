@@ -116,6 +116,8 @@ pub(crate) struct AvailablePresence {
     /// The last presence from the client, without `to`, and with the `from` that the server has set.
     pub stanza: Stanza,
     pub priority: i8,
+    /// When the client sent it, in milliseconds since 1970 UTC. `None` if the presence was restored from a snapshot.
+    pub sent_at: Option<u64>,
 }
 
 impl AvailablePresence {
@@ -125,7 +127,7 @@ impl AvailablePresence {
             None => 0,
             Some(priority) => priority.trim().parse().ok()?,
         };
-        Some(Self { stanza, priority })
+        Some(Self { stanza, priority, sent_at: None })
     }
 }
 

@@ -21,9 +21,9 @@ fn presence_reaches_contacts_and_own_resources() {
         A2,
         &[
             &format!("<presence to='alice@a.example' {initial}"),
-            "<presence to='alice@a.example' from='alice@a.example/x'/>",
+            "<presence to='alice@a.example' from='alice@a.example/x'><delay …/></presence>",
             // 4.3: the response to the probe that was sent to Bob.
-            "<presence to='alice@a.example/y' from='bob@b.example/x'/>",
+            "<presence to='alice@a.example/y' from='bob@b.example/x'><delay …/></presence>",
         ],
     );
     scenario.sends(A2, "<presence><show>dnd</show></presence>");
@@ -70,6 +70,7 @@ fn presence_goes_only_to_subscribers() {
     scenario.take(A);
     scenario.sends(B, "<presence><show>away</show></presence>");
     scenario.assert_received(A, &[shown]);
+    scenario.advance_time(60);
     // At login, only contacts whose presence the account is subscribed to are probed.
     scenario.closes(A);
     scenario.connects(A);
@@ -79,7 +80,8 @@ fn presence_goes_only_to_subscribers() {
         A,
         &[
             "<presence to='alice@a.example' from='alice@a.example/x'/>",
-            "<presence to='alice@a.example/x' from='bob@b.example/x'><show>away</show></presence>",
+            "<presence to='alice@a.example/x' from='bob@b.example/x'><show>away</show>\
+             <delay xmlns='urn:xmpp:delay' from='bob@b.example' stamp='2023-11-14T22:13:20.000Z'/></presence>",
         ],
     );
     scenario.assert_received(B, &[]);
@@ -118,7 +120,7 @@ fn invalid_priority_is_refused() {
 fn probe_response_depends_on_subscription() {
     // Columns: description, whether Bob is subscribed, Alice's presence if she exists, the address that Bob probes,
     // and the response.
-    let gone = "<delay xmlns='urn:xmpp:delay' from='alice@a.example' stamp='2023-11-14T22:13:20.000Z'/>";
+    let delay = "<delay xmlns='urn:xmpp:delay' from='alice@a.example' stamp='2023-11-14T22:13:20.000Z'/>";
     let unsubscribed =
         |of: &str| format!("<presence to='bob@b.example/x' from='{of}' type='unsubscribed' id='p'/>");
     let rows: &[(&str, bool, Option<&str>, &str, String)] = &[
@@ -127,8 +129,7 @@ fn probe_response_depends_on_subscription() {
             true,
             Some("<presence id='1'><show>away</show></presence>"),
             "alice@a.example",
-            "<presence to='bob@b.example/x' from='alice@a.example/x' id='1'><show>away</show></presence>"
-                .into(),
+            format!("<presence to='bob@b.example/x' from='alice@a.example/x' id='1'><show>away</show>{delay}</presence>"),
         ),
         (
             "available, asked by full JID: only that",
@@ -150,7 +151,7 @@ fn probe_response_depends_on_subscription() {
             Some("<presence type='unavailable'><status>secret</status></presence>"),
             "alice@a.example",
             format!(
-                "<presence to='bob@b.example/x' from='alice@a.example' type='unavailable' id='p'>{gone}</presence>"
+                "<presence to='bob@b.example/x' from='alice@a.example' type='unavailable' id='p'>{delay}</presence>"
             ),
         ),
         ("a stranger", false, Some("<presence/>"), "alice@a.example", unsubscribed("alice@a.example")),

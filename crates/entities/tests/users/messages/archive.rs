@@ -198,6 +198,24 @@ fn invalid_archive_query_is_refused() {
     assert_eq!((count.edge("count"), count.edge("first"), count.messages.len()), (Some("10"), None, 0));
 }
 
+/// XEP-0059 2.2.
+#[test]
+fn first_page_has_a_count_if_all_results_were_read() {
+    let mut scenario = conversation();
+    for set in ["", "<max>2</max>", "<max>2</max><before/>"] {
+        let page = query_archive(&mut scenario, &[], set, "");
+        assert_eq!(page.edge("count"), Some("10"), "{set}: {}", page.fin);
+    }
+    let first = query_archive(&mut scenario, &[], "<max>2</max>", "");
+    let after = format!("<after>{}</after>", first.edge("last").unwrap());
+    assert_eq!(query_archive(&mut scenario, &[], &after, "").edge("count"), None);
+    for _ in 0..30 {
+        scenario.sends(ALICE, &format!("<message to='{BOB}' type='chat'><body>more</body></message>"));
+    }
+    assert_eq!(query_archive(&mut scenario, &[], "<max>2</max>", "").edge("count"), None);
+    assert_eq!(query_archive(&mut scenario, &[], "", "").edge("count"), Some("40"));
+}
+
 /// XEP-0059 2.7: the count is also right if there are more messages than are read at once.
 #[test]
 fn messages_are_counted_in_batches() {

@@ -314,6 +314,16 @@ fn bookmarks_appear_in_three_forms() {
     scenario.sends(JULIET, &items("juliet@a.example", "storage:bookmarks"));
     let got = scenario.take(JULIET).join("");
     assert!(got.contains(&format!("<item id='current'>{other}</item>")), "{got}");
+    for (kind, node, expected) in [
+        ("items", "", "node='storage:bookmarks'"),
+        ("items", " node='storage:bookmarks'", "name='current'"),
+        ("info", " node='storage:bookmarks'", "type='leaf'"),
+    ] {
+        let query = format!("<query xmlns='http://jabber.org/protocol/disco#{kind}'{node}/>");
+        scenario.sends(JULIET, &format!("<iq type='get' id='d' to='juliet@a.example'>{query}</iq>"));
+        let got = scenario.take(JULIET).join("");
+        assert!(got.contains(expected), "{query}: {got}");
+    }
 }
 
 /// XEP-0490 3.5: the user's own clients get the displayed marker. It is removed from the message.

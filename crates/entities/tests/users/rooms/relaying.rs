@@ -104,7 +104,9 @@ fn an_invitation_continues_a_chat() {
     let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'>{invite}</x>");
     scenario.sends(A, &format!("<message id='i' to='{R}'>{x}</message>"));
     let invited = format!("<invite from='{R}/ann'>{content}</invite><password>cauldronburn</password></x>");
-    scenario.assert_received(B, &[&format!("<message …{invited}…")]);
+    let direct = format!("<x xmlns='jabber:x:conference' jid='{R}' password='cauldronburn' reason='Now Hecate too.'/>");
+    let body = format!("<body>You are invited to the room {R}. Reason: Now Hecate too.</body>");
+    scenario.assert_received(B, &[&format!("<message …{invited}{direct}{body}…")]);
 }
 
 /// 7.8.2: the refusal goes to the address from which the invitation was sent. Nobody can use this to find out who is
