@@ -5,7 +5,7 @@ use crate::entity_actor::{DropEntity, EntityActor, EntityEnvelope};
 use crate::local::{EntityHandle, LocalArbiter, SessionMessage, now, post, post_entity};
 use crate::metrics::RuntimeCounter;
 use crate::requester::{ResponseSender, RuntimeRequests};
-use crate::router::RouterMessage;
+use crate::router::{RouterBatch, RouterMessage};
 use crate::timers::TimerTarget;
 use crate::{injected_bugs, preload};
 use bytes::Bytes;
@@ -141,6 +141,13 @@ impl ArbiterDriver for LocalArbiter {
     fn send_to_member(&mut self, member: MemberId, message: ToMember) {
         self.increment(RuntimeCounter::SentToMembers, 1);
         self.outgoing_members.entry(member).or_default().push(message);
+    }
+
+    fn flush_to_arbiter(&mut self, arbiter: u16) {
+        let index = usize::from(arbiter);
+        if let Some((router, queue)) = self.shared.routers.get(index).zip(self.outgoing.get_mut(index)) {
+            router.send(RouterBatch(std::mem::take(queue)));
+        }
     }
 
     fn flush(&mut self) {

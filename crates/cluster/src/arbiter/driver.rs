@@ -77,6 +77,9 @@ pub trait ArbiterDriver: Sized {
     /// returned through [`Arbiter::on_send_failed`].
     fn send_to_member(&mut self, member: MemberId, message: ToMember);
 
+    /// Sends everything that is still buffered for this arbiter of the member.
+    fn flush_to_arbiter(&mut self, arbiter: u16);
+
     /// Sends everything that is still buffered for other arbiters and members.
     fn flush(&mut self);
 

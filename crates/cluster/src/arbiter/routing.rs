@@ -44,7 +44,13 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             return;
         }
         let table = state.slots.table().version();
+        let is_report = matches!((&key, &event), (EntityKey::Service(_), EntityEvent::Forward(_)));
         self.0.send_to_arbiter(arbiter, ToArbiter::Event { table, source, key, event });
+        if is_report {
+            // Buffers are sent in any order. If the response of the room or node left first, the client's next request
+            // could reach the service before this report.
+            self.0.flush_to_arbiter(arbiter);
+        }
     }
 
     /// Handles an event that another arbiter sent, or another member returned, by this version of the table. If that

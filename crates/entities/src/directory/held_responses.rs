@@ -1,7 +1,8 @@
 //! Responses of a room or node that wait until its service has confirmed the reports before them.
 //!
 //! In a cluster, a report and the client's next request reach the service over different links. If the client had its
-//! response at once, it could read a list that lacks its change. A single server queues the report first.
+//! response at once, it could read a list that lacks its change. On a single server, the arbiter passes on the
+//! report before the response.
 
 use crate::Hosts;
 use crate::delivery::ReliableDelivery;

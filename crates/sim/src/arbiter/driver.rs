@@ -155,6 +155,8 @@ impl ArbiterDriver for SimDriver<'_> {
     }
 
     /// Nothing to do: everything that an arbiter sends is in the queue at once.
+    fn flush_to_arbiter(&mut self, _: u16) {}
+
     fn flush(&mut self) {}
 
     fn report(&mut self, report: ArbiterReport) {
