@@ -6,6 +6,7 @@ that each client gets from each sender.
 """
 
 import argparse
+import collections
 import dataclasses
 import sys
 import time
@@ -40,10 +41,13 @@ def play_pipelined(play: Play) -> None:
 
 def record(play: Play, results: Tree) -> None:
     """Adds the responses and the messages that have arrived."""
+    archived_errors: collections.Counter[str | None] = collections.Counter()
     for client, stanza in play.take():
         if name_of(stanza) != "message" and stanza.get("type") not in ("result", "error"):
             continue
         page_entry = stanza.find("{urn:xmpp:mam:2}result")
+        if (count := stanza.find("{urn:xmpp:mam:2}fin/{*}set/{*}count")) is not None:
+            count.text = str(int(count.text or "") - archived_errors[stanza.get("id")])
         tree = play.tree(stanza)
         if stanza.get("type") in ("result", "error"):
             # Whether an error is archived depends on the account's settings when it arrives.
@@ -51,12 +55,16 @@ def record(play: Play, results: Tree) -> None:
             label = f"{stanza.get('id')}: response to {client}"
         elif page_entry is not None and page_entry.find(".//{*}error") is not None:
             # An error comes from the recipient, so later messages of the sender may be archived before it.
+            archived_errors[page_entry.get("queryid")] += 1
             continue
         elif "presence" in play.session.subjects and stanza.find("{*}event") is not None:
             # A notification comes from the node, and may arrive after its recipient has changed its priority.
             continue
         elif page_entry is not None:
-            label = f"{page_entry.get('queryid')}: archived message"
+            # A message through a room takes another path than its author's next direct one.
+            is_from_room = any(play.plain(message.get("from", "")).startswith("ROOM")
+                               for message in page_entry.iterfind("{*}forwarded/{*}message"))
+            label = f"{page_entry.get('queryid')}: archived message{' from the room' if is_from_room else ''}"
         else:
             label = f"message from {play.plain(stanza.get('from', '').partition('/')[0])} to {client}"
         add(results, label, tree)
