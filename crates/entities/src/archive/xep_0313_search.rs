@@ -293,7 +293,8 @@ impl ArchiveSearch {
     /// behind the page, if it is known.
     fn respond(self: Box<Self>, remaining: Option<usize>) -> ArchiveStep {
         let is_complete = remaining == Some(0);
-        let count = if self.is_first_page() { remaining.map(|remaining| self.found.len() + remaining) } else { None };
+        let count =
+            if self.is_first_page() { remaining.map(|remaining| self.found.len() + remaining) } else { None };
         let Self { mut found, page, is_flipped, query_id, cursor, .. } = *self;
         if page.is_backward {
             found.reverse();

@@ -90,7 +90,9 @@ impl<T> HeldResponses<T> {
         let mut ready = Vec::new();
         loop {
             let is_full = self.bytes > HELD_BYTES_MAX;
-            let Some(held) = self.responses.pop_front_if(|held| is_full || held.report < oldest.id) else { break };
+            let Some(held) = self.responses.pop_front_if(|held| is_full || held.report < oldest.id) else {
+                break;
+            };
             self.bytes -= held.bytes;
             ready.push(held.response);
         }

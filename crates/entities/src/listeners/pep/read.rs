@@ -81,7 +81,10 @@ fn select_items(
 fn with_legacy_bookmarks(
     next: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, NodeRecord) -> HandlerResult + Send + 'static,
 ) -> HandlerResult {
-    let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| -> HandlerResult {
+    let next = |account: &mut PepView<'_>,
+                request: &IqRequest<'_>,
+                query_result: Vec<QueryResult>|
+     -> HandlerResult {
         let node = parse_node(query_result.first()).or_else(|| parse_node(query_result.get(1)));
         next(account, request, node.ok_or(PubSubError::NodeNotFound)?)
     };
@@ -136,7 +139,10 @@ impl PepView<'_> {
                 }
             });
             let has_node = |wanted: &str| nodes.iter().any(|(name, _)| &**name == wanted);
-            if account.is_legacy_bookmarks(request, OLD_BOOKMARKS) && has_node(BOOKMARKS) && !has_node(OLD_BOOKMARKS) {
+            if account.is_legacy_bookmarks(request, OLD_BOOKMARKS)
+                && has_node(BOOKMARKS)
+                && !has_node(OLD_BOOKMARKS)
+            {
                 let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
                 return Ok(HandlerResponse::Payload(item.attr("node", OLD_BOOKMARKS).build()));
             }
@@ -154,16 +160,21 @@ impl PepView<'_> {
     pub(crate) fn node_info(&self, request: &IqRequest<'_>, name: &str) -> HandlerResult {
         require_get(request)?;
         let shown_name: Box<str> = name.into();
-        let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, node: NodeRecord| -> HandlerResult {
-            account.check_access(&node, request.from)?;
-            let info = ElementBuilder::new("query", DISCO_INFO).attr("node", &*shown_name);
-            let info =
-                info.open("identity", DISCO_INFO).attr("category", "pubsub").attr("type", "leaf").close();
-            let info = info.open("feature", DISCO_INFO).attr("var", PUBSUB).close();
-            let owner = ("owner", "jid-multi", vec![account.jid().as_str()]);
-            let form = node.config.to_meta_data(NodeHost::Account, &[owner]);
-            Ok(HandlerResponse::Payload(info.child(form.root()).build()))
-        };
-        if self.is_legacy_bookmarks(request, name) { with_legacy_bookmarks(next) } else { with_node(name, next) }
+        let next =
+            move |account: &mut PepView<'_>, request: &IqRequest<'_>, node: NodeRecord| -> HandlerResult {
+                account.check_access(&node, request.from)?;
+                let info = ElementBuilder::new("query", DISCO_INFO).attr("node", &*shown_name);
+                let info =
+                    info.open("identity", DISCO_INFO).attr("category", "pubsub").attr("type", "leaf").close();
+                let info = info.open("feature", DISCO_INFO).attr("var", PUBSUB).close();
+                let owner = ("owner", "jid-multi", vec![account.jid().as_str()]);
+                let form = node.config.to_meta_data(NodeHost::Account, &[owner]);
+                Ok(HandlerResponse::Payload(info.child(form.root()).build()))
+            };
+        if self.is_legacy_bookmarks(request, name) {
+            with_legacy_bookmarks(next)
+        } else {
+            with_node(name, next)
+        }
     }
 }

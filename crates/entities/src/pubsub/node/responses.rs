@@ -13,7 +13,11 @@ use stentor_xmpp::{Jid, Stanza};
 pub(super) enum NodeResponse {
     Iq(Stanza),
     /// The last item, which must not overtake the response to a subscription.
-    LastItem { id: Box<str>, item: ItemRecord, to: BTreeSet<Jid> },
+    LastItem {
+        id: Box<str>,
+        item: ItemRecord,
+        to: BTreeSet<Jid>,
+    },
 }
 
 impl NodeResponse {

@@ -126,7 +126,11 @@ impl Room {
             text = format!("{text} Reason: {reason}");
         }
         let body = ElementBuilder::new("body", ns::CLIENT).text(&text).build();
-        Stanza::message(MessageType::Normal).with_from(&self.jid).with(&x.build()).with(&direct.build()).with(&body)
+        Stanza::message(MessageType::Normal)
+            .with_from(&self.jid)
+            .with(&x.build())
+            .with(&direct.build())
+            .with(&body)
     }
 
     /// An invitation could not be delivered. If the person is a member only by this invitation, that ends: clients

@@ -154,8 +154,7 @@ impl User {
     /// Shows the user's other resources to one that has become available (4.2.2).
     pub(crate) fn send_own_presences(&mut self, index: usize, effects: &mut Effects) {
         let others = self.resources.iter().enumerate().filter(|(other, _)| *other != index);
-        let presences: Vec<Stanza> =
-            others.filter_map(|(_, other)| self.last_presence(other)).collect();
+        let presences: Vec<Stanza> = others.filter_map(|(_, other)| self.last_presence(other)).collect();
         for presence in presences {
             self.reply(index, &presence.with_to(&self.jid), effects);
         }
@@ -223,7 +222,8 @@ impl User {
     /// The last presence of each available resource (4.3.2, 4). If there is none, the time since which nobody is
     /// available (3).
     fn full_presence(&self, probe: &Stanza) -> Vec<Stanza> {
-        let presences: Vec<Stanza> = self.resources.iter().filter_map(|resource| self.last_presence(resource)).collect();
+        let presences: Vec<Stanza> =
+            self.resources.iter().filter_map(|resource| self.last_presence(resource)).collect();
         if !presences.is_empty() {
             return presences;
         }

@@ -366,6 +366,10 @@ impl User {
                 resource.room_cursors.get_or_insert_default().begin(room, retained);
                 resource.set_pending_join(room, None);
             }
+            // Earlier presence was refused. The occupant session and its messages continue until the room has the leave.
+            OccupantSignal::Rejection { retained: Some(_), .. } if is_leaving && has_begun => {
+                return self.reply(index, &without_signals(stanza), effects);
+            }
             // The client has missed the start of its occupant session, and joins again.
             OccupantSignal::Session(id) if !has_begun && id == current && is_joining => return,
             OccupantSignal::Session(id) if is_gone && !is_nick_change(stanza) => {

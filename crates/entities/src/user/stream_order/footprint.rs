@@ -64,7 +64,8 @@ impl Footprint {
         Self { scope, access, is_deferred: false }
     }
 
-    fn deferred(scope: Scope, access: Access) -> Self {
+    /// The footprint of a stanza for which all later ones to its recipient have to wait.
+    pub(super) fn deferred(scope: Scope, access: Access) -> Self {
         Self { scope, access, is_deferred: true }
     }
 
@@ -137,7 +138,8 @@ impl Footprint {
     fn of_service_request(request: &Stanza, service: BareJid, access: Access, hosts: &Hosts) -> Option<Self> {
         let payload = request.payload()?;
         let action = action_element(&payload).map_or("", |action| action.name());
-        let name = if hosts.is_pubsub_service(service.domain()) { address::named_node(&payload) } else { None };
+        let name =
+            if hosts.is_pubsub_service(service.domain()) { address::named_node(&payload) } else { None };
         let node = name.and_then(|name| address::node_address(&service, name));
         Some(match node.map(|node| Scope::Entity(EntityKey::Node(node))) {
             // The service passes a creation on to the node, and the node reads items from the store.

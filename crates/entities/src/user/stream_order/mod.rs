@@ -73,7 +73,10 @@ impl InFlightStanzas {
             self.stanzas.drain(..).partition(|stanza| stanza.deadline <= now.monotonic);
         for stanza in expired {
             // Presence expects no response until it is pinged.
-            if stanza.id.is_some() && stanza.footprint.scope.is_other_entity() && !self.has_timed_out(&stanza.footprint.scope) {
+            if stanza.id.is_some()
+                && stanza.footprint.scope.is_other_entity()
+                && !self.has_timed_out(&stanza.footprint.scope)
+            {
                 self.timed_out.push(InFlightStanza { deadline: now.monotonic + RESPONSE_TIMEOUT, ..stanza });
             }
         }
@@ -183,6 +186,14 @@ impl User {
             let contact = contact.to_jid();
             return self.track_presence(now, index, &contact, footprint, effects);
         }
+        // A room that this join creates has not recorded the unconfirmed message. It would report a gap before the next.
+        let follows_unconfirmed_message = footprint.access == Access::Join
+            && matches!(&footprint.scope, Scope::Entity(room) if self.delivery.last_unconfirmed(room).is_some());
+        let footprint = if follows_unconfirmed_message {
+            Footprint::deferred(footprint.scope, Access::Join)
+        } else {
+            footprint
+        };
         match (stanza.kind(), stanza.to()) {
             (StanzaKind::Presence, None) if stanza.presence_type() == PresenceType::Unavailable => {
                 for to in resource.directed.clone().iter().flat_map(|directed| directed.iter()) {
@@ -296,7 +307,10 @@ impl User {
         if self.is_order_timer_set {
             return;
         }
-        let in_flight = self.resources.iter().flat_map(|resource| resource.in_flight.stanzas.iter().chain(&resource.in_flight.timed_out));
+        let in_flight = self
+            .resources
+            .iter()
+            .flat_map(|resource| resource.in_flight.stanzas.iter().chain(&resource.in_flight.timed_out));
         if let Some(deadline) = in_flight.map(|stanza| stanza.deadline).min() {
             self.is_order_timer_set = true;
             // The extra second joins the timeouts of a burst.

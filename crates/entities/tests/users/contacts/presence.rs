@@ -129,7 +129,9 @@ fn probe_response_depends_on_subscription() {
             true,
             Some("<presence id='1'><show>away</show></presence>"),
             "alice@a.example",
-            format!("<presence to='bob@b.example/x' from='alice@a.example/x' id='1'><show>away</show>{delay}</presence>"),
+            format!(
+                "<presence to='bob@b.example/x' from='alice@a.example/x' id='1'><show>away</show>{delay}</presence>"
+            ),
         ),
         (
             "available, asked by full JID: only that",

@@ -150,7 +150,10 @@ fn subscription_request_is_redelivered_until_handled() {
     scenario.connects("bob@b.example/y");
     scenario.sends("bob@b.example/y", "<presence/>");
     let own = "<presence to='bob@b.example' from='bob@b.example/";
-    scenario.assert_received("bob@b.example/y", &[&format!("{own}y'/>"), &format!("{own}x'><delay …/></presence>")]);
+    scenario.assert_received(
+        "bob@b.example/y",
+        &[&format!("{own}y'/>"), &format!("{own}x'><delay …/></presence>")],
+    );
 }
 
 /// 2.2: requests go to available resources. Responses and pushes go to interested ones.

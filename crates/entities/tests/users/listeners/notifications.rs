@@ -190,7 +190,10 @@ fn invitation_room_and_private_messages_never_share_an_address() {
     assert_eq!(chats(&mut scenario), [format!("{ROOM} 0 welcome"), format!("{ROOM}/romeo 1 psst")]);
     changes_chat(&mut scenario, &format!("{ROOM}/romeo"), "<read>true</read>");
     requests(&mut scenario, ROOM, "<unsubscribe xmlns='urn:xmpp:mucsub:0'/>");
-    assert_eq!(chats(&mut scenario), [format!("{ROOM} 0 You are invited to the room {ROOM}."), format!("{ROOM}/romeo 0 psst")]);
+    assert_eq!(
+        chats(&mut scenario),
+        [format!("{ROOM} 0 You are invited to the room {ROOM}."), format!("{ROOM}/romeo 0 psst")]
+    );
 }
 
 #[test]
@@ -213,7 +216,10 @@ fn private_messages_from_before_level_4_stay_in_the_list() {
     scenario.hosts_mut().level = FormatLevel::V4;
     scenario.reconfigures();
     invites_juliet(&mut scenario);
-    assert_eq!(chats(&mut scenario), [format!("{ROOM} 1 You are invited to the room {ROOM}."), format!("{ROOM}/romeo 1 psst")]);
+    assert_eq!(
+        chats(&mut scenario),
+        [format!("{ROOM} 1 You are invited to the room {ROOM}."), format!("{ROOM}/romeo 1 psst")]
+    );
 }
 
 #[test]

@@ -104,7 +104,9 @@ fn an_invitation_continues_a_chat() {
     let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'>{invite}</x>");
     scenario.sends(A, &format!("<message id='i' to='{R}'>{x}</message>"));
     let invited = format!("<invite from='{R}/ann'>{content}</invite><password>cauldronburn</password></x>");
-    let direct = format!("<x xmlns='jabber:x:conference' jid='{R}' password='cauldronburn' reason='Now Hecate too.'/>");
+    let direct = format!(
+        "<x xmlns='jabber:x:conference' jid='{R}' password='cauldronburn' reason='Now Hecate too.'/>"
+    );
     let body = format!("<body>You are invited to the room {R}. Reason: Now Hecate too.</body>");
     scenario.assert_received(B, &[&format!("<message …{invited}{direct}{body}…")]);
 }

@@ -238,3 +238,34 @@ fn unreachable_service_delays_all_but_publications_until_the_timeout() {
     scenario.advance_time(2);
     scenario.assert_received(ANN, &["<iq …type='result'…"]);
 }
+
+fn enter(nick: &str) -> String {
+    format!("<presence to='{ROOM}/{nick}'><x xmlns='{MUC}'/></presence>")
+}
+
+fn groupchat(content: &str) -> String {
+    format!("<message to='{ROOM}' type='groupchat'>{content}</message>")
+}
+
+#[test]
+fn message_to_a_missing_room_does_not_delay_the_first_one_after_its_creation() {
+    let mut scenario = Scenario::online(&[ANN]);
+    let subject = groupchat("<subject>new</subject>");
+    scenario.sends_together(
+        ANN,
+        &[groupchat("<body>early</body>"), enter("ann"), subject, disco("info", ROOM, "")],
+    );
+    let received = scenario.take(ANN).concat();
+    assert!(received.contains("<value>new</value>"), "{received}");
+}
+
+#[test]
+fn refused_nickname_does_not_drop_the_messages_before_a_leave() {
+    let mut scenario = Scenario::online(&[ANN, BOB]);
+    scenario.sends_together(BOB, &[enter("bob"), groupchat("<body>open</body>")]);
+    scenario.sends(ANN, &enter("ann"));
+    scenario.clear();
+    let leave = format!("<presence to='{ROOM}/ann' type='unavailable'/>");
+    scenario.sends_together(ANN, &[enter("bob"), groupchat("<body>bye</body>"), leave]);
+    scenario.assert_received(ANN, &["…<conflict…", "…<body>bye</body>…", "<presence …type='unavailable'…"]);
+}
