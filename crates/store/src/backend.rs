@@ -145,6 +145,17 @@ pub trait LogSweeper: Send {
     fn sweep(&mut self) -> Result<Option<usize>, StoreError>;
 }
 
+/// The memory that a store holds in this process, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoreMemory {
+    /// Copies of what is on disk: blocks, filters, indexes and rows.
+    pub cache_bytes: u64,
+    /// Committed rows that an embedded engine keeps in memory until it has written them to a table.
+    pub memtable_bytes: u64,
+    /// The values of the write sets that wait for the writer.
+    pub queue_bytes: u64,
+}
+
 /// The reading side of an engine. It sees all committed batches, and nothing of a failed one.
 pub trait StoreReader: Send {
     /// Runs an owner's queries, and returns the results in order. All of them are from one state of the store.
@@ -192,6 +203,19 @@ pub trait StoreReader: Send {
     /// A file cannot be read or replaced.
     fn repair(&self) -> Result<Vec<String>, StoreError> {
         Ok(Vec::new())
+    }
+
+    /// The memory that the engine holds in this process, as far as it is known. This does not wait for the disk.
+    fn memory(&self) -> StoreMemory {
+        StoreMemory::default()
+    }
+
+    /// Frees the memory that was not needed during the last calls. It is called at regular intervals.
+    ///
+    /// # Errors
+    /// The engine failed.
+    fn release_memory(&self) -> Result<(), StoreError> {
+        Ok(())
     }
 
     /// A page of a list: at most `limit` owners after `after`. If there are fewer, the list is complete. No other

@@ -33,8 +33,8 @@
 //! - After a failure, nothing is committed or read until the store is closed and opened again
 //!   ([`Store::failure`]). After a [`stentor_engine::CommitError::Store`], check for a failure, and end the process
 //!   if there is one.
-//! - Only [`Store::open`], [`Store::close`], [`Store::export`], the checks and [`import`] block the calling thread.
-//!   Do not call them on an arbiter.
+//! - Only [`Store::open`], [`Store::close`], [`Store::export`], [`Store::release_memory`], the checks and [`import`]
+//!   block the calling thread. Do not call them on an arbiter.
 //! - A [`QueryRequest`] sees everything that was reported as committed before. Results are only shortened by the
 //!   query's own `limit`. If there are fewer rows, there are no more.
 //!
@@ -85,7 +85,7 @@ mod sweeper;
 mod writer;
 
 pub use backend::{
-    BatchLimits, LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader,
+    BatchLimits, LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader,
     reject_orphans,
 };
 pub use directory::StoreDirectoryError;

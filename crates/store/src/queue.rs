@@ -26,6 +26,9 @@ struct BoundedQueueState<T> {
     last_push: Option<Instant>,
     /// True if a corked item has completed that number, and no consumer was woken since.
     is_wake_pending: bool,
+    /// The number of calls of [`BoundedQueue::release_memory`], and the argument of the last.
+    releases: u64,
+    on_release: fn(),
 }
 
 /// Why an item was refused.
@@ -56,6 +59,8 @@ impl<T> BoundedQueue<T> {
             wanted: 1,
             last_push: None,
             is_wake_pending: false,
+            releases: 0,
+            on_release: || {},
         });
         Self { state, filled: Condvar::new(), items_max, weight_max }
     }
@@ -122,8 +127,7 @@ impl<T> BoundedQueue<T> {
                 _ if state.is_closed => return WakeReason::Closed,
                 _ if state.items.len() >= state.wanted => return WakeReason::Filled,
                 Some(Duration::ZERO) => return WakeReason::Timeout,
-                Some(left) => _ = self.filled.wait_for(&mut state, left),
-                None => self.filled.wait(&mut state),
+                _ => self.block(&mut state, left),
             }
         }
     }
@@ -138,7 +142,7 @@ impl<T> BoundedQueue<T> {
     pub(crate) fn take(&self, limit: usize, waits: bool, into: &mut Vec<T>) -> Option<Vec<u16>> {
         let mut state = self.state.lock();
         while waits && state.items.is_empty() && !state.is_closed {
-            self.filled.wait(&mut state);
+            self.block(&mut state, None);
         }
         if state.items.is_empty() && state.is_closed {
             return None;
@@ -164,6 +168,35 @@ impl<T> BoundedQueue<T> {
 
     pub(crate) fn len(&self) -> usize {
         self.state.lock().items.len()
+    }
+
+    /// The total weight of the waiting items.
+    pub(crate) fn weight(&self) -> usize {
+        self.state.lock().weight
+    }
+
+    /// Frees spare capacity, and makes each waiting consumer call `on_release` on its own thread. They go on waiting.
+    pub(crate) fn release_memory(&self, on_release: fn()) {
+        let mut state = self.state.lock();
+        let capacity = 2 * state.items.len();
+        state.items.shrink_to(capacity);
+        state.releases += 1;
+        state.on_release = on_release;
+        drop(state);
+        self.filled.notify_all();
+    }
+
+    /// Blocks until the thread is woken, or the timeout has passed. The caller must check its condition again.
+    fn block(&self, state: &mut MutexGuard<'_, BoundedQueueState<T>>, timeout: Option<Duration>) {
+        let releases = state.releases;
+        match timeout {
+            Some(timeout) => _ = self.filled.wait_for(state, timeout),
+            None => self.filled.wait(state),
+        }
+        if state.releases != releases {
+            let on_release = state.on_release;
+            MutexGuard::unlocked(state, on_release);
+        }
     }
 
     /// Releases the lock first, so that the consumer need not wait for it.
@@ -213,6 +246,23 @@ mod tests {
         });
         queue.close();
         assert_eq!(queue.wait(None), WakeReason::Closed);
+    }
+
+    #[test]
+    fn waiting_consumer_releases_memory_and_keeps_waiting() {
+        use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+        static HAS_RELEASED: AtomicBool = AtomicBool::new(false);
+        let queue = BoundedQueue::new(9, 9);
+        let mut taken = Vec::new();
+        std::thread::scope(|scope| {
+            scope.spawn(|| queue.take(1, true, &mut taken));
+            while !HAS_RELEASED.load(SeqCst) {
+                queue.release_memory(|| HAS_RELEASED.store(true, SeqCst));
+                std::thread::yield_now();
+            }
+            queue.push(0, 0, 'a').unwrap();
+        });
+        assert_eq!(taken, ['a']);
     }
 
     #[test]

@@ -112,6 +112,13 @@ impl ReaderPools {
         self.lookups.requests.len() + self.searches.requests.len() + self.paced.len()
     }
 
+    /// Frees the spare capacity of the queues, and makes each waiting thread call `on_release`.
+    pub(crate) fn release_memory(&self, on_release: fn()) {
+        self.lookups.requests.release_memory(on_release);
+        self.searches.requests.release_memory(on_release);
+        self.paced.release_memory(on_release);
+    }
+
     /// Accepts no more requests. The threads end when all are completed.
     pub(crate) fn close(&self) {
         self.lookups.requests.close();

@@ -1,6 +1,6 @@
 //! The open store: one thread that writes, others that read, and the arbiters that get the results.
 
-use crate::backend::{StoreBackend, StoreError, StoreFailure, StoreReader};
+use crate::backend::{StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader};
 use crate::directory::{StoreDirectory, StoreDirectoryError};
 use crate::export_format::StoreSecret;
 use crate::format::StoreFormat;
@@ -199,6 +199,8 @@ struct StoreInner {
     exporter: Mutex<Box<dyn StoreReader>>,
     /// Reads the list of owners. This is a separate reader, because an export can take hours.
     lister: Mutex<Box<dyn StoreReader>>,
+    /// Reports the engine's memory. It runs no query, so it is never locked for long.
+    monitor: Mutex<Box<dyn StoreReader>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -262,7 +264,8 @@ impl Store {
         let readers = ReaderPools::new(|| backend.reader());
         let statements = backend.reader().statements();
         let notifier = Arc::new(CommitNotifier::default());
-        let [exporter, lister] = [backend.reader(), backend.reader()].map(Mutex::new);
+        let [exporter, lister, monitor] =
+            [backend.reader(), backend.reader(), backend.reader()].map(Mutex::new);
         let threads = Mutex::new(Vec::new());
         let erasures = Arc::new(BoundedQueue::new(1, 0));
         let inner = StoreInner {
@@ -275,6 +278,7 @@ impl Store {
             arbiters: notifier,
             exporter,
             lister,
+            monitor,
             threads,
         };
         let sets = Arc::clone(&inner.sets);
@@ -357,6 +361,24 @@ impl Store {
     /// The numbers of waiting write sets and query requests.
     pub fn waiting(&self) -> (usize, usize) {
         (self.inner.sets.len(), self.inner.readers.len())
+    }
+
+    /// The memory that the store holds in this process.
+    pub fn memory(&self) -> StoreMemory {
+        let mut memory = self.inner.monitor.lock().memory();
+        memory.queue_bytes += self.inner.sets.weight() as u64;
+        memory
+    }
+
+    /// Frees the memory that was not needed lately. Call it about once a minute. Each thread of the store that waits
+    /// for work then calls `on_release`, which is for the allocator. This blocks the calling thread.
+    pub fn release_memory(&self, on_release: fn()) {
+        if let Some(Err(error)) = catch_panic(|| self.lister().release_memory()) {
+            tracing::warn!(fault = %error, "could not free the memory of the store");
+        }
+        self.inner.sets.release_memory(on_release);
+        self.inner.erasures.release_memory(on_release);
+        self.inner.readers.release_memory(on_release);
     }
 
     /// The time that the engine took for each batch of writes.

@@ -9,23 +9,34 @@
 //! seal it. The worker itself writes to the queue after sealing, and waits for room there for good. So the store seals
 //! the memtable itself, before fjall asks, and the queue never fills. A second worker would only make the deadlock
 //! rarer.
+//!
+//! Two threads keep the worker from delaying commits: `writeback.rs` syncs its tables in small steps, and `cleanup.rs`
+//! frees what it has replaced.
+
+mod cleanup;
+mod periodic;
+mod writeback;
 
 use super::{KeyBounds, OrderedTable, RowChanges, ScanDirection, TableView, journal, quarantine, salvage};
-use crate::backend::StoreError;
+use crate::backend::{StoreError, StoreMemory};
 use crate::directory::StoreDirectory;
 use byteview::ByteView;
+use cleanup::{CLEANUP_INTERVAL, RetainedData};
 use fjall::config::CompressionPolicy;
 use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode,
     Readable, Snapshot,
 };
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use periodic::PeriodicThread;
 use std::cell::Cell;
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 use stentor_engine::FormatLevel;
+use writeback::TableWriteback;
 
 /// The size at which the memtable is sealed. fjall's own limit is 64 MiB.
 const MEMTABLE_BYTES_MAX: u64 = 63 << 20;
@@ -33,14 +44,27 @@ const MEMTABLE_BYTES_MAX: u64 = 63 << 20;
 const SEALED_MAX: usize = 3;
 /// The pause until a commit looks again whether the worker has flushed one.
 const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The store is idle if its memtable grows by less than this from one release of memory to the next.
+const IDLE_GROWTH_BYTES_MAX: u64 = 64 << 10;
+/// The size from which an idle store flushes its memtable. Smaller tables would cause merges that gain little.
+const IDLE_FLUSH_BYTES_MIN: u64 = 4 << 20;
+/// The free disk space that an idle store needs to flush. A flush or merge that finds the disk full stops the store.
+const IDLE_FLUSH_FREE_BYTES_MIN: u64 = 1 << 30;
+
+/// The open database. The error is that of opening it again after a repair.
+type SharedDatabase = RwLock<Result<OpenDatabase, StoreError>>;
 
 /// A handle to the open database.
 #[derive(Clone)]
 pub(crate) struct FjallTable(Arc<FjallShared>);
 
 struct FjallShared {
-    /// The error is that of opening the database again after a repair.
-    opened: RwLock<Result<OpenDatabase, StoreError>>,
+    /// The threads must be the first fields, so that they end before the database is closed.
+    writeback: PeriodicThread,
+    _cleanup: PeriodicThread,
+    opened: Arc<SharedDatabase>,
+    /// The result of the last cleanup.
+    memory: Arc<Mutex<StoreMemory>>,
     repairing: Mutex<()>,
     cache_bytes: u64,
     /// Must be the last field: fields are dropped in this order, so the directory is unlocked after the engine is
@@ -54,14 +78,36 @@ struct OpenDatabase {
     rows: Keyspace,
     /// A repair reads the whole store. So all reads that meet damage share one, even if it fails.
     repair: Arc<Once>,
+    /// A repair drops this with the database, because a table deletes its file by a name that may then be reused.
+    retained: Mutex<RetainedData>,
+    /// The size of the memtable at the last release of memory.
+    previous_memtable_bytes: AtomicU64,
 }
 
 impl FjallTable {
     /// Opens or creates the database in the directory's folder for engine files.
     pub(crate) fn open(directory: StoreDirectory, cache_bytes: u64) -> Result<Self, StoreError> {
-        let open_database = RwLock::new(Ok(OpenDatabase::new(&directory, cache_bytes)?));
+        let opened = Arc::new(RwLock::new(Ok(OpenDatabase::new(&directory, cache_bytes)?)));
+        let memory = Arc::new(Mutex::new(StoreMemory::default()));
+        let writeback = PeriodicThread::start("store-writeback", {
+            let opened = Arc::clone(&opened);
+            let mut writeback = TableWriteback::default();
+            move || writeback.step(&opened)
+        })?;
+        let cleanup = PeriodicThread::start("store-cleanup", {
+            let opened = Arc::clone(&opened);
+            let memory = Arc::clone(&memory);
+            move || {
+                let in_use = cleanup::clean_up(&opened);
+                *memory.lock() = in_use;
+                CLEANUP_INTERVAL
+            }
+        })?;
         Ok(Self(Arc::new(FjallShared {
-            opened: open_database,
+            writeback,
+            _cleanup: cleanup,
+            opened,
+            memory,
             repairing: Mutex::default(),
             cache_bytes,
             directory,
@@ -74,7 +120,7 @@ impl FjallTable {
 
     /// Reads all tables. If one is damaged, reads and commits wait until it is replaced. The caller must have no view.
     fn repair_tables(&self) -> Result<(), StoreError> {
-        let FjallShared { opened: open_database, repairing, cache_bytes, directory } = &*self.0;
+        let FjallShared { opened: open_database, repairing, cache_bytes, directory, .. } = &*self.0;
         let _guard = repairing.lock();
         // The version keeps its files, also those that a merge replaces.
         let version = self.opened().as_ref()?.rows.tree.current_version();
@@ -136,13 +182,19 @@ impl OpenDatabase {
         };
         let options = || KeyspaceCreateOptions::default().data_block_compression_policy(compression);
         let rows = database.keyspace("rows", options)?;
-        Ok(Self { database, rows, repair: Arc::new(Once::new()) })
+        Ok(Self {
+            database,
+            rows,
+            repair: Arc::new(Once::new()),
+            retained: Mutex::default(),
+            previous_memtable_bytes: AtomicU64::new(0),
+        })
     }
 
-    /// Passes a full memtable to the worker, which flushes it.
-    fn seal_if_full(&self) -> fjall::Result<()> {
+    /// Passes a full memtable to the worker, which flushes it. Returns whether it did.
+    fn seal_if_full(&self) -> fjall::Result<bool> {
         if self.rows.tree.active_memtable().size() <= MEMTABLE_BYTES_MAX {
-            return Ok(());
+            return Ok(false);
         }
         if self.rows.sealed_memtable_count() >= SEALED_MAX {
             tracing::warn!("the disk is too slow for the store; writes wait until it has caught up");
@@ -156,11 +208,23 @@ impl OpenDatabase {
             )]
             std::thread::sleep(FLUSH_POLL_INTERVAL);
         }
-        self.rows.rotate_memtable().map(drop)
+        self.rows.rotate_memtable()
     }
 
-    fn commit(&self, changes: &[RowChanges]) -> fjall::Result<()> {
-        self.seal_if_full()?;
+    /// Passes the memtable to the worker if it has hardly grown since the last call. Returns whether it did.
+    fn seal_if_idle(&self) -> fjall::Result<bool> {
+        let bytes = self.rows.tree.active_memtable().size();
+        let previous = self.previous_memtable_bytes.swap(bytes, Ordering::Relaxed);
+        let is_idle = bytes.checked_sub(previous).is_some_and(|growth| growth < IDLE_GROWTH_BYTES_MAX);
+        if !is_idle || bytes < IDLE_FLUSH_BYTES_MIN || self.rows.sealed_memtable_count() > 0 {
+            return Ok(false);
+        }
+        self.rows.rotate_memtable()
+    }
+
+    /// Returns whether a memtable was sealed first.
+    fn commit(&self, changes: &[RowChanges]) -> fjall::Result<bool> {
+        let has_sealed = self.seal_if_full()?;
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
         // The memtable keeps all rows of a batch equally long. In one allocation, they need no header each.
         let all = concatenate(changes);
@@ -175,7 +239,8 @@ impl OpenDatabase {
                 None => batch.remove(&self.rows, next(key)),
             }
         }
-        batch.commit()
+        batch.commit()?;
+        Ok(has_sealed)
     }
 }
 
@@ -207,13 +272,33 @@ impl OrderedTable for FjallTable {
     }
 
     fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError> {
-        let committed = self.opened().as_ref()?.commit(changes);
+        let mut committed = self.opened().as_ref()?.commit(changes);
         // The worker has ended. If damage was not the cause, the second attempt fails too.
         if let Err(fjall::Error::Poisoned) = committed {
             self.repair_tables()?;
-            return Ok(self.opened().as_ref()?.commit(changes)?);
+            committed = self.opened().as_ref()?.commit(changes);
         }
-        Ok(committed?)
+        let has_sealed = committed?;
+        if has_sealed {
+            self.0.writeback.wake();
+        }
+        Ok(())
+    }
+
+    fn memory(&self) -> StoreMemory {
+        *self.0.memory.lock()
+    }
+
+    fn release_memory(&self) -> Result<(), StoreError> {
+        let disk = rustix::fs::statvfs(self.0.directory.files()).map_err(std::io::Error::from)?;
+        if disk.f_bavail.saturating_mul(disk.f_frsize) < IDLE_FLUSH_FREE_BYTES_MIN {
+            return Ok(());
+        }
+        let has_sealed = self.opened().as_ref()?.seal_if_idle()?;
+        if has_sealed {
+            self.0.writeback.wake();
+        }
+        Ok(())
     }
 }
 

@@ -12,6 +12,10 @@ const OWNERS_MAX: usize = 32_768;
 /// The maximum number of cached records per owner, and the maximum size of each, including its key.
 const RECORDS_MAX: usize = 4;
 const RECORD_BYTES_MAX: usize = 256;
+/// The average size of a cached head, for estimates.
+pub(super) const HEAD_BYTES: u64 = 1_000;
+/// Releases of memory that a head survives without being used.
+pub(super) const IDLE_ROUNDS_MAX: u8 = 10;
 
 /// The cached rows (heads) of owners that have appended to their logs. Only the writer changes these rows, and it stops
 /// for good after a failed commit. So a head may be updated before the changes are applied.
@@ -21,7 +25,26 @@ pub(super) struct HeadCache(HashMap<EntityKey, CachedHead>);
 impl HeadCache {
     /// The owner's head, if it has one.
     pub(super) fn get(&mut self, owner: &EntityKey) -> Option<&mut CachedHead> {
-        self.0.get_mut(owner)
+        let head = self.0.get_mut(owner)?;
+        head.idle_rounds = 0;
+        Some(head)
+    }
+
+    /// The number of cached heads.
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Counts one release of memory, and removes the heads that have been unused for too many. They are returned, so
+    /// that the caller can free them without holding the writer's lock.
+    pub(super) fn take_idle(&mut self) -> Vec<(EntityKey, CachedHead)> {
+        let idle = self.0.extract_if(|_, head| {
+            head.idle_rounds += 1;
+            head.idle_rounds > IDLE_ROUNDS_MAX
+        });
+        let idle = idle.collect();
+        self.0.shrink_to(2 * self.0.len());
+        idle
     }
 
     /// Drops a head that was updated with changes which will not be applied.
@@ -44,7 +67,7 @@ impl HeadCache {
         });
         let fixed = [tail?, facts?];
         let is_new = fixed.iter().all(|(_, value)| value.is_none()) && read::has_no_rows(view, &keys)?;
-        self.0.insert(owner.clone(), CachedHead { fixed, records: Vec::new(), keys, is_new });
+        self.0.insert(owner.clone(), CachedHead { fixed, records: Vec::new(), keys, is_new, idle_rounds: 0 });
         Ok(())
     }
 }
@@ -61,6 +84,8 @@ pub(super) struct CachedHead {
     keys: RowKeys,
     /// True if the owner has no row at all, as in an import.
     is_new: bool,
+    /// Releases of memory since the head was last used.
+    idle_rounds: u8,
 }
 
 impl CachedHead {

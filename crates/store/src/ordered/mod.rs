@@ -21,19 +21,20 @@ mod staged;
 mod tests;
 
 use crate::backend::{
-    LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader, group_by_owner,
-    is_rejected, reject_orphans,
+    LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader,
+    group_by_owner, is_rejected, reject_orphans,
 };
 use crate::format::{StoreFormat, VolatileFormat};
 use crate::owner_index::facts::ChangedRows;
 use crate::owner_index::{IndexEntry, OwnerList};
 use crate::row::{OwnedRow, RowOwner, StoredRow};
-use heads::{CachedView, HeadCache};
+use heads::{CachedView, HEAD_BYTES, HeadCache};
 use layout::{RowKeys, RowLocation};
 use parking_lot::Mutex;
 use staged::StagedWrites;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::{Bound, ControlFlow};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use stentor_engine::{CommitError, EntityKey, QueryResult, StoreQuery, StoreWrite, WriteBatch};
 
@@ -71,6 +72,16 @@ pub(crate) trait OrderedTable: Clone + Send + 'static {
 
     /// Applies all changes or none. They are on disk when this returns. No two parts change the same row.
     fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError>;
+
+    /// The memory that the table holds, as far as it is known. This does not wait for the disk.
+    fn memory(&self) -> StoreMemory {
+        StoreMemory::default()
+    }
+
+    /// Frees memory, as [`StoreReader::release_memory`] describes.
+    fn release_memory(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
 }
 
 /// One state of a table.
@@ -97,6 +108,8 @@ pub(crate) struct OrderedBackend<T> {
     failure: Arc<OnceLock<String>>,
     /// Serializes the writer and the sweeper, because each changes rows that it has just read.
     write_lock: Arc<Mutex<HeadCache>>,
+    /// The number of cached heads, for those who must not wait for `write_lock`.
+    cached_heads: Arc<AtomicUsize>,
     format: Arc<dyn StoreFormat>,
 }
 
@@ -117,6 +130,7 @@ impl<T: OrderedTable> OrderedBackend<T> {
             table,
             failure: Arc::new(OnceLock::new()),
             write_lock: Arc::default(),
+            cached_heads: Arc::default(),
             format: Arc::new(VolatileFormat::default()),
         }
     }
@@ -180,6 +194,7 @@ impl<T: OrderedTable> StoreBackend for OrderedBackend<T> {
     fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
         let mut heads = self.write_lock.lock();
         let (changes, refused) = self.stage(batch, &mut heads);
+        self.cached_heads.store(heads.len(), Ordering::Relaxed);
         match self.apply(&changes) {
             Ok(()) => refused,
             Err(fault) => {
@@ -272,6 +287,25 @@ impl<T: OrderedTable> StoreReader for OrderedBackend<T> {
 
     fn repair(&self) -> Result<Vec<String>, StoreError> {
         self.table.repair()
+    }
+
+    fn memory(&self) -> StoreMemory {
+        let mut memory = self.table.memory();
+        memory.cache_bytes += self.cached_heads.load(Ordering::Relaxed) as u64 * HEAD_BYTES;
+        memory
+    }
+
+    fn release_memory(&self) -> Result<(), StoreError> {
+        let mut heads = self.write_lock.lock();
+        let idle = heads.take_idle();
+        self.cached_heads.store(heads.len(), Ordering::Relaxed);
+        drop(heads);
+        drop(idle);
+        // After a failed commit, memory may have data that must not reach the disk.
+        if self.failure.get().is_some() {
+            return Ok(());
+        }
+        self.table.release_memory()
     }
 
     fn index_entries(

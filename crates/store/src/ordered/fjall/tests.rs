@@ -1,11 +1,12 @@
-//! Full memtables, and tables with damage.
+//! Full and idle memtables, outdated tables, and tables with damage.
 
 use super::*;
-use crate::ordered::OrderedBackend;
 use crate::ordered::layout::{self, RowKeys, RowLocation};
+use crate::ordered::{OrderedBackend, heads};
 use crate::{RowOwner, StoreBackend, StoreReader};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 use stentor_engine::{
     EntityKey, Epoch, LogAppend, LogId, QueryResult, StoreQuery, StoreWrite, WriteBatch, WriteSet,
 };
@@ -86,6 +87,69 @@ fn ids(store: &OrderedBackend<FjallTable>, name: &str) -> Vec<u64> {
         QueryResult::Log(query_result) => query_result.iter().map(|row| row.id.0).collect(),
         other => panic!("{other:?}"),
     }
+}
+
+/// Repeats the cleanup until `is_done` accepts its result. A single one can meet the lock of another thread.
+fn clean_up_until(table: &FjallTable, is_done: impl Fn(StoreMemory) -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !is_done(cleanup::clean_up(&table.0.opened)) {
+        assert!(Instant::now() < deadline, "the cleanup never got there");
+        std::thread::yield_now();
+    }
+}
+
+fn put(table: &FjallTable, key: &[u8], value: Vec<u8>) {
+    table.apply(&[RowChanges::from([(key.to_vec(), Some(value))])]).unwrap();
+}
+
+#[test]
+fn idle_store_frees_its_memtable() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = open(folder.path()).table;
+    let seal_if_idle = || table.opened().as_ref().unwrap().seal_if_idle().unwrap();
+    assert_eq!([seal_if_idle(), seal_if_idle()], [false, false], "a small memtable stays");
+    put(&table, b"key", vec![7; IDLE_FLUSH_BYTES_MIN as usize]);
+    clean_up_until(&table, |memory| memory.memtable_bytes >= IDLE_FLUSH_BYTES_MIN);
+    assert!(!seal_if_idle(), "it has just grown");
+    assert!(seal_if_idle());
+    clean_up_until(&table, |memory| memory.memtable_bytes == 0);
+    assert_eq!(table.view().get(b"key").unwrap().map(|value| value.len() as u64), Some(IDLE_FLUSH_BYTES_MIN));
+}
+
+#[test]
+fn merged_tables_are_deleted_once_no_snapshot_needs_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = open(folder.path()).table;
+    let files = || salvage::tables(&folder.path().join("rows")).unwrap();
+    put(&table, b"key", b"old".to_vec());
+    flush(&table);
+    let snapshot = table.view();
+    put(&table, b"key", b"new".to_vec());
+    flush(&table);
+    table.opened().as_ref().unwrap().rows.major_compact().unwrap();
+    cleanup::clean_up(&table.0.opened);
+    assert_eq!(snapshot.get(b"key").unwrap(), Some(b"old".to_vec()));
+    assert_eq!(files().len(), 3);
+
+    drop(snapshot);
+    clean_up_until(&table, |_| files().len() == 1);
+    assert_eq!(files().pop(), writeback::newest_table(table.opened().as_ref().unwrap()));
+    assert_eq!(table.view().get(b"key").unwrap(), Some(b"new".to_vec()));
+}
+
+#[test]
+fn cached_heads_are_dropped_when_their_owners_stop_writing() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = open(folder.path());
+    append(&mut store, "a", 1);
+    for id in 1..=u64::from(heads::IDLE_ROUNDS_MAX) + 1 {
+        append(&mut store, "b", id);
+        assert_eq!(store.cached_heads.load(Ordering::Relaxed), 2);
+        store.release_memory().unwrap();
+    }
+    assert_eq!(store.cached_heads.load(Ordering::Relaxed), 1);
+    append(&mut store, "a", 2);
+    assert_eq!(ids(&store, "a"), [1, 2]);
 }
 
 #[test]
