@@ -117,6 +117,7 @@ impl DetachedStreams {
     /// Drops streams whose sessions ended long ago, because their users know of it.
     pub(crate) fn expire(&mut self, now: u64) {
         self.ended.retain(|ended| ended.until > now);
+        self.ended.shrink_to(2 * self.ended.len());
     }
 
     /// A user was unloaded because its slot moves. It had these streams, each with its session, if there was one.

@@ -44,6 +44,14 @@ impl<K: Eq + Hash> ExpiringCounters<K> {
         self.newer.insert(key, known.map_or((1, now), |(count, since)| (count.saturating_add(1), since)));
     }
 
+    /// Removes the counters that have expired, and frees their memory.
+    pub(crate) fn remove_expired(&mut self, now: Instant) {
+        for counters in [&mut self.newer, &mut self.older] {
+            counters.retain(|_, (_, since)| now.saturating_duration_since(*since) < self.window);
+            counters.shrink_to(2 * counters.len());
+        }
+    }
+
     /// Subtracts one.
     pub(crate) fn decrement(&mut self, key: &K) {
         if let Some((count, _)) = self.newer.get_mut(key).or_else(|| self.older.get_mut(key)) {
@@ -71,6 +79,20 @@ mod tests {
         assert_eq!(counters.count(&"a", at(61)), 0);
         counters.increment("a", at(61));
         assert_eq!(counters.count(&"a", at(61)), 1);
+    }
+
+    #[test]
+    fn expired_counters_are_freed() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut counters = ExpiringCounters::new(Duration::from_secs(60), 1_000);
+        for key in 0..900_u32 {
+            counters.increment(key, start);
+        }
+        counters.increment(900, at(30));
+        counters.remove_expired(at(60));
+        assert_eq!(counters.count(&900, at(60)), 1);
+        assert!(counters.newer.capacity() + counters.older.capacity() < 10);
     }
 
     #[test]

@@ -35,6 +35,11 @@ impl EntityRegistry {
         });
     }
 
+    /// Frees capacity if the registry is mostly empty.
+    pub(crate) fn shrink(&mut self) {
+        self.handles.shrink_to(2 * self.handles.len());
+    }
+
     /// Sends a message to each entity.
     pub(crate) fn broadcast(&self, message: impl Fn() -> SupervisorMessage) {
         for handle in self.handles.values() {

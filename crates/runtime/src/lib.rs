@@ -29,6 +29,7 @@ mod local;
 mod log_throttle;
 mod member_requests;
 mod members;
+mod memory;
 mod metrics;
 mod passwords;
 mod preload;

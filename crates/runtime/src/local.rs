@@ -260,6 +260,16 @@ impl LocalArbiter {
         (self.entities.len(), sessions, sessions.saturating_sub(self.peers.len()))
     }
 
+    /// Frees the capacity of tables that are mostly empty. Each keeps room to double.
+    pub(crate) fn shrink(&mut self) {
+        self.entities.shrink();
+        self.timers.shrink();
+        self.sessions.shrink_to(2 * self.sessions.len());
+        self.peers.shrink_to(2 * self.peers.len());
+        self.waiting_sets.shrink_to(2 * self.waiting_sets.len());
+        self.waiting_queries.shrink_to(2 * self.waiting_queries.len());
+    }
+
     /// Passes a write set to the store, behind those that wait for room. The offer of a set that waits is dropped.
     pub(crate) fn commit(&mut self, set: WriteSet, offer: Option<Arc<CommitOffer>>) {
         self.removals.record(&set);

@@ -58,8 +58,12 @@ impl TimerWheel {
         for key in self.by_session.remove(&serial).unwrap_or_default() {
             self.wheel.try_remove(&key);
         }
-        // Frees memory after many timers were removed at once. This is rare, because as many timers must be added
-        // before it can happen again.
+        self.shrink();
+    }
+
+    /// Frees memory after many timers have fired or were removed. This is rare, because as many timers must be added
+    /// before it can happen again.
+    pub(crate) fn shrink(&mut self) {
         if self.wheel.capacity() > 4 * self.wheel.len().max(CAPACITY_MIN) {
             self.wheel.compact();
             self.by_session.shrink_to_fit();
@@ -71,6 +75,23 @@ impl TimerWheel {
 mod tests {
     use super::*;
     use std::future::poll_fn;
+
+    #[tokio::test(start_paused = true)]
+    async fn wheel_shrinks_after_its_timers_have_fired() {
+        let mut timer_wheel = TimerWheel::default();
+        let timer = || TimerTarget::Arbiter(arbiter::ArbiterTimer::ExpireStreams);
+        for _ in 0..5_000 {
+            timer_wheel.insert(Duration::from_secs(1), timer());
+        }
+        timer_wheel.insert(Duration::from_secs(60), TimerTarget::Session(7, 3));
+        for _ in 0..5_000 {
+            poll_fn(|context| timer_wheel.poll(context)).await;
+        }
+        timer_wheel.shrink();
+        assert!(timer_wheel.wheel.capacity() <= CAPACITY_MIN, "{}", timer_wheel.wheel.capacity());
+        let last = poll_fn(|context| timer_wheel.poll(context)).await;
+        assert!(matches!(last, TimerTarget::Session(7, 3)), "{last:?}");
+    }
 
     /// S020 of the security tests: the timers of a session are removed with it.
     #[tokio::test(start_paused = true)]

@@ -173,7 +173,12 @@ impl StalledEffects {
 
     /// The next effect, in order. It may be sent if the lease is valid and the slot is still in that epoch.
     pub(crate) fn pop(&mut self) -> Option<(EntityKey, Epoch, OutgoingEffect)> {
-        self.0.pop_front()
+        let next = self.0.pop_front();
+        if self.0.is_empty() {
+            // An outage of the store is rare, and can leave a large capacity.
+            self.0.shrink_to_fit();
+        }
+        next
     }
 }
 

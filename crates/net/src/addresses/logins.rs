@@ -49,6 +49,13 @@ impl LoginFailureCounts {
     pub(super) fn set_limits(&mut self, limits: AddressLimits) {
         self.known.set_keys_max(limits.known_max());
     }
+
+    pub(super) fn remove_expired(&mut self, now: Instant) {
+        self.failures.remove_expired(now);
+        self.pairs.remove_expired(now);
+        self.accounts.remove_expired(now);
+        self.known.remove_expired(now);
+    }
 }
 
 impl PreAuthGuard {

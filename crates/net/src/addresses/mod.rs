@@ -124,6 +124,16 @@ impl AddressLimiter {
         self.counts().streams
     }
 
+    /// Removes the counts that have expired, and frees the memory that many addresses have left.
+    pub fn release_memory(&self, now: Instant) {
+        let mut counts = self.counts();
+        let capacity = 2 * counts.unauthenticated.len();
+        counts.unauthenticated.shrink_to(capacity);
+        counts.unauthenticated_closes.remove_expired(now);
+        counts.logins.remove_expired(now);
+        counts.registrations.remove_expired(now);
+    }
+
     fn counts(&self) -> MutexGuard<'_, AddressCounts> {
         self.0.lock()
     }

@@ -22,6 +22,13 @@ impl Default for RegistrationCounts {
     }
 }
 
+impl RegistrationCounts {
+    pub(super) fn remove_expired(&mut self, now: Instant) {
+        self.created.remove_expired(now);
+        self.name_conflicts.remove_expired(now);
+    }
+}
+
 impl PreAuthGuard {
     /// Counts a registration. Returns false if the address has reached its limit.
     pub(crate) fn try_register(&self, now: Instant) -> bool {
