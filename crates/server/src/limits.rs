@@ -70,6 +70,10 @@ pub const CERTIFICATE_ERROR_TTL: Duration = Duration::from_secs(10);
 /// response must not be delayed any longer.
 pub const READINESS_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The interval at which tables are shrunk, and free memory is returned to the system. The store drops a cached row
+/// after ten intervals without use, and flushes its memtable after one almost without writes.
+pub(crate) const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(60);
+
 /// The maximum size of one script's pending actions. Beyond it, the oldest are dropped, and count as a failure.
 pub(crate) const SCRIPT_BACKLOG_BYTES_MAX: u64 = 1 << 30;
 

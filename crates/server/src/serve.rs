@@ -168,6 +168,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::spawn(Arc::clone(&server).follow_catalog()));
     accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
     accepting.push(tokio::spawn(context.clone().maintain_name_index()));
+    accepting
+        .push(tokio::task::spawn_local(process::release_memory_periodically(Arc::clone(&context.services))));
     runtime.shared().set_call_handler(context.call_handler());
     wiring::accept_admin(admin_ports, &context)?;
     page_context.get_or_init(|| context.clone());

@@ -9,6 +9,31 @@ use rustix::time::{ClockId, clock_gettime};
 use stentor_http::{Metric, MetricKind};
 
 const DESCRIPTORS: &str = "/proc/self/fd";
+const STATUS: &str = "/proc/self/status";
+
+/// The resident memory of the process, by its origin.
+pub(crate) struct ResidentMemory {
+    /// The heap and the stacks.
+    pub(crate) anonymous_bytes: u64,
+    /// The pages of the program and its libraries.
+    pub(crate) file_bytes: u64,
+}
+
+impl ResidentMemory {
+    /// Reads the current values. `None` if the system does not report them.
+    pub(crate) fn read() -> Option<Self> {
+        let status = fs::read_to_string(STATUS).ok()?;
+        let resident_bytes = status_bytes(&status, "VmRSS:")?;
+        let anonymous_bytes = status_bytes(&status, "RssAnon:")?;
+        Some(Self { anonymous_bytes, file_bytes: resident_bytes.saturating_sub(anonymous_bytes) })
+    }
+}
+
+/// The size in the line of the process's status that begins with `name`.
+fn status_bytes(status: &str, name: &str) -> Option<u64> {
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"))?;
+    kibibytes.trim().parse::<u64>().ok()?.checked_mul(1_024)
+}
 
 /// The metrics that the system shows. `started` is the start of the process.
 pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
@@ -16,11 +41,8 @@ pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
     static START: OnceLock<f64> = OnceLock::new();
     let now = stentor_files::unix_time();
     let start = *START.get_or_init(|| now.saturating_sub(started.elapsed()).as_secs_f64());
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let bytes = |name| {
-        let kibibytes = status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"))?;
-        kibibytes.trim().parse::<u64>().ok()?.checked_mul(1_024)
-    };
+    let status = fs::read_to_string(STATUS).unwrap_or_default();
+    let bytes = |name: &str| status_bytes(&status, name);
     let gauges = [
         ("process_resident_memory_bytes", "Memory in use", bytes("VmRSS:")),
         ("process_virtual_memory_bytes", "Address space in use", bytes("VmSize:")),

@@ -13,9 +13,11 @@ use stentor_xmpp::BareJid;
 use tokio::net::TcpStream;
 
 use super::error::ServeError;
+use super::memory::MemoryHolders;
 use super::metrics;
 use super::ports::{bind_http, log_listening};
 use crate::limits::READINESS_TIMEOUT;
+use crate::process::ResidentMemory;
 
 const SETTING: &str = "http.listen";
 
@@ -95,12 +97,9 @@ impl ReadyState {
         let (sets, queries) = administration.store().waiting();
         let statements = administration.store().statements() as usize;
         let sent = "Statements that were sent to the database, for reads and commits";
+        let connections = context.services.addresses.streams();
         let mut metrics = vec![
-            gauge(
-                "stentor_connections",
-                "Client connections, with or without a login",
-                context.services.addresses.streams(),
-            ),
+            gauge("stentor_connections", "Client connections, with or without a login", connections),
             gauge("stentor_sessions", "Logged-in clients with a resource", sessions),
             gauge("stentor_format_level", "The active format level", administration.level().number().into()),
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
@@ -117,11 +116,16 @@ impl ReadyState {
         metrics.push(super::health::alert_metric(context).await);
         metrics.push(super::federation::metric(context.federation.as_deref()));
         metrics.extend(super::certificates::metrics(&context.services.certificates, &context.keystore));
+        let mut link_bytes = 0;
         if let Some(cluster) = &context.cluster
             && let Some(status) = cluster.status().await
         {
             metrics.extend(cluster_metrics(&status));
+            link_bytes = unacknowledged_bytes(&status);
         }
+        let store = administration.store().memory();
+        let resident = ResidentMemory::read();
+        metrics.push(MemoryHolders { connections, entities, store, link_bytes, resident }.metric());
         metrics
     }
 }
@@ -140,8 +144,13 @@ fn check_serving(status: &ClusterStatus) -> Result<(), &'static str> {
     }
 }
 
+/// The bytes that wait on the links to other members.
+fn unacknowledged_bytes(status: &ClusterStatus) -> usize {
+    status.members.iter().map(|member| member.waiting_bytes).sum()
+}
+
 fn cluster_metrics(status: &ClusterStatus) -> Vec<Metric> {
-    let waiting = status.members.iter().map(|member| member.waiting_bytes).sum();
+    let waiting = unacknowledged_bytes(status);
     let unlinked = status.members.iter().filter(|member| !member.is_linked).count();
     let lease = status.lease_ms as f64 / 1_000.0;
     let refused =

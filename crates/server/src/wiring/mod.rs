@@ -13,6 +13,7 @@ mod health;
 mod http;
 mod invitation_page;
 mod keys;
+mod memory;
 mod metrics;
 #[cfg(feature = "mongodb")]
 mod mongodb;

@@ -95,6 +95,21 @@ fn lone_message_makes_one_commit() {
 }
 
 #[test]
+fn memory_is_shown_by_holder() {
+    let server = CheckedServer::start(&[]);
+    let bytes =
+        |holder: &str| values(server.http.unwrap())[&format!("stentor_memory_bytes{{holder=\"{holder}\"}}")];
+    server.ensure_account("held@example.org");
+    let mut client = TestClient::online(&server, address("held"), "held@example.org/a");
+    let body = "x".repeat(5_000);
+    client.send(&format!("<message to='held@example.org' type='chat'><body>{body}</body></message>"));
+    client.read_until("</message>");
+    for holder in ["sessions", "entities", "caches", "memtables", "other", "program"] {
+        wait_for(holder, || bytes(holder) > 0.0);
+    }
+}
+
+#[test]
 fn operator_port_is_off_by_default() {
     let server = CheckedServer::start(&[("STENTOR__HTTP__LISTEN", "[]")]);
     assert_eq!(server.http, None);
