@@ -79,6 +79,7 @@ pub(crate) trait RoomListener: Default + Send + 'static {
 }
 
 /// The position of a listener in the list, starting at 1.
+#[inline]
 pub(super) fn listener_index<Meant: RoomListener>() -> u64 {
     let mut index = 0;
     each!(L => {

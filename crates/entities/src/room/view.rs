@@ -46,6 +46,7 @@ impl<L: RoomListener> DerefMut for RoomView<'_, L> {
 }
 
 impl<'a, L: RoomListener> RoomView<'a, L> {
+    #[inline]
     pub(super) fn new(room: &'a mut Room, now: Now, effects: &'a mut Effects) -> Self {
         Self {
             now,

@@ -135,6 +135,7 @@ pub(crate) struct WakeableClient<'a> {
 }
 
 /// The position of a listener in the list, starting at 1.
+#[inline]
 pub(super) fn listener_index<Target: AccountListener>() -> u64 {
     let mut index = 0;
     each!(L => {

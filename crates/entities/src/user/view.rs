@@ -49,6 +49,7 @@ impl<L: AccountListener> DerefMut for AccountView<'_, L> {
 }
 
 impl<'a, L: AccountListener> AccountView<'a, L> {
+    #[inline]
     pub(super) fn new(user: &'a mut User, now: Now, effects: &'a mut Effects) -> Self {
         Self {
             now,
