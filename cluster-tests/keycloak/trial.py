@@ -154,7 +154,7 @@ async def steps(keycloak):
     assert await Client("juliet", token("juliet")).log_in()
     assert check_login("juliet", old)[0]
     administer("DELETE", f"/components/{before[0]['id']}")
-    await until("the old key ends", lambda: "no key fits" in check_login("juliet", old)[1])
+    await until("the old key ends", lambda: "no key matches" in check_login("juliet", old)[1])
     yield "a new key works at once, and a withdrawn one ends"
 
     administer("PUT", f"/users/{administer('GET', '/users?username=romeo')[0]['id']}", {"enabled": False})
@@ -170,7 +170,7 @@ async def steps(keycloak):
     logged = len(Path("stentor.log").read_text())
     juliet = await Client("juliet", last).log_in()
     await asyncio.sleep(30)
-    assert juliet.ended_by is None and "could not find out" in Path("stentor.log").read_text()[logged:]
+    assert juliet.ended_by is None and "could not check which users" in Path("stentor.log").read_text()[logged:]
     yield "without Keycloak, a token still works, and no session ends"
 
 

@@ -198,10 +198,10 @@ for (const host of ["127.0.0.1", "localhost"]) {
       // A name is resolved only when it is called.
       const refused = await sleeperOf("web-public");
       await write(refused, "Let me in");
-      await traceShows(refused, /must have https and a public address/);
-      assert.match(await pushTest(refused), /^1 .*must have https and a public address/);
+      await traceShows(refused, /must use https and have a public address/);
+      assert.match(await pushTest(refused), /^1 .*must use https and have a public address/);
     } else {
-      await assert.rejects(sleeperOf("web-public"), /must have https and a public address/);
+      await assert.rejects(sleeperOf("web-public"), /must use https and have a public address/);
     }
     assert.equal(await pushTest(await sleeperOf("web")), "0 accepted: 201 Created");
     assert.deepEqual(mockPaths.filter((path) => path.includes(host)), [`/web-push/${host}/web`]);

@@ -56,7 +56,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: warning, job: stentor, instance: a }
-            exp_annotations: { summary: "a does not answer Prometheus." }
+            exp_annotations: { summary: "a does not respond to Prometheus scrapes." }
       - { alertname: StentorDown, eval_time: 4m, exp_alerts: [] }
 
   - name: a start may take some minutes
@@ -141,7 +141,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: warning, job: stentor }
-            exp_annotations: { summary: "stentor has fewer members than Prometheus has targets: 1." }
+            exp_annotations: { summary: "stentor has fewer cluster members than Prometheus has targets: 1." }
 
   - name: a link may be down for a moment
     interval: 1m
@@ -154,7 +154,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: critical, job: stentor, instance: a }
-            exp_annotations: { summary: "a has no link to 2 of the members, so messages wait." }
+            exp_annotations: { summary: "a has no link to 2 of the cluster members, so messages are queued." }
 
   - name: much waits on links
     interval: 1m
@@ -167,7 +167,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: warning, job: stentor, instance: a }
-            exp_annotations: { summary: "Other members do not keep up with a." }
+            exp_annotations: { summary: "Other cluster members do not keep up with a." }
 
   - name: 2 acknowledgements in 100 are slow, and 5 in 1,000 are allowed
     interval: 1m
@@ -271,7 +271,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: warning, job: stentor, instance: a }
-            exp_annotations: { summary: "a has refused messages, because too many were waiting." }
+            exp_annotations: { summary: "a has refused messages, because a queue was full." }
       - { alertname: StentorOverloaded, eval_time: 15m, exp_alerts: [] }
 
   - name: a limit is reached now, and not before a restart
@@ -285,7 +285,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: warning, job: stentor, instance: a }
-            exp_annotations: { summary: "a has left something out because of a limit." }
+            exp_annotations: { summary: "a has dropped or skipped something because of a limit." }
       - { alertname: StentorLimitReached, eval_time: 15m, exp_alerts: [] }
 
   - name: a webhook falls behind, drops events, and recovers
@@ -321,7 +321,7 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: warning, job: stentor, instance: a }
-            exp_annotations: { summary: "a has refused files, because there is no room." }
+            exp_annotations: { summary: "a has refused files, because there is no space." }
       - { alertname: StentorUploadsRefused, eval_time: 15m, exp_alerts: [] }
 
   - name: parts report their own health
@@ -336,7 +336,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: { severity: critical, job: stentor, subject: push }
-            exp_annotations: { summary: "Users of stentor suffer from a problem with: push." }
+            exp_annotations: { summary: "Users of stentor are affected by a problem with: push." }
       - { alertname: StentorUrgentProblem, eval_time: 12m, exp_alerts: [] }
       - { alertname: StentorNeedsAttention, eval_time: 29m, exp_alerts: [] }
       - alertname: StentorNeedsAttention

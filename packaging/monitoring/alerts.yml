@@ -17,7 +17,7 @@ groups:
         expr: up{job=~".*stentor.*"} == 0
         for: 2m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} does not answer Prometheus." }
+        annotations: { summary: "{{ $labels.instance }} does not respond to Prometheus scrapes." }
       - alert: StentorNotReady
         expr: stentor_ready == 0
         for: 5m
@@ -46,7 +46,7 @@ groups:
         expr: max by (job, subject) (stentor_health_alerts{urgent="true"}) > 0
         for: 5m
         labels: { severity: critical }
-        annotations: { summary: "Users of {{ $labels.job }} suffer from a problem with: {{ $labels.subject }}." }
+        annotations: { summary: "Users of {{ $labels.job }} are affected by a problem with: {{ $labels.subject }}." }
       - alert: StentorNeedsAttention
         expr: max by (job, subject) (stentor_health_alerts{urgent="false"}) > 0
         for: 30m
@@ -64,18 +64,18 @@ groups:
         expr: max by (job) (stentor_cluster_members) < count by (job) (up{job=~".*stentor.*"})
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.job }} has fewer members than Prometheus has targets: {{ $value }}." }
+        annotations: { summary: "{{ $labels.job }} has fewer cluster members than Prometheus has targets: {{ $value }}." }
       - alert: StentorMembersUnlinked
         expr: stentor_cluster_members_unlinked > 0
         for: 2m
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.instance }} has no link to {{ $value }} of the members, so messages wait." }
+        annotations: { summary: "{{ $labels.instance }} has no link to {{ $value }} of the cluster members, so messages are queued." }
       - alert: StentorLinksCongested
         # Half of what a member keeps for another one.
         expr: stentor_cluster_links_waiting_bytes > 16 * 1024 * 1024
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "Other members do not keep up with {{ $labels.instance }}." }
+        annotations: { summary: "Other cluster members do not keep up with {{ $labels.instance }}." }
 
   - name: stentor-latency
     rules:
@@ -114,11 +114,11 @@ groups:
       - alert: StentorOverloaded
         expr: increase(stentor_events_refused_total[10m]) > 0
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has refused messages, because too many were waiting." }
+        annotations: { summary: "{{ $labels.instance }} has refused messages, because a queue was full." }
       - alert: StentorLimitReached
         expr: increase(stentor_limits_reached_total[10m]) > 0
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has left something out because of a limit." }
+        annotations: { summary: "{{ $labels.instance }} has dropped or skipped something because of a limit." }
       - alert: StentorWebhookBehind
         expr: max by (job, webhook) (stentor_webhook_backlog_age_seconds) > 300
         labels: { severity: warning }
@@ -130,4 +130,4 @@ groups:
       - alert: StentorUploadsRefused
         expr: increase(stentor_uploads_refused_total[10m]) > 0
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has refused files, because there is no room." }
+        annotations: { summary: "{{ $labels.instance }} has refused files, because there is no space." }

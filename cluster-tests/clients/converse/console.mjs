@@ -23,7 +23,7 @@ async function story(step) {
   await other.setJavaScriptEnabled(false);
   await other.goto(link);
   await press(other, "Log in");
-  assert.match(await other.content(), /This link was used/);
+  assert.match(await other.content(), /This link was already used/);
   await fits(other, "login");
   step("the link logs in once");
 
@@ -80,7 +80,7 @@ async function story(step) {
   for (const name of await page.$$eval("nav a", (links) => links.map((one) => one.textContent))) {
     await press(page, name);
     assert.equal(await page.$eval("nav [aria-current]", (one) => one.textContent), name);
-    assert.doesNotMatch(await page.title(), /^(Not |That did not|The server has)/);
+    assert.doesNotMatch(await page.title(), /^(Not |That did not|Server error)/);
     await fits(page, name.toLowerCase().replaceAll(" ", "-"));
   }
   await press(page, "Audit log");

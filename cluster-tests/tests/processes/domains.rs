@@ -137,7 +137,7 @@ fn reload_adds_a_host(cluster: &mut TestCluster) -> Result {
     cluster.wait_for_exit("b")?;
     cluster.launch("b", PROFILE)?;
     assert!(!cluster.wait_for_exit("b")?.success());
-    assert!(cluster.full_log("b").contains("the others have a host that this member does not have"));
+    assert!(cluster.full_log("b").contains("the other cluster members have a host that this server lacks"));
     cluster.launch("b", &format!("{PROFILE}{HOST}"))?;
     cluster.wait_until_stable(&MEMBERS)?;
     chat(cluster, "h.example")

@@ -70,7 +70,7 @@ fn any_member_responds(cluster: &TestCluster) -> Result {
     let new = format!("new@{DOMAIN}");
     cluster.run_json("a", &["user", "add", &new, "--password", "secret"])?;
     let again = cluster.run_json("c", &["user", "add", &new, "--password", "x"]).expect_err("it is there");
-    assert!(again.contains("there is an account"), "{again}");
+    assert!(again.contains("already exists"), "{again}");
     cluster.run_json("c", &["user", "befriend", &new, &accounts::jid(0)])?;
     for number in 0..8 {
         let account = accounts::jid(number);
@@ -328,7 +328,7 @@ fn member_with_different_settings_is_refused() -> Result {
     let error = last.as_ref().and_then(|event| event.get("error")?.as_str()).unwrap_or_default();
     let why = "the settings that all members must share differ between \"b\" and the member \"a\"";
     assert!(error.contains(why), "{log}");
-    let named = "`keep` of the host chat.example is false on this member, and true on the others";
+    let named = "`keep` of the host chat.example is false on this cluster member, and true on the others";
     assert!(error.contains(named), "{log}");
     cluster.wait_until_stable(&["a"])
 }

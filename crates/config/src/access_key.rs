@@ -15,7 +15,7 @@ type AwsProfile<'t> = (&'t str, Vec<(&'t str, &'t str)>);
 
 /// The access key in a file. It is that of the profile `default`. If that has no key, the first profile counts.
 pub(super) fn key_in_file(text: &[u8]) -> Result<S3AccessKey, &'static str> {
-    let text = std::str::from_utf8(text).map_err(|_| "is not UTF-8: save the file in that encoding")?;
+    let text = std::str::from_utf8(text).map_err(|_| "is not UTF-8: save the file as UTF-8")?;
     let profiles = profiles(text);
     let with_key =
         || profiles.iter().filter(|(_, settings)| settings.iter().any(|(name, _)| is_key_field(name)));
@@ -25,7 +25,7 @@ pub(super) fn key_in_file(text: &[u8]) -> Result<S3AccessKey, &'static str> {
         |wanted| settings.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|setting| setting.1);
     let id = value(ID).ok_or("has no aws_access_key_id")?;
     let secret = value(SECRET).ok_or("has no aws_secret_access_key")?;
-    access_key(id, secret, value(TOKEN)).ok_or("has an access key with blanks or letters beyond ASCII")
+    access_key(id, secret, value(TOKEN)).ok_or("has an access key with spaces or non-ASCII characters")
 }
 
 fn is_key_field(name: &str) -> bool {
@@ -60,10 +60,11 @@ pub(super) fn key_in_environment() -> Result<S3AccessKey, String> {
     let [id, secret, token] = variables.each_ref().map(|name| env::var(name).ok().map(Zeroizing::new));
     let [id_name, secret_name, _] = &variables;
     let (Some(id), Some(secret)) = (id, secret) else {
-        return Err(format!("there is no credentials_file, and {id_name} or {secret_name} is not set"));
+        return Err(format!("credentials_file is not set, and the environment variable {id_name} or {secret_name} is \
+         missing"));
     };
     let key = access_key(&id, &secret, token.as_ref().map(|token| token.as_str()));
-    key.ok_or_else(|| format!("{id_name} and {secret_name} are no access key"))
+    key.ok_or_else(|| format!("{id_name} and {secret_name} are not a valid access key"))
 }
 
 /// The key with these parts, each of which may have blanks and quotes around it.
@@ -114,7 +115,7 @@ mod tests {
         check("the-secret\n", Err("has no aws_access_key_id"));
         check(
             "aws_access_key_id = a b\naws_secret_access_key = s\n",
-            Err("has an access key with blanks or letters beyond ASCII"),
+            Err("has an access key with spaces or non-ASCII characters"),
         );
         let temporary = key_in_file(format!("{key}aws_session_token = t==").as_bytes()).expect("a key");
         assert_eq!(temporary.token, Some("t==".to_owned().into()));

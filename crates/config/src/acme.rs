@@ -108,13 +108,13 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
                 root,
                 &["acme", "directory"],
                 what,
-                "the URL of a certificate authority's directory",
+                "the URL of a CA's ACME directory",
             );
         }
         return;
     }
     if !config.acme.terms_agreed {
-        let allowed = "true, once you have read the authority's terms of service";
+        let allowed = "true, once you have read the CA's terms of service";
         reader.report_at(root, &["acme", "terms_agreed"], "is not true", allowed);
     }
     if config.acme.listen.is_empty() && config.cluster.is_none() {
@@ -122,7 +122,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             root,
             &["acme", "listen"],
             "is empty",
-            "an address that the authority reaches as port 80",
+            "an address that the CA can reach on port 80",
         );
     }
     if root.node(&["tls", "secret_file"]).is_none() {
@@ -131,7 +131,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             root,
             &["tls", "secret_file"],
             what,
-            "a file with a key that `stentor cluster key` created",
+            "a file with a key from `stentor cluster key`",
         );
     }
 }

@@ -53,7 +53,7 @@ struct NodeNameRule;
 
 impl ValueRule<String> for NodeNameRule {
     fn allowed(&self) -> String {
-        "a text of 1 to 1023 bytes".to_owned()
+        "a string of 1 to 1023 bytes".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {

@@ -26,7 +26,7 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule
         for entry in &table.entries {
             reader.within(&entry.key, |reader| {
                 let Ok(domain) = stentor_xmpp::prepare_domainpart(&entry.key) else {
-                    let what = format!("{:?} is no domain", entry.key);
+                    let what = format!("{:?} is not a valid domain", entry.key);
                     reader.report(&entry.key_location, what, self.allowed());
                     return;
                 };

@@ -152,8 +152,8 @@ impl<'a> FileChecker<'a> {
         self.item = None;
         if paths.is_empty() && rustls_native_certs::load_native_certs().certs.is_empty() {
             // A server that has worked must start, even if the system has lost its list.
-            let what = "is empty, and this system trusts no certificate authorities. So no other server can prove its \
-                        identity: install the package ca-certificates, or name authorities here";
+            let what = "is empty, and this system has no trusted CA certificates, so other servers cannot be \
+             verified: install the package ca-certificates, or list CA certificates here";
             self.report(DiagnosticSeverity::Warning, key, what.to_owned(), "");
         }
     }
@@ -188,21 +188,22 @@ impl<'a> FileChecker<'a> {
         };
         for crl in crls {
             let Ok((_, crl)) = CertificateRevocationList::from_der(&crl) else {
-                self.report_invalid(key, path, "has something in it that is no revocation list (RFC 5280 5)");
+                self.report_invalid(key, path, "contains data that is not a certificate revocation list (RFC 5280 5)");
                 return;
             };
             let file = path.display();
             match crl.next_update() {
                 Some(next) if seconds(now) > next.timestamp() => {
                     let what = format!(
-                        "{file} is out of date since {next}: certificates of its authority are refused"
+                        "{file} expired on {next}, so all certificates from its CA are refused: \
+                         download a current revocation list"
                     );
                     self.report(DiagnosticSeverity::Warning, key, what, "");
                 }
                 Some(_) => {}
                 // RFC 5280 5.1.2.5 requires this field. Without it, no certificate can be checked against the list.
                 None => {
-                    self.report_invalid(key, path, "has a revocation list without a date for its next update")
+                    self.report_invalid(key, path, "has a revocation list without a next update date")
                 }
             }
         }
@@ -241,7 +242,7 @@ impl<'a> FileChecker<'a> {
                         format!("{named} cannot be read: {error}")
                     } else {
                         // Somebody may have written the secret itself here. No message may quote it.
-                        format!("names a file that cannot be read: {error}")
+                        format!("refers to a file that cannot be read: {error}")
                     };
                 self.report(
                     DiagnosticSeverity::Error,
@@ -262,7 +263,7 @@ impl<'a> FileChecker<'a> {
     /// A server whose certificate has expired still runs. Refusing to start would cause an outage.
     pub(super) fn check_dates(&mut self, path: &Path, leaf: &CertificateDer<'_>, now: SystemTime) {
         let Ok((_, certificate)) = X509Certificate::from_der(leaf) else {
-            self.report_invalid("certificate", path, "is no X.509 certificate");
+            self.report_invalid("certificate", path, "is not an X.509 certificate");
             return;
         };
         if let Some(what) = validity_problem(path, &certificate, now) {
@@ -280,7 +281,7 @@ impl<'a> FileChecker<'a> {
             DiagnosticSeverity::Error,
             "certificate",
             what,
-            "a certificate with the domain among its names",
+            "a certificate that is valid for this domain",
         );
     }
 
@@ -288,8 +289,8 @@ impl<'a> FileChecker<'a> {
     fn check_issuers(&mut self, path: &Path, certificates: &[CertificateDer<'_>]) {
         if let Some(issuer) = chain::missing_issuer(certificates) {
             let what = format!(
-                "{} lacks the certificate of its issuer, {issuer}, so many clients will refuse it: append that \
-                 certificate, or name the file with the whole chain",
+                "{} lacks the certificate of its issuer, {issuer}, so many clients will refuse \
+                 it: append the intermediate certificate, or use the file with the full chain",
                 path.display()
             );
             self.report(DiagnosticSeverity::Warning, "certificate", what, "");
@@ -313,7 +314,7 @@ impl<'a> FileChecker<'a> {
             return;
         }
         if let Err(error) = CertifiedKey::from_der(chain, key, &provider) {
-            let what = format!("{certificate} and {key_file} do not belong together: {error}");
+            let what = format!("{certificate} and {key_file} do not match: {error}");
             self.report(DiagnosticSeverity::Error, "key", what, "the private key of the certificate");
         }
     }

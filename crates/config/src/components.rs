@@ -125,8 +125,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         let mut seen = BTreeSet::new();
         for domain in components.domains() {
             if !seen.insert(domain) {
-                let what = format!("has {domain}, which is another component's, or there twice");
-                let allowed = "domains of which each is one component's".to_owned();
+                let what = format!("has {domain}, which belongs to another component or is listed twice");
+                let allowed = "domains that each belong to one component".to_owned();
                 reader.within("components.names", |reader| reader.report(&node.location, what, allowed));
             }
             let is_taken = |host: &HostConfig| {
@@ -135,7 +135,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             };
             if config.hosts.iter().any(is_taken) {
                 let what = format!("has {domain}, which the server itself serves");
-                let allowed = "domains of their own, such as \"irc.example.org\"".to_owned();
+                let allowed = "domains that this server does not serve itself, such as \"irc.example.org\"".to_owned();
                 reader.within("components.secrets", |reader| reader.report(&node.location, what, allowed));
             }
         }
@@ -159,8 +159,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         };
         let unknown = domains.iter().find(is_unknown);
         if let (Some(domain), Some(node)) = (unknown, root.node(&["components", name])) {
-            let what = format!("has {domain}, which is no component");
-            let allowed = "domains that are in components.secrets".to_owned();
+            let what = format!("has {domain}, which is not a component");
+            let allowed = "domains that are listed in components.secrets".to_owned();
             let setting = format!("components.{name}");
             reader.within(&setting, |reader| reader.report(&node.location, what, allowed));
         }
@@ -204,7 +204,7 @@ impl ValueRule<ComponentPrivileges> for ComponentRightsRule {
         // 7.4: this right needs the right to read rosters.
         if privileges.presence == PresenceAccess::Contacts && !privileges.roster.allows(IqType::Get) {
             let what = "has presence = \"roster\" without the right to read rosters".to_owned();
-            reader.report(&node.location, what, "roster = \"get\" or \"both\" beside it".to_owned());
+            reader.report(&node.location, what, "presence = \"roster\" together with roster = \"get\" or \"both\"".to_owned());
             return None;
         }
         Some(privileges)
@@ -242,22 +242,22 @@ mod tests {
         check("secrets = { 'pubsub.example.org' = 's' }", Some("which the server itself serves"));
         check("secrets = { 'upload.example.org' = 's' }", Some("which the server itself serves"));
         check("secrets = { 'example.org' = 's' }", Some("which the server itself serves"));
-        check("privileged = ['irc.example.org']", Some("which is no component"));
+        check("privileged = ['irc.example.org']", Some("which is not a component"));
         let secrets = "secrets = { 'irc.example.org' = 's' }";
         check(&format!("{secrets}\nnames = {{ 'irc.example.org' = ['people.example.org'] }}"), None);
         check(
             &format!("{secrets}\nnames = {{ 'irc.example.org' = ['irc.example.org'] }}"),
-            Some("there twice"),
+            Some("listed twice"),
         );
         check(
             &format!("{secrets}\nnames = {{ 'irc.example.org' = ['example.org'] }}"),
             Some("itself serves"),
         );
-        check("names = { 'irc.example.org' = ['a.example.org'] }", Some("which is no component"));
+        check("names = { 'irc.example.org' = ['a.example.org'] }", Some("which is not a component"));
         let connections = |table: &str| format!("{secrets}\nconnections_max = {{ {table} }}");
         check(&connections("'irc.example.org' = 8"), None);
         check(&connections("'irc.example.org' = 0"), Some("connections_max"));
-        check(&connections("'bot.example.org' = 2"), Some("which is no component"));
+        check(&connections("'bot.example.org' = 2"), Some("which is not a component"));
         let rights = |rights: &str| format!("{secrets}\nrights = {{ 'irc.example.org' = {{ {rights} }} }}");
         check(&rights("roster = 'get', presence = 'roster'"), None);
         check(&rights("presence = 'roster'"), Some("without the right to read rosters"));

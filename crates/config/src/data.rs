@@ -14,7 +14,7 @@ pub(super) fn check(config: &Config) -> Option<ConfigDiagnostic> {
     let existing = if existing.as_os_str().is_empty() { Path::new(".") } else { existing };
     let why = match access(existing, Access::WRITE_OK | Access::EXEC_OK) {
         Err(error) => error.to_string(),
-        Ok(()) if !existing.is_dir() => "is no folder".to_owned(),
+        Ok(()) if !existing.is_dir() => "is not a directory".to_owned(),
         Ok(()) => return None,
     };
     Some(ConfigDiagnostic {
@@ -22,7 +22,7 @@ pub(super) fn check(config: &Config) -> Option<ConfigDiagnostic> {
         location: SourceLocation::Whole,
         setting: "data".to_owned(),
         message: format!("{} cannot be written to: {why}", existing.display()),
-        allowed: "a folder that the server's user may write to".to_owned(),
+        allowed: "a directory that is writable by the server's user".to_owned(),
     })
 }
 

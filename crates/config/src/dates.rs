@@ -22,7 +22,7 @@ pub(super) fn validity_problem(
     if seconds(now) < begins.timestamp() {
         Some(format!("{file} is not valid before {begins}"))
     } else if seconds(now) > ends.timestamp() {
-        Some(format!("{file} expired on {ends}: clients and other servers refuse it"))
+        Some(format!("{file} expired on {ends}: clients and other servers refuse it, so renew it"))
     } else {
         is_renewal_overdue(certificate, now).then(|| format!("{file} expires on {ends}"))
     }

@@ -19,16 +19,16 @@ const NODE_NAMESPACES: [&str; 2] =
 
 /// Namespaces that the server must handle itself, each with the reason.
 const RESERVED_NAMESPACES: &[(&str, &str)] = &[
-    (ns::BIND, "the server keeps the messages of each bound client"),
-    (ns::SESSION, "the server keeps the messages of each bound client"),
-    (ns::STREAM_MANAGEMENT, "the server counts the messages that clients have"),
-    (ns::CARBONS, "the server sends the copies of messages"),
-    (ns::REGISTER, "these requests contain passwords and remove accounts"),
-    (ns::COMMANDS, "users remove lost devices by these requests"),
-    (ns::BLOCKING, "the server protects users from those whom they have blocked"),
-    (ns::PRIVILEGE, "components act for users by these requests"),
-    (ns::DISCO_INFO, "clients find the server's features by these requests"),
-    (ns::DISCO_ITEMS, "clients find the server's services by these requests"),
+    (ns::BIND, "the server stores the messages of each bound client"),
+    (ns::SESSION, "the server stores the messages of each bound client"),
+    (ns::STREAM_MANAGEMENT, "the server tracks which messages clients have acknowledged"),
+    (ns::CARBONS, "the server sends message carbons itself"),
+    (ns::REGISTER, "these requests contain passwords and delete accounts"),
+    (ns::COMMANDS, "users revoke lost devices with these requests"),
+    (ns::BLOCKING, "the server enforces users' block lists"),
+    (ns::PRIVILEGE, "components act on behalf of users with these requests"),
+    (ns::DISCO_INFO, "clients discover the server's features with these requests"),
+    (ns::DISCO_ITEMS, "clients discover the server's services with these requests"),
 ];
 
 /// A namespace that can be delegated.
@@ -36,7 +36,7 @@ pub(super) struct DelegatedNamespaceRule;
 
 impl ValueRule<String> for DelegatedNamespaceRule {
     fn allowed(&self) -> String {
-        "the namespace of requests, such as \"urn:xmpp:mam:2\"".to_owned()
+        "an IQ namespace, such as \"urn:xmpp:mam:2\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
@@ -45,7 +45,7 @@ impl ValueRule<String> for DelegatedNamespaceRule {
             (1..=BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
         let what = match rejection_reason(text) {
             _ if !is_name => format!("is {text:?}"),
-            Some(why) => format!("is {text:?}, which stays with the server: {why}"),
+            Some(why) => format!("is {text:?}, which cannot be delegated: {why}"),
             None => return Some(text.to_owned()),
         };
         reader.report(&node.location, what, self.allowed());
@@ -64,7 +64,7 @@ fn rejection_reason(namespace: &str) -> Option<&'static str> {
         _ if NODE_NAMESPACES.contains(&namespace) => None,
         // XEP-0355 8
         _ if is_below("urn:xmpp:delegation") => Some("delegation itself uses it"),
-        _ if is_below("urn:stentor") => Some("the parts of the server use it among themselves"),
+        _ if is_below("urn:stentor") => Some("the server uses it internally"),
         _ => RESERVED_NAMESPACES.iter().find(|(own, _)| *own == namespace).map(|(_, why)| *why),
     }
 }
@@ -77,9 +77,9 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         for namespace in namespaces {
             let needs_nodes = NODE_NAMESPACES.contains(&namespace.as_str());
             let (what, allowed) = if !seen.insert((config.host_of_component(component), namespace)) {
-                (format!("has {namespace} for two components of a host"), "each namespace for one component")
+                (format!("has {namespace} for two components of a host"), "one component per namespace")
             } else if needs_nodes && !namespaces.iter().any(|other| other == ns::PUBSUB) {
-                (format!("has {namespace} without {}", ns::PUBSUB), "both for the same component")
+                (format!("has {namespace} without {}", ns::PUBSUB), "both namespaces, delegated to the same component")
             } else {
                 continue;
             };
@@ -116,16 +116,16 @@ mod tests {
             "'a.example.org' = ['urn:xmpp:mam:2'], 'b.example.org' = ['urn:xmpp:mam:2']",
             Some("two components"),
         );
-        check("'d.example.org' = ['urn:xmpp:mam:2']", Some("which is no component"));
+        check("'d.example.org' = ['urn:xmpp:mam:2']", Some("which is not a component"));
         for (namespaces, expected) in [
             ("", "has 0 entries"),
             ("''", "is \"\""),
             ("'a b'", "is \"a b\""),
             ("'vcard-temp', 'vcard-temp'", "twice"),
             ("'jabber:iq:register'", "passwords"),
-            ("'urn:ietf:params:xml:ns:xmpp-bind'", "stays with the server"),
+            ("'urn:ietf:params:xml:ns:xmpp-bind'", "cannot be delegated"),
             ("'urn:xmpp:delegation:2'", "delegation itself"),
-            ("'urn:stentor:relation:1'", "among themselves"),
+            ("'urn:stentor:relation:1'", "uses it internally"),
             ("'urn:xmpp:delegation:2:bare:disco#items:*'", "without http://jabber.org/protocol/pubsub"),
         ] {
             check(&format!("'a.example.org' = [{namespaces}]"), Some(expected));

@@ -26,8 +26,8 @@ fn node(one: &ConfigNode, path: &str, diagnostics: &mut Vec<ConfigDiagnostic>) {
                 severity: DiagnosticSeverity::Error,
                 location: one.location.clone(),
                 setting: path.to_owned(),
-                message: "has a letter that is not UTF-8".to_owned(),
-                allowed: "text in UTF-8, which editors offer where a file is saved".to_owned(),
+                message: "has a character that is not valid UTF-8".to_owned(),
+                allowed: "UTF-8 text; choose that encoding when you save the file".to_owned(),
             })
         }
         ConfigValue::List(items) => {

@@ -118,7 +118,7 @@ impl ConfigSection for FederationConfig {
             "bytes_per_second_max",
             &FieldBinding(
                 |config: &mut Self| &mut config.bytes_per_second_max,
-                IntegerRule { min: 1_000, max: 1_000_000_000, unit: "bytes a second" },
+                IntegerRule { min: 1_000, max: 1_000_000_000, unit: "bytes per second" },
             ),
         ),
         live("private_addresses", &FieldBinding(|config: &mut Self| &mut config.private_addresses, BoolRule)),

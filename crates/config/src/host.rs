@@ -336,7 +336,7 @@ impl ValueRule<Vec<HostConfig>> for HostListRule {
             reader.within(&index.to_string(), |reader| host.apply_provider_constraints(item, reader));
             if hosts.iter().any(|other| other.domain == host.domain) && !host.domain.is_empty() {
                 let location = item.get("domain").map_or(&item.location, |domain| &domain.location);
-                let what = format!("{} is there twice", host.domain);
+                let what = format!("{} is listed twice", host.domain);
                 reader.within(&index.to_string(), |reader| {
                     reader.within("domain", |reader| {
                         reader.report(location, what, "each domain once".to_owned())

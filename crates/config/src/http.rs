@@ -29,7 +29,7 @@ struct OperatorAddressRule;
 
 impl ValueRule<SocketAddr> for OperatorAddressRule {
     fn allowed(&self) -> String {
-        "addresses with a port, such as \"127.0.0.1:5280\" or \"[::1]:5280\"".to_owned()
+        "addresses with a port, such as \"127.0.0.1:9100\" or \"[::1]:9100\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<SocketAddr> {
@@ -85,7 +85,7 @@ mod tests {
         check(
             "http.listen = ['127.0.0.1:5222']\n[listen]\nc2s = ['127.0.0.1:5222']",
             &[
-                "s.toml:3:8: listen.c2s: 127.0.0.1:5222 is in conflict with 127.0.0.1:5222 of http.listen; allowed: \
+                "s.toml:3:8: listen.c2s: 127.0.0.1:5222 conflicts with 127.0.0.1:5222 of http.listen; allowed: \
                each address and port once",
             ],
         );
@@ -94,6 +94,6 @@ mod tests {
             &["s.toml:1:16: http.listen: is \"localhost\"; allowed: addresses with a port, such as \
                \"0.0.0.0:5222\" or \"[::]:5222\""],
         );
-        check("http.port = 5280", &["s.toml:1:6: http.port: is no setting; allowed: listen"]);
+        check("http.port = 5280", &["s.toml:1:6: http.port: is not a known setting; allowed: listen"]);
     }
 }

@@ -42,7 +42,7 @@ const ACCOUNT: ValidatedTextRule = ValidatedTextRule {
     allowed: "a DN, or for Active Directory also \"NAME@DOMAIN\"",
 };
 const SUFFIX: ValidatedTextRule =
-    ValidatedTextRule { is_valid: |_| true, allowed: "a text, such as \"@example.org\"" };
+    ValidatedTextRule { is_valid: |_| true, allowed: "a string, such as \"@example.org\"" };
 
 impl ConfigSection for LdapSettings {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
@@ -130,7 +130,7 @@ pub(super) fn check(settings: &LdapSettings, login: &ConfigNode, reader: &mut Co
     };
     let is_empty = |node: &ConfigNode| matches!(&node.value, ConfigValue::List(items) if items.is_empty());
     if written("servers").is_none_or(is_empty) {
-        report("servers", "names no server", "a list, such as [\"ldaps://ldap.example.org\"]");
+        report("servers", "lists no server", "a list, such as [\"ldaps://ldap.example.org\"]");
     }
     if written("base").is_none() {
         report("base", "is not set", DN.allowed);
@@ -186,7 +186,7 @@ struct LdapUrlRule;
 
 impl ValueRule<LdapUrl> for LdapUrlRule {
     fn allowed(&self) -> String {
-        "\"ldaps://HOST\" or \"ldap://HOST\", with \":PORT\" if it is not the usual one".to_owned()
+        "\"ldaps://HOST\" or \"ldap://HOST\", with an optional \":PORT\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<LdapUrl> {
@@ -241,8 +241,8 @@ mod tests {
     fn each_error_is_reported_once() {
         let with = |more: &str| format!("{MINIMAL_CONFIG}{more}");
         for (text, expected) in [
-            (MINIMAL_CONFIG.replace("servers", "#"), "5:1: host.0.login.ldap.servers: names no server"),
-            (MINIMAL_CONFIG.replace("'ldaps://dc.example.org'", ""), "servers: names no server"),
+            (MINIMAL_CONFIG.replace("servers", "#"), "5:1: host.0.login.ldap.servers: lists no server"),
+            (MINIMAL_CONFIG.replace("'ldaps://dc.example.org'", ""), "servers: lists no server"),
             (MINIMAL_CONFIG.replace("ldaps://", ""), "servers: is \"dc.example.org\""),
             (MINIMAL_CONFIG.replace("//", "//a:secret@"), "servers: has a user name;"),
             (MINIMAL_CONFIG.replace("base", "#"), "base: is not set"),

@@ -533,9 +533,10 @@ fn check_socket(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) 
     if bytes > SOCKET_PATH_BYTES_MAX {
         let named = root.node(&["control", "socket"]).or_else(|| root.node(&["data"]));
         let location = named.map_or(SourceLocation::Whole, |node| node.location.clone());
-        let what = format!("is {}, of {bytes} bytes", config.control.socket.display());
+        let what = format!("is {}, which is {bytes} bytes long", config.control.socket.display());
         let allowed = format!(
-            "at most {SOCKET_PATH_BYTES_MAX} bytes with all folders, such as \"/run/stentor/control.sock\""
+            "a full path of at most {SOCKET_PATH_BYTES_MAX} bytes, such as \
+             \"/run/stentor/control.sock\""
         );
         reader.within("control.socket", |reader| reader.report(&location, what, allowed));
     }

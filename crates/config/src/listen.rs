@@ -103,7 +103,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
                 severity: DiagnosticSeverity::Error,
                 location: proxied.location.clone(),
                 setting: "listen.c2s_proxied".to_owned(),
-                message: "accepts only load balancers, but clients have none".to_owned(),
+                message: "accepts only load balancers, but none is configured for clients".to_owned(),
                 allowed: "addresses in load_balancers, with \"clients\" in load_balanced".to_owned(),
             });
         }

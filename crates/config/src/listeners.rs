@@ -80,7 +80,8 @@ pub(super) fn check_proxied(config: &Config, root: &ConfigTable, reader: &mut Co
             location: proxies.location.clone(),
             setting: "web.public_url".to_owned(),
             message: format!(
-                "is not set, so links to files and invitations have the port {port} behind the proxy"
+                "is not set, so links to files and invitations use the internal port {port} \
+                 instead of the proxy's"
             ),
             allowed: "the proxy's address, such as \"https://example.org\"".to_owned(),
         });
@@ -129,7 +130,7 @@ fn disable_conflicting_defaults(config: &mut Config, root: &ConfigTable, reader:
                 severity: DiagnosticSeverity::Warning,
                 location: written(other).map_or(SourceLocation::Whole, |node| node.location.clone()),
                 setting: setting.to_owned(),
-                message: format!("is off, because {other} has its default port {port}"),
+                message: format!("is disabled, because {other} uses its default port {port}"),
                 allowed: "addresses with another port, or []".to_owned(),
             });
         }
@@ -175,7 +176,7 @@ mod tests {
     fn links_to_a_proxied_port_give_a_warning() {
         let settings = "listen = { c2s = ['0.0.0.0:5222'], c2s_tls = [] }\nfederation.enabled = false\nweb.proxies = ['10.0.0.1']";
         let open = ["listen.c2s 0.0.0.0:5222", "web.listen 0.0.0.0:5443"];
-        let warning = "web.public_url is not set, so links to files and invitations have the port 5443 behind the proxy";
+        let warning = "web.public_url is not set, so links to files and invitations use the internal port 5443 instead of the proxy's";
         check(settings, &[open[0], open[1], warning]);
         check(&format!("{settings}\nweb.public_url = 'https://example.org'"), &open);
     }
@@ -202,8 +203,8 @@ mod tests {
                 "listen.c2s 0.0.0.0:5269",
                 "listen.c2s_tls 0.0.0.0:5443",
                 "federation.listen_tls 0.0.0.0:5270",
-                "federation.listen is off, because listen.c2s has its default port 5269",
-                "web.listen is off, because listen.c2s_tls has its default port 5443",
+                "federation.listen is disabled, because listen.c2s uses its default port 5269",
+                "web.listen is disabled, because listen.c2s_tls uses its default port 5443",
             ],
         );
         check(
@@ -211,8 +212,8 @@ mod tests {
             &[
                 "listen.c2s_tls 0.0.0.0:5222",
                 "http.listen [::1]:5443",
-                "listen.c2s is off, because listen.c2s_tls has its default port 5222",
-                "web.listen is off, because http.listen has its default port 5443",
+                "listen.c2s is disabled, because listen.c2s_tls uses its default port 5222",
+                "web.listen is disabled, because http.listen uses its default port 5443",
             ],
         );
         // A port that is not opened needs no warning.

@@ -104,7 +104,7 @@ struct RequiredClaimRule;
 
 impl ValueRule<(String, String)> for RequiredClaimRule {
     fn allowed(&self) -> String {
-        "names with their values, such as \"groups=chat\"".to_owned()
+        "NAME=VALUE pairs, such as \"groups=chat\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<(String, String)> {
@@ -128,14 +128,14 @@ struct ProviderUrlRule;
 
 impl ValueRule<String> for ProviderUrlRule {
     fn allowed(&self) -> String {
-        "a URL that begins with https:// or http://, without a name or a password".to_owned()
+        "a URL that begins with https:// or http://, without a user name or a password".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
         let text = reader.expect_text(node, || self.allowed())?;
         let is_valid = stentor_logins::is_service_url(text);
         if !is_valid {
-            reader.report(&node.location, "is no such URL".to_owned(), self.allowed());
+            reader.report(&node.location, "is not a valid URL".to_owned(), self.allowed());
         }
         is_valid.then(|| text.to_owned())
     }
@@ -170,8 +170,8 @@ impl HostConfig {
         for (key, node) in
             is_wrong.iter().filter(|(_, is)| *is).filter_map(|(key, _)| Some((key, written.get(key)?)))
         {
-            let what = "would let people in whom login.provider does not know".to_owned();
-            reader.within(key, |reader| reader.report(&node.location, what, "no such line".to_owned()));
+            let what = "would admit users who are unknown to login.provider".to_owned();
+            reader.within(key, |reader| reader.report(&node.location, what, "only without login.provider, so remove this line".to_owned()));
         }
         self.registration = RegistrationPolicy::Off;
     }
@@ -261,15 +261,15 @@ mod tests {
             (
                 "",
                 "'jwt'\njwt.secret_file = 'hunter2'",
-                "host.0.login.jwt.secret_file: names a file that cannot be read",
+                "host.0.login.jwt.secret_file: refers to a file that cannot be read",
             ),
             ("", "'http'", "login.http.url is not set"),
             (
                 "",
                 "'http'\nhttp.url = 'https://a:hunter2@a.example/'",
-                "host.0.login.http.url: is no such URL",
+                "host.0.login.http.url: is not a valid URL",
             ),
-            ("registration = 'open'", "'http'", "host.0.registration: would let people in"),
+            ("registration = 'open'", "'http'", "host.0.registration: would admit users"),
         ] {
             let file = folder.path().join("stentor.toml");
             let text =

@@ -69,7 +69,7 @@ impl<C: NamedSection> ValueRule<Vec<C>> for NamedSectionListRule {
             reader.within(&index.to_string(), |reader| {
                 let Some(table): Option<C> = SectionRule.read(item, reader) else { return };
                 if !table.name().is_empty() && tables.iter().any(|other| other.name() == table.name()) {
-                    let what = format!("has the name {}, which is there twice", table.name());
+                    let what = format!("has the name {}, which is used twice", table.name());
                     reader.report(&item.location, what, "each name once".to_owned());
                 }
                 tables.push(table);

@@ -67,12 +67,12 @@ impl ProfileConfig {
                 Some(setting) => setting.field.read(&mut profile.settings, &entry.node, reader),
                 None if entry.key == "name" => match entry.node.text().filter(|name| is_label(name)) {
                     Some(name) => profile.name = name.to_owned(),
-                    None => reader.report(&entry.node.location, "is no name".to_owned(), NAME.to_owned()),
+                    None => reader.report(&entry.node.location, "is not a valid name".to_owned(), NAME.to_owned()),
                 },
                 None => {
                     let keys = ["name"].into_iter().chain(shared().map(|setting| setting.key));
                     let what =
-                        format!("is no setting of a profile{}", suggestion(&entry.key, keys.clone(), ""));
+                        format!("is not a profile setting{}", suggestion(&entry.key, keys.clone(), ""));
                     reader.report(&entry.key_location, what, keys.collect::<Vec<_>>().join(", "));
                 }
             });
@@ -128,7 +128,7 @@ impl ValueRule<Vec<ProfileConfig>> for ProfileListRule {
                 };
                 let profile = ProfileConfig::read(table, item, reader);
                 if profiles.iter().any(|other| other.name == profile.name) {
-                    let what = format!("has the name {}, which is there twice", profile.name);
+                    let what = format!("has the name {}, which is used twice", profile.name);
                     reader.report(&item.location, what, "each name once".to_owned());
                 }
                 profiles.push(profile);
@@ -231,9 +231,9 @@ mod tests {
     #[test]
     fn profile_errors_are_reported() {
         for (text, expected) in [
-            ("rooms_domain = 'r.example'", "4:1: profile.0.rooms_domain: is no setting of a profile"),
-            ("name = 'A b'", "4:8: profile.0.name: is no name"),
-            ("[[profile]]", "profile.1: has the name default, which is there twice"),
+            ("rooms_domain = 'r.example'", "4:1: profile.0.rooms_domain: is not a profile setting"),
+            ("name = 'A b'", "4:8: profile.0.name: is not a valid name"),
+            ("[[profile]]", "profile.1: has the name default, which is used twice"),
             ("keep = false\narchive = true", "5:11: profile.0.archive: is true, but messages are not stored"),
         ] {
             let message = parse(&format!("[[profile]]\n{text}")).expect_err(text);

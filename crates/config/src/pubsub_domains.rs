@@ -95,7 +95,7 @@ mod tests {
         }
         for (settings, expected) in [
             ("pubsub_domain = []", "has 0 entries"),
-            ("pubsub_domain = ['b.example', 'b.example']", "names b.example twice"),
+            ("pubsub_domain = ['b.example', 'b.example']", "lists b.example twice"),
             ("[[profile]]\npubsub_domain = 'spaces.{domain}'", "profile.0.pubsub_domain: is spaces.{domain}"),
             ("[[profile]]\npubsub_domain = ['pubsub.{domain}', 'b.example']", "profile.0.pubsub_domain: is"),
         ] {

@@ -63,9 +63,9 @@ fn closing_delimiter(kind: u8) -> char {
 
 fn unclosed_message(kind: u8) -> &'static str {
     match kind {
-        b'[' => "the list that begins here is not closed",
-        b'{' => "the table that begins here is not closed",
-        _ => "the text that begins here is not closed",
+        b'[' => "the list that begins here is not closed: add the missing ]",
+        b'{' => "the table that begins here is not closed: add the missing }",
+        _ => "the string that begins here is not closed: add the missing quote",
     }
 }
 

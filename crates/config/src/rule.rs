@@ -110,8 +110,8 @@ impl<T: Clone + PartialEq, R: ValueRule<T>> ValueRule<Vec<T>> for ListRule<R> {
                 Some(value) if values.contains(&value) => {
                     reader.report(
                         &item.location,
-                        format!("names {} twice", self.item.format_value(&value)),
-                        "each once".to_owned(),
+                        format!("lists {} twice", self.item.format_value(&value)),
+                        "each value once".to_owned(),
                     );
                     is_valid = false;
                 }
@@ -198,7 +198,7 @@ impl ValueRule<SocketAddr> for ListenAddressRule {
         let setting = reader.current_setting();
         let other = reader.addresses.iter().find(|(other, _)| addresses_conflict(*other, address));
         if let Some((other, owner)) = other {
-            let what = format!("{address} is in conflict with {other} of {owner}");
+            let what = format!("{address} conflicts with {other} of {owner}");
             reader.report(&node.location, what, "each address and port once".to_owned());
             return None;
         }
@@ -251,7 +251,7 @@ pub(super) struct AccountRule;
 
 impl ValueRule<BareJid> for AccountRule {
     fn allowed(&self) -> String {
-        "addresses of accounts, such as \"backend@example.org\"".to_owned()
+        "account addresses, such as \"backend@example.org\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<BareJid> {
@@ -339,7 +339,8 @@ pub(super) struct LogFilterRule;
 
 impl ValueRule<String> for LogFilterRule {
     fn allowed(&self) -> String {
-        "error, warn, info, debug or trace, and exceptions such as \"info,stentor_net=debug\"".to_owned()
+        "error, warn, info, debug or trace, with optional per-module levels such as \
+         \"info,stentor_net=debug\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
@@ -361,7 +362,7 @@ pub(super) struct TextRule;
 
 impl ValueRule<String> for TextRule {
     fn allowed(&self) -> String {
-        "a text that is not empty".to_owned()
+        "a non-empty string".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {

@@ -121,7 +121,7 @@ pub(super) fn probe_bucket(config: &S3Config) -> Option<ConfigDiagnostic> {
         BucketError::Unavailable { .. } => (DiagnosticSeverity::Warning, ""),
         BucketError::Rejected { .. } => (
             DiagnosticSeverity::Error,
-            "an existing bucket that the access key may list, read, write and delete in",
+            "an existing bucket for which the access key has list, read, write and delete permissions",
         ),
         BucketError::WrongRegion { .. } => {
             (DiagnosticSeverity::Error, "the region of the bucket, and its endpoint")
@@ -167,7 +167,7 @@ struct S3EndpointRule;
 
 impl ValueRule<String> for S3EndpointRule {
     fn allowed(&self) -> String {
-        "https:// or http:// and a host, with a port if it is needed, such as \"https://s3.example.org\""
+        "https:// or http://, a host and an optional port, such as \"https://s3.example.org\""
             .to_owned()
     }
 

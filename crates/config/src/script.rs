@@ -21,7 +21,7 @@ use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, Val
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 use super::webhook::{DOMAINS, WebhookUrl, WebhookUrlRule, check_secrets};
 
-const LUAU: &str = "a script in Luau; see docs/scripts.md";
+const LUAU: &str = "a Luau script; see docs/scripts.md";
 
 /// The settings of one script.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -185,7 +185,7 @@ fn json(node: &ConfigNode, reader: &mut ConfigReader) -> Json {
 
 impl ValueRule<Json> for ScriptOptionsRule {
     fn allowed(&self) -> String {
-        "a table with texts, whole numbers, true or false, lists and tables".to_owned()
+        "a table of strings, integers, booleans, lists and tables".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<Json> {

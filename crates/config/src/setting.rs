@@ -262,7 +262,7 @@ impl ConfigReader {
 
     fn report_unknown_key<C: ConfigSection>(&mut self, key: &str, location: &SourceLocation) {
         let keys = C::SETTINGS.iter().map(|setting| setting.key);
-        let what = format!("is no setting{}", suggestion(key, keys.clone(), ""));
+        let what = format!("is not a known setting{}", suggestion(key, keys.clone(), ""));
         self.report(location, what, keys.collect::<Vec<_>>().join(", "));
     }
 }

@@ -204,7 +204,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         reader.report_at(
             root,
             &["store", "url"],
-            &format!("is not for the engine {engine:?}"),
+            &format!("does not match the engine {engine:?}"),
             &format!("a {example}"),
         );
     }
@@ -213,7 +213,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         reader.report_at(
             root,
             &["limits", "stanza_bytes_max"],
-            "is more than a document of MongoDB holds",
+            "exceeds the maximum size of a MongoDB document",
             &allowed,
         );
     }
@@ -232,18 +232,18 @@ fn check_tls(store: &StoreConfig, root: &ConfigTable, reader: &mut ConfigReader)
     let contradicts = |mode: Option<_>| mode.map_or(store.tls == StoreTls::Off, |mode| mode != store.tls);
     let (key, what, allowed) = match protection {
         _ if is_written && store.modes_in_url().any(|(_, mode)| contradicts(*mode)) => {
-            ("tls", "contradicts the end of url", "only one of the two")
+            ("tls", "contradicts the parameters in url", "only one of the two")
         }
         StoreTls::Off if store.authority.is_some() => {
             ("authority", "has no effect with tls = \"off\"", "only one of the two")
         }
         StoreTls::Authority if store.engine == StoreEngine::MongoDb => {
-            ("tls", "cannot leave out the name with MongoDB", "\"verify\", \"off\"")
+            ("tls", "cannot skip host name verification with MongoDB", "\"verify\", \"off\"")
         }
         StoreTls::Authority if store.authority.is_none() && root.node(&["store", "authority"]).is_none() => (
             if is_written { "tls" } else { "url" },
-            "checks only the authority, but authority is missing",
-            "its file in authority",
+            "verifies only the CA, but authority is not set",
+            "this mode together with the CA certificate's file in authority",
         ),
         _ => return,
     };
@@ -256,7 +256,8 @@ struct DatabaseUrlRule;
 
 impl ValueRule<String> for DatabaseUrlRule {
     fn allowed(&self) -> String {
-        "postgresql://USER@HOST:PORT/DATABASE or the same with mongodb://, the password in password_file"
+        "postgresql://USER@HOST:PORT/DATABASE or the same with mongodb://; put the password in \
+         password_file"
             .to_owned()
     }
 
@@ -315,17 +316,17 @@ fn url<'a>(text: &'a str) -> Result<(), DatabaseUrlError> {
     let mut hosts = host.split(',').map(split_port);
     match () {
         () if !text.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            malformed("write spaces and letters beyond ASCII with %, such as %20")
+            malformed("percent-encode spaces and non-ASCII characters, such as %20")
         }
-        () if user.is_empty() => malformed("it names no user"),
-        () if hosts.clone().any(|(name, _)| name.is_empty()) => malformed("it names no host"),
+        () if user.is_empty() => malformed("the user is missing"),
+        () if hosts.clone().any(|(name, _)| name.is_empty()) => malformed("the host is missing"),
         () if hosts.any(|(_, port)| port.is_some_and(|port| !is_port(port))) => {
-            malformed("the port is no number from 1 to 65535")
+            malformed("the port is not a number from 1 to 65535")
         }
-        () if database.is_empty() => malformed("it names no database"),
+        () if database.is_empty() => malformed("the database name is missing"),
         () if database.contains(['/', '?', '#']) => malformed(
-            "nothing may follow the database's name, except sslmode (require, verify-full, verify-ca, disable) and \
-             channel_binding=require, or authSource with MongoDB",
+            "the only supported parameters are sslmode (require, verify-full, verify-ca, disable) \
+             and channel_binding=require, or authSource with MongoDB",
         ),
         () => Ok(()),
     }

@@ -180,7 +180,7 @@ fn each_error_names_location_and_allowed_values() {
     check(
         "HOST\n[listn]\nc2s = []\n",
         &[
-            "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, acme, auth, store, \
+            "/etc/s.toml:5:2: listn: is not a known setting; did you mean listen?; allowed: data, listen, tls, acme, auth, store, \
          cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, \
          webhook, script, block_list, push_app, bytestreams, calls, host, profile",
         ],
@@ -189,14 +189,14 @@ fn each_error_names_location_and_allowed_values() {
     check(
         "HOST\nkeeep = false\n[log]\nfilter = '=='\nformat = 'jsn'\nlevel = 1\n",
         &[
-            "/etc/s.toml:5:1: host.0.keeep: is no setting; did you mean keep?; allowed: domain, certificate, key, acme, \
+            "/etc/s.toml:5:1: host.0.keeep: is not a known setting; did you mean keep?; allowed: domain, certificate, key, acme, \
          client_authorities, client_crls, client_common_names, keep, archive, archive_days, registration, users_invite, \
          users_delete_account, anonymous, refuse_lookalikes, removed_name_days, see_other_host, rooms, rooms_domain, room_creators, lock_new_rooms, pubsub, \
          pubsub_domain, mechanisms, login, contact, upload",
             "/etc/s.toml:7:10: log.filter: is \"==\": invalid filter directive; allowed: error, warn, info, debug or \
-         trace, and exceptions such as \"info,stentor_net=debug\"",
+         trace, with optional per-module levels such as \"info,stentor_net=debug\"",
             "/etc/s.toml:8:10: log.format: is \"jsn\"; did you mean \"json\"?; allowed: \"auto\", \"pretty\", \"json\"",
-            "/etc/s.toml:9:1: log.level: is no setting; allowed: format, filter",
+            "/etc/s.toml:9:1: log.level: is not a known setting; allowed: format, filter",
         ],
     );
     check(
@@ -231,9 +231,9 @@ fn each_error_names_location_and_allowed_values() {
         &[
             "/etc/s.toml:6:8: listen.c2s: is \"5222\"; allowed: addresses with a port, such as \"0.0.0.0:5222\" or \
          \"[::]:5222\"",
-            "/etc/s.toml:6:32: listen.c2s: 127.0.0.1:5222 is in conflict with 0.0.0.0:5222 of listen.c2s; allowed: \
+            "/etc/s.toml:6:32: listen.c2s: 127.0.0.1:5222 conflicts with 0.0.0.0:5222 of listen.c2s; allowed: \
          each address and port once",
-            "/etc/s.toml:7:12: listen.c2s_tls: 0.0.0.0:5222 is in conflict with 0.0.0.0:5222 of listen.c2s; allowed: \
+            "/etc/s.toml:7:12: listen.c2s_tls: 0.0.0.0:5222 conflicts with 0.0.0.0:5222 of listen.c2s; allowed: \
          each address and port once",
         ],
     );
@@ -242,7 +242,7 @@ fn each_error_names_location_and_allowed_values() {
         &[
             "/etc/s.toml:6:32: auth.mechanisms: is \"SCRAM-SHA256\"; did you mean \"SCRAM-SHA-256\"?; allowed: \
          \"SCRAM-SHA-512\", \"SCRAM-SHA-256\", \"SCRAM-SHA-1\", \"PLAIN\", \"EXTERNAL\"",
-            "/etc/s.toml:6:48: auth.mechanisms: names SCRAM-SHA-256 twice; allowed: each once",
+            "/etc/s.toml:6:48: auth.mechanisms: lists SCRAM-SHA-256 twice; allowed: each value once",
             "/etc/s.toml:8:10: store.engine: is \"\"; allowed: \"fjall\", \"sled\", \"memory\", \"postgres\", \"mongodb\"",
         ],
     );
@@ -268,7 +268,7 @@ fn invalid_or_duplicate_host_is_refused() {
     check(&["example.org", "example.net", "bücher.example"], &[]);
     check(
         &["example.org", "EXAMPLE.org."],
-        &["/etc/s.toml:6:10: host.1.domain: example.org is there twice; allowed: each domain once"],
+        &["/etc/s.toml:6:10: host.1.domain: example.org is listed twice; allowed: each domain once"],
     );
     for domain in ["", "user@example.org", "example.org/home", "exa mple.org", "-.example"] {
         check(&[domain], &[&format!("/etc/s.toml:2:10: host.0.domain: is {domain:?}; {wrong}")]);
@@ -320,7 +320,7 @@ fn environment_errors_name_the_variable() {
     let check = |name: &str, value: &str, expected: &str| {
         assert_eq!(parse(HOST, &[(name, value)]).expect_err("a mistake"), expected, "{name}={value}");
     };
-    let names = "; allowed: STENTOR__SECTION__SETTING, the names as in the file";
+    let names = "; allowed: STENTOR__SECTION__SETTING, with the same names as in the file";
     check(
         "STENTOR__LIMITS__DEPTH_MAX",
         "deep",
@@ -329,21 +329,21 @@ fn environment_errors_name_the_variable() {
     check(
         "STENTOR__LOG__FILTR",
         "info",
-        "environment STENTOR__LOG__FILTR: log.filtr: is no setting; did you mean filter?; allowed: format, filter",
+        "environment STENTOR__LOG__FILTR: log.filtr: is not a known setting; did you mean filter?; allowed: format, filter",
     );
     check(
         "STENTOR__HOST__2__KEEP",
         "true",
         &format!(
-            "environment STENTOR__HOST__2__KEEP: host.2.keep: names entry 2, but only 0 to 1 are possible, \
-         where 1 adds an entry{names}"
+            "environment STENTOR__HOST__2__KEEP: host.2.keep: refers to entry 2, but the index must be 0 \
+         to 1 (1 adds an entry){names}"
         ),
     );
     check(
         "STENTOR__HOST__0__DOMAIN__X",
         "1",
         &format!(
-            "environment STENTOR__HOST__0__DOMAIN__X: host.0.domain.x: names something inside of text{names}"
+            "environment STENTOR__HOST__0__DOMAIN__X: host.0.domain.x: refers to a key inside text{names}"
         ),
     );
     check(
@@ -391,7 +391,7 @@ fn relative_paths_start_at_file_or_data_folder() {
     let check = |text: &str, environment: &[(&str, &str)], location: &str| {
         let diagnostic = parse(text, environment).expect_err("too long");
         assert!(diagnostic.starts_with(&format!("{location}: control.socket: is /ddd")), "{diagnostic}");
-        assert!(diagnostic.contains(" bytes; allowed: at most 103 bytes with all folders"), "{diagnostic}");
+        assert!(diagnostic.contains(" bytes; allowed: a full path of at most 103 bytes"), "{diagnostic}");
     };
     check(&long, &[], "/etc/s.toml:1:8");
     let socket = format!("/{}.sock", "d".repeat(100));

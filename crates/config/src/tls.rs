@@ -65,7 +65,7 @@ struct SecretIdRule;
 
 impl ValueRule<String> for SecretIdRule {
     fn allowed(&self) -> String {
-        "ids of 8 hexadecimal digits in lower case".to_owned()
+        "ids of 8 lower-case hexadecimal digits".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
@@ -73,7 +73,7 @@ impl ValueRule<String> for SecretIdRule {
         let is_id = text.len() == 8 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         if !is_id {
             // Somebody may have written the secret itself here. No message may quote it.
-            reader.report(&node.location, "is no id of a secret".to_owned(), self.allowed());
+            reader.report(&node.location, "is not a valid secret id".to_owned(), self.allowed());
         }
         is_id.then(|| text.to_owned())
     }

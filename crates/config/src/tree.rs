@@ -157,7 +157,7 @@ fn read(text: &str, written: &str) -> (ConfigTable, Vec<ConfigDiagnostic>) {
     let (document, errors) = DeTable::parse_recoverable(text);
     let diagnostic = |found: toml::de::Error| {
         let location = found.span().map_or(SourceLocation::Whole, location);
-        let what = format!("this is not TOML: {}", found.message().trim().replace('\n', ", "));
+        let what = format!("invalid TOML: {}", found.message().trim().replace('\n', ", "));
         error(location, String::new(), what)
     };
     let errors = errors.into_iter().map(diagnostic).collect();
@@ -225,7 +225,7 @@ pub(super) fn apply_environment(
                 location,
                 setting: path.join("."),
                 message,
-                allowed: format!("{ENVIRONMENT_PREFIX}SECTION__SETTING, the names as in the file"),
+                allowed: format!("{ENVIRONMENT_PREFIX}SECTION__SETTING, with the same names as in the file"),
             });
         }
     }
@@ -251,7 +251,7 @@ fn insert(
     value: ConfigNode,
 ) -> Result<(), String> {
     let Some((key, rest)) = path.split_first() else {
-        return Err("names no setting".to_owned());
+        return Err("does not name a setting".to_owned());
     };
     if key.is_empty() {
         return Err("has an empty part in its name".to_owned());
@@ -289,7 +289,8 @@ fn insert_below(
             let index = part.parse::<usize>().ok().filter(|index| *index <= length);
             let Some(index) = index else {
                 return Err(format!(
-                    "names entry {part}, but only 0 to {length} are possible, where {length} adds an entry"
+                    "refers to entry {part}, but the index must be 0 to {length} ({length} adds \
+                     an entry)"
                 ));
             };
             if index == length {
@@ -302,7 +303,7 @@ fn insert_below(
             }
             insert_below(item, rest, location, value)
         }
-        _ => Err(format!("names something inside of {}", node.kind())),
+        _ => Err(format!("refers to a key inside {}", node.kind())),
     }
 }
 
@@ -354,31 +355,31 @@ mod tests {
         check(
             "[listen]\nc2s = [\"127.0.0.1:5222\"\n[limits]\nidle_seconds=\"x\"\ndepth_maxx=3\n[[host]]\ndomain=\"a.org\"\n",
             &[
-                "2:7: listen.c2s: the list that begins here is not closed",
+                "2:7: listen.c2s: the list that begins here is not closed: add the missing ]",
                 "4:14: limits.idle_seconds: is text; allowed: ",
-                "5:1: limits.depth_maxx: is no setting; did you mean depth_max?",
+                "5:1: limits.depth_maxx: is not a known setting; did you mean depth_max?",
             ],
         );
         check(
             "[[host]]\ndomain = 'a.org'\n[host.contact]\nadmin = ['mailto:a@a.org',\n  'b', # both\nabuse = [\n",
             &[
-                "4:9: host.0.contact.admin: the list that begins here is not closed",
+                "4:9: host.0.contact.admin: the list that begins here is not closed: add the missing ]",
                 "5:3: host.0.contact.admin: is \"b\"; allowed: URIs",
-                "6:9: host.0.contact.abuse: the list that begins here is not closed",
+                "6:9: host.0.contact.abuse: the list that begins here is not closed: add the missing ]",
             ],
         );
         check(
             "[listen]\nc2s = ['127.0.0.1:5222' '[::]:5222'\n[limits\n",
             &[
-                "2:7: listen.c2s: the list that begins here is not closed",
-                "2:25: this is not TOML: missing comma",
-                "3:8: this is not TOML: unclosed table",
+                "2:7: listen.c2s: the list that begins here is not closed: add the missing ]",
+                "2:25: invalid TOML: missing comma",
+                "3:8: invalid TOML: unclosed table",
             ],
         );
         check(
             "[listen]\nc2s = ['127.0.0.1:5222]\n[limits]\nidle_seconds = 1\n",
             &[
-                "2:8: listen.c2s: the text that begins here is not closed",
+                "2:8: listen.c2s: the string that begins here is not closed: add the missing quote",
                 "4:16: limits.idle_seconds: is 1; ",
             ],
         );
@@ -386,18 +387,18 @@ mod tests {
 
     #[test]
     fn settings_under_a_broken_header_stay_there() {
-        check("[listen\nc2s = \n", &["1:8: this is not TOML: unclosed table", "2:7: this is not TOML: "]);
+        check("[listen\nc2s = \n", &["1:8: invalid TOML: unclosed table", "2:7: invalid TOML: "]);
         check(
             "[log]\nformat = 'json'\n[limits\ndepth_max = 1\nformat = 1\n",
             &[
-                "3:8: this is not TOML: unclosed table",
+                "3:8: invalid TOML: unclosed table",
                 "4:13: limits.depth_max: is 1; allowed: ",
-                "5:1: limits.format: is no setting; ",
+                "5:1: limits.format: is not a known setting; ",
             ],
         );
         check(
             "data = 'd'\n[]\nc2s = 1\ndata = 'e'\n[log]\nlevel = 1\n",
-            &["2:2: this is not TOML: ", "6:1: log.level: is no setting; "],
+            &["2:2: invalid TOML: ", "6:1: log.level: is not a known setting; "],
         );
     }
 }

@@ -142,7 +142,7 @@ impl WebConfig {
         let bytes = stentor_files::read_binary(path, LOGO_BYTES_MAX)
             .map_err(|error| format!("{} cannot be read: {error}", path.display()))?;
         let kind = image_type(&bytes)
-            .ok_or_else(|| format!("{} is not an image in such a format", path.display()))?;
+            .ok_or_else(|| format!("{} is not an image in a supported format", path.display()))?;
         Ok(Some((kind, bytes)))
     }
 
@@ -209,7 +209,7 @@ pub(super) struct PublicUrlRule;
 
 impl ValueRule<String> for PublicUrlRule {
     fn allowed(&self) -> String {
-        "https:// and a host, with a port and a path if they are needed, such as \"https://chat.example.org\""
+        "https://, a host, and an optional port and path, such as \"https://chat.example.org\""
             .to_owned()
     }
 

@@ -20,7 +20,7 @@ use super::setting::{
 use super::tree::{ConfigNode, ConfigTable};
 use super::urls::is_http_origin;
 
-const SECRETS: &str = "a file with a secret in each line: whsec_ and 24 to 64 random bytes in base64";
+const SECRETS: &str = "a file with one secret per line: whsec_ followed by 24 to 64 random bytes in base64";
 
 /// The settings of one receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -218,7 +218,7 @@ pub fn read_webhook_secrets(text: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Stri
         let number = index + 1;
         let line = stentor_files::unquoted(line);
         let key = STANDARD.decode(line.strip_prefix(b"whsec_").unwrap_or(line)).map(Zeroizing::new);
-        let key = key.map_err(|_| format!("has no base64 in line {number}"))?;
+        let key = key.map_err(|_| format!("has invalid base64 in line {number}"))?;
         if !(24..=64).contains(&key.len()) {
             return Err(format!("has a secret of {} bytes in line {number}", key.len()));
         }
@@ -275,7 +275,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         for host in &config.hosts {
             for service in host.service_domains().into_iter().filter(|service| domains.contains(service)) {
                 let what = format!("has {service}, which is a service of {}", host.domain);
-                let allowed = "domains of hosts; each covers its rooms and nodes".to_owned();
+                let allowed = "domains of hosts; each includes its rooms and PubSub nodes".to_owned();
                 reader.within(&format!("{list}.{index}.domains"), |reader| {
                     reader.report(&node.location, what, allowed)
                 });
@@ -305,7 +305,7 @@ mod tests {
         for (text, expected) in [
             ("[[webhook]]\nname = 'a'".to_owned(), "3:1: webhook.0: lacks url"),
             (WEBHOOK.replace("'a'", "'A.b'"), "4:8: webhook.0.name: is \"A.b\""),
-            (WEBHOOK.repeat(2), "webhook.1: has the name a, which is there twice"),
+            (WEBHOOK.repeat(2), "webhook.1: has the name a, which is used twice"),
             (format!("{WEBHOOK}events = ['message.ofline']"), "did you mean \"message.offline\""),
             (format!("{WEBHOOK}events = []"), "webhook.0.events: has 0 entries"),
             (format!("{WEBHOOK}domains = ['rooms.example.org']"), "which is a service of example.org"),
@@ -350,7 +350,7 @@ mod tests {
         for (text, expected) in [
             (format!("# new\r\nwhsec_{}\r\n\r\n\"{}\"", secret(24), secret(64)), Ok(vec![24, 64])),
             (format!("whsec_{}", secret(23)), Err("has a secret of 23 bytes in line 1")),
-            ("\nmy secret".to_owned(), Err("has no base64 in line 2")),
+            ("\nmy secret".to_owned(), Err("has invalid base64 in line 2")),
             ("# none".to_owned(), Err("has no secret")),
             (format!("{}\n", secret(32)).repeat(5), Err("has more than 4 secrets")),
         ] {

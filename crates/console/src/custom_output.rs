@@ -79,10 +79,10 @@ async fn add_custom(
                 TableCard::new("", &["Contact", "Presence", "Sections"], "The account has no contacts.");
             for ContactEntry { jid: contact, name, groups, subscription, .. } in read::<Vec<_>>(entries)? {
                 let presence = match subscription.as_str() {
-                    "both" => "They see each other",
-                    "to" => "The account sees the contact",
-                    "from" => "The contact sees the account",
-                    _ => "Neither sees the other",
+                    "both" => "Both see each other's presence",
+                    "to" => "The account sees the contact's presence",
+                    "from" => "The contact sees the account's presence",
+                    _ => "Neither sees the other's presence",
                 };
                 let remove =
                     action("Remove", &contacts::Remove::METADATA, &[("contact", &exact_address(&contact))]);
@@ -138,7 +138,7 @@ async fn add_custom(
 
 fn ban(report: &BanReport) -> Vec<String> {
     let parts = [
-        (report.waiting + report.unsent, "waiting message"),
+        (report.waiting + report.unsent, "offline message"),
         (report.archived, "archived message"),
         (report.room_messages, "room message"),
         (report.requests, "contact request"),
@@ -151,14 +151,14 @@ fn ban(report: &BanReport) -> Vec<String> {
     let removed = if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") };
     let mut lines = vec![match report.is_dry_run {
         true => format!("A ban of {} would remove {removed}.", report.jid),
-        false => format!("{} is banned. That has removed {removed}.", report.jid),
+        false => format!("{} is banned. The ban removed {removed}.", report.jid),
     }];
     lines.extend((report.owned > 0).then(|| {
         format!("It was the only owner of {}: {}.", count(report.owned, "room"), report.own_rooms.join(", "))
     }));
     lines.extend(
         (report.failed > 0)
-            .then(|| format!("Accounts and rooms that did not answer: {}. Repeat the ban.", report.failed)),
+            .then(|| format!("Accounts and rooms that did not respond: {}. Repeat the ban.", report.failed)),
     );
     lines
 }
@@ -182,7 +182,7 @@ fn trace(page: &mut ConsolePage, TraceReport { messages, notes, .. }: TraceRepor
         page.add(NoticeBox::new(StatusTone::Warn, sentence(note)));
     }
     if messages.is_empty() {
-        page.add(NoticeBox::new(StatusTone::Plain, "No message between them is known."));
+        page.add(NoticeBox::new(StatusTone::Plain, "No messages were found between these addresses."));
     }
     for message in messages.into_iter().rev() {
         page.add(MessageTimeline { message });
@@ -197,7 +197,7 @@ pub(crate) fn space(request: &ConsoleRequest, name: &str, space: &SpaceReport) -
     };
     let title = format!("{} in {}", bytes(space.bytes), count(space.count, thing));
     let mut table =
-        TableCard::new(&title, &[owner, "Size", &capital(&format!("{thing}s"))], "Nothing takes space.");
+        TableCard::new(&title, &[owner, "Size", &capital(&format!("{thing}s"))], "No storage is in use.");
     for entry in &space.entries {
         let link = if owner == "Room" { rooms::link(&entry.jid) } else { accounts::link(&entry.jid) };
         let files = if thing == "file" {
@@ -244,7 +244,7 @@ fn files(request: &ConsoleRequest, files: &[FileEntry]) -> TableCard {
 }
 
 fn messages(request: &ConsoleRequest, room: Option<&str>, entries: Vec<MessageEntry>) -> TableCard {
-    let mut table = TableCard::new("", &["Message", "From", "When"], "There are no such messages.");
+    let mut table = TableCard::new("", &["Message", "From", "When"], "No messages were found.");
     for MessageEntry { id, author, message } in entries {
         let from = message.from.unwrap_or_default();
         let from = match from.split_once('/') {

@@ -119,8 +119,8 @@ fn is_new_password(entry: &OperationEntry, field: &InputField) -> bool {
 
 fn confirmation(entry: &OperationEntry) -> Option<&'static str> {
     match entry.metadata.effect {
-        OperationEffect::Destroys => Some("I know that this cannot be undone"),
-        OperationEffect::Stops => Some("I know that this stops the server that shows this page"),
+        OperationEffect::Destroys => Some("I understand that this cannot be undone"),
+        OperationEffect::Stops => Some("I understand that this stops the server that serves this page"),
         OperationEffect::Reads | OperationEffect::Discloses | OperationEffect::Changes => None,
     }
 }
@@ -155,9 +155,9 @@ pub(crate) fn require_allowed(
     match request.caller.may_call(metadata) {
         true => Ok(entry),
         false if metadata.is_local => {
-            Err(ControlError::forbidden("this works only on the server's own machine"))
+            Err(ControlError::forbidden("this operation is only available from the command line on the server"))
         }
-        false => Err(ControlError::forbidden(format!("this needs the role {}", metadata.role))),
+        false => Err(ControlError::forbidden(format!("this operation needs the role {}", metadata.role))),
     }
 }
 
@@ -268,8 +268,8 @@ async fn call(
     let current = form_context.current.as_ref().map_err(Clone::clone)?;
     if !edits.conflicts.is_empty() {
         return Err(ControlError::conflict(format!(
-            "nothing was saved, because somebody else has changed this after you opened the form. {} Save again to \
-             replace that with your value",
+            "nothing was saved, because somebody else has changed this after you opened the form. \
+             {} Save again to overwrite that change with your value",
             edits.conflicts.join(" ")
         )));
     }

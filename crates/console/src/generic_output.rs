@@ -50,7 +50,7 @@ pub(crate) fn add(page: &mut ConsolePage, entry: &OperationEntry, output: &Value
     let validity = if is_link { time.unwrap_or_default() } else { String::new() };
     page.add(SecretCard {
         title: if is_link { "Send this link" } else { "Copy this token" },
-        hint: format!("It is shown only now.{validity}"),
+        hint: format!("It is shown only once.{validity}"),
         secret: secret.to_owned(),
         code: if is_link { qr::svg(secret) } else { String::new() },
     });

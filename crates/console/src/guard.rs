@@ -163,7 +163,8 @@ fn outcome_response(
 
 pub(crate) fn cross_site_error() -> ControlError {
     ControlError::forbidden(
-        "this request comes from another site, or from an earlier login; nothing was done",
+        "this request came from another site or from an earlier login, so nothing was done. \
+         Reload the page and try again",
     )
 }
 
@@ -179,7 +180,7 @@ pub(crate) async fn read_form(
     }
     // Percent-encoding takes up to three bytes for each byte.
     let bytes = timeout(FORM_TIMEOUT, read_body(body, 3 * bytes_max, caller)).await;
-    let bytes = bytes.map_err(|_| ControlError::bad_request("the form did not arrive in time"))??;
+    let bytes = bytes.map_err(|_| ControlError::bad_request("the request timed out; submit the form again"))??;
     FormValues::parse(&bytes.ok_or_else(|| too_large(bytes_max))?, bytes_max)
 }
 

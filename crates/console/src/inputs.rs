@@ -186,7 +186,7 @@ pub(crate) fn label_of(field: &InputField) -> String {
     match (field.name.as_str(), field.format.as_str()) {
         _ if field.is_setting => field.description.clone(),
         ("jid", "account") => "Account".to_owned(),
-        ("other", _) => "The other side".to_owned(),
+        ("other", _) => "Other party".to_owned(),
         (name, _) => label(name),
     }
 }
@@ -239,14 +239,14 @@ impl FormInput {
         if self.needs_domain() {
             help += " The part before the @ is enough.";
             if self.field.format == "address" {
-                help += " If an account is named like a domain, a final dot means the domain.";
+                help += " If an account name looks like a domain, add a trailing dot to mean the domain.";
             }
         }
         if self.field.is_list {
             help += if self.boxes.is_empty() {
-                " One on each line."
+                " One per line."
             } else {
-                " Tick them, or type one on each line."
+                " Tick them, or type one per line."
             };
         }
         help

@@ -78,7 +78,7 @@ pub(crate) fn error_page(section: &'static str, error: &ControlError) -> Console
     let title = match error.http_status() {
         403 => "Not allowed",
         404 => "Not found",
-        500.. => "The server has a problem",
+        500.. => "Server error",
         _ => "That did not work",
     };
     let mut page = ConsolePage::new(section, title);

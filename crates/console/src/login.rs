@@ -37,7 +37,7 @@ impl ConsoleLogin {
         let lookup = context.authenticate_login(secret, client_address(request, context));
         let caller = timeout(STORE_TIMEOUT, lookup)
             .await
-            .map_err(|_| ControlError::unavailable("the database does not answer"))??;
+            .map_err(|_| ControlError::unavailable("the database is not responding; try again in a moment"))??;
         Ok(caller.map(|caller| Self { caller, secret: secret.to_owned() }))
     }
 
@@ -109,9 +109,10 @@ async fn log_in(
 ) -> OperationResult<String> {
     let peer = client_address(request, context);
     if let Some(link) = request.match_info().get("link") {
-        let message = "this link was used, or it has expired. The command “stentor console” prints a new one";
+        let message = "this link was already used, or it has expired. Run “stentor console” on the server to \
+         get a new one";
         let secret = context.log_in_by_link(link).await?.ok_or_else(|| ControlError::forbidden(message))?;
-        tracing::info!(address = %peer, "somebody logged in to the console by a link");
+        tracing::info!(address = %peer, "somebody logged in to the console with a login link");
         return Ok(secret);
     }
     let account = AccountJid::from_typed(values.get("address"), &context.first_host());
@@ -120,12 +121,13 @@ async fn log_in(
             context
                 .authenticate_administrator(peer, &account, values.get("password"), values.get("code").trim())
                 .await?,
-            "the address or the password is wrong, or the account is no administrator",
+            "the address or the password is wrong, or the account is not an administrator",
         ),
-        ("", None) => (None, "write the whole address, such as juliet@example.org"),
+        ("", None) => (None, "enter the full address, such as juliet@example.org"),
         (token, _) => (
             context.authenticate_token(token, peer).await?,
-            "this token is wrong, has expired, or was revoked",
+            "this token is wrong, has expired, or was revoked. Run “stentor token create” on the \
+             server to get a new one",
         ),
     };
     let caller = caller.ok_or_else(|| ControlError::forbidden(message))?;

@@ -57,7 +57,7 @@ pub(crate) async fn handle_request(
     body: Option<web::Payload>,
 ) -> OperationResult<HttpResponse> {
     let CallerIdentity::Account(jid) = &login.caller.identity else {
-        return Err(ControlError::not_found("only a login with a password has a second factor"));
+        return Err(ControlError::not_found("a second factor (2FA) applies only to password logins; log in with your address and password"));
     };
     let account = AccountJid(jid.clone());
     let mut page = ConsolePage::new("", "Second factor");
@@ -80,7 +80,7 @@ pub(crate) async fn handle_request(
     if !recovery_codes.is_empty() {
         page.add(SecretCard {
             title: "Save these recovery codes",
-            hint: "Each works once, in place of the code from your phone. They are shown only now."
+            hint: "Each code works once, in place of the code from your phone. They are shown only once."
                 .to_owned(),
             secret: recovery_codes.join("\n"),
             code: String::new(),
@@ -136,16 +136,16 @@ async fn add_state(
         let tone = if codes_left == 0 { StatusTone::Warn } else { StatusTone::Good };
         let text =
             format!("Each login needs a code. You have {} left.", count(codes_left as u64, "recovery code"));
-        page.add(NoticeBox { lead: "It is on.".to_owned(), ..NoticeBox::new(tone, text) });
+        page.add(NoticeBox { lead: "Two-factor authentication (2FA) is on.".to_owned(), ..NoticeBox::new(tone, text) });
         page.add(SecondFactorOptions {
             csrf_token,
             supports_recovery_codes: context.supports_recovery_codes(),
         });
         return Ok(());
     }
-    page.intro = "With it, a login needs your password and a code from your phone.".to_owned();
+    page.intro = "With two-factor authentication (2FA), you log in with your password and a code from your phone.".to_owned();
     if context.config().admin.second_factor_required {
-        page.intro += " This server demands it.";
+        page.intro += " This server requires it.";
     }
     let secret = if secret.is_empty() { new_secret()? } else { secret.to_owned() };
     let [label, key] = [account.as_str(), &secret]

@@ -10,8 +10,8 @@ use crate::limits::BUTTON_BYTES_MAX;
 const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("archive.export", "Show an account's archive", "Show"),
     ("block.list", "Addresses that an account has blocked", "Show"),
-    ("cluster.slots", "Slots of each member", "Show"),
-    ("cluster.drain", "Drain and stop this member", "Drain and stop"),
+    ("cluster.slots", "Slots per cluster member", "Show"),
+    ("cluster.drain", "Drain and stop this cluster member", "Drain and stop"),
     ("contact.list", "Contacts of an account", "Show"),
     ("domain.add", "Add domains", "Add domains"),
     ("domain.remove", "Delete a domain with all its data", "Delete"),

@@ -20,7 +20,7 @@ pub(crate) fn open_bounded(path: &Path, bytes_max: u64) -> io::Result<(File, Met
     let file = File::open(path)?;
     let metadata = file.metadata()?;
     if !metadata.is_file() {
-        return Err(io::Error::other("is no file"));
+        return Err(io::Error::other("is not a regular file"));
     }
     if metadata.len() > bytes_max {
         return Err(io::Error::other(format!("is larger than {bytes_max} bytes")));

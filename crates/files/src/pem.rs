@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
     /// The file has no block of the wanted kind.
-    #[error("has no {wanted} in it{}", .found.hint())]
+    #[error("contains no {wanted}{}", .found.hint())]
     Missing {
         /// The kind of data that was looked for.
         wanted: &'static str,
@@ -17,7 +17,7 @@ pub enum PemError {
         found: PemContent,
     },
     /// A block has no end line.
-    #[error("is cut off: the {wanted} that begins in line {line} has no end")]
+    #[error("is truncated: the {wanted} that begins in line {line} has no END line")]
     Truncated {
         /// The kind of data that has no end.
         wanted: &'static str,
@@ -25,7 +25,7 @@ pub enum PemError {
         line: usize,
     },
     /// A block cannot be decoded.
-    #[error("is damaged: the {wanted} that begins in line {line} is no base64")]
+    #[error("is damaged: the {wanted} that begins in line {line} is not valid base64")]
     Damaged {
         /// The kind of data that cannot be decoded.
         wanted: &'static str,
@@ -34,8 +34,8 @@ pub enum PemError {
     },
     /// The private key needs a passphrase.
     #[error(
-        "has a private key that is encrypted, and nobody could type its passphrase: `openssl pkey -in FILE -out NEW` writes \
-         it without one"
+        "has a private key that is encrypted, and the server cannot ask for a passphrase: decrypt \
+         it with `openssl pkey -in FILE -out NEW`"
     )]
     Encrypted,
 }
@@ -56,7 +56,8 @@ impl PemContent {
         match self {
             Self::Nothing => String::new(),
             Self::Der => {
-                ": it is binary (DER), and `openssl` makes PEM of it (x509, pkey or crl, with -inform der)"
+                ": it is binary (DER); convert it to PEM with `openssl` (x509, pkey or crl, with \
+                 -inform der)"
                     .to_owned()
             }
             Self::Other(name) => format!(", but a {name}"),
@@ -76,9 +77,9 @@ const LABELS: &[(&str, &str)] = &[
     ("PUBLIC KEY", "public key"),
     ("CERTIFICATE REQUEST", "certificate request"),
     ("NEW CERTIFICATE REQUEST", "certificate request"),
-    ("OPENSSH PRIVATE KEY", "key of SSH"),
-    ("DSA PRIVATE KEY", "key for DSA"),
-    ("PKCS7", "PKCS #7 bundle, of which `openssl pkcs7 -print_certs` makes certificates"),
+    ("OPENSSH PRIVATE KEY", "key in SSH format"),
+    ("DSA PRIVATE KEY", "DSA key"),
+    ("PKCS7", "PKCS #7 bundle; extract its certificates with `openssl pkcs7 -print_certs`"),
 ];
 
 const CERTIFICATE: &str = "certificate";
@@ -224,9 +225,9 @@ mod tests {
             assert!(message.starts_with(expected), "{message}");
             assert!(!message.contains(&secret[..8]), "{message}");
         };
-        of_key("", "has no private key in it");
-        of_key(&certificate, "has no private key in it, but a certificate");
-        of_key(&key[..key.len() - 20], "is cut off: the private key that begins in line 1 has no end");
+        of_key("", "contains no private key");
+        of_key(&certificate, "contains no private key, but a certificate");
+        of_key(&key[..key.len() - 20], "is truncated: the private key that begins in line 1 has no END line");
         of_key(
             &format!("\n\n{}", key.replace(&secret[..1], "?")),
             "is damaged: the private key that begins in line 3",
@@ -237,8 +238,8 @@ mod tests {
             &key.replacen("KEY-----\n", headers, 1).replace("PRIVATE", "RSA PRIVATE"),
             "has a private key that is encrypted",
         );
-        of_key(&key.replace("PRIVATE KEY-----", &secret), "has no private key in it");
+        of_key(&key.replace("PRIVATE KEY-----", &secret), "contains no private key");
         let message = certificates(&certificate_der).expect_err("it is DER").to_string();
-        assert!(message.starts_with("has no certificate in it: it is binary (DER)"), "{message}");
+        assert!(message.starts_with("contains no certificate: it is binary (DER)"), "{message}");
     }
 }

@@ -53,7 +53,7 @@ async fn challenge(source: web::Data<dyn AcmeChallengeSource>, token: web::Path<
     match with_timeout(source.key_authorization(&token)).await {
         Ok(Some(authorization)) => uncached_response(StatusCode::OK, TEXT, authorization),
         Ok(None) => {
-            uncached_response(StatusCode::NOT_FOUND, TEXT, "no order waits for this challenge\n".to_owned())
+            uncached_response(StatusCode::NOT_FOUND, TEXT, "no pending certificate order has this challenge\n".to_owned())
         }
         Err(reason) => uncached_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
     }

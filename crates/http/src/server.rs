@@ -54,7 +54,7 @@ impl PlainHttpServer {
             }
         })?;
         let handle =
-            handle_receiver.recv().map_err(|_| io::Error::other("the thread of HTTP ended at once"))?;
+            handle_receiver.recv().map_err(|_| io::Error::other("the HTTP server's thread exited during startup"))?;
         Ok(Self { handle })
     }
 
@@ -128,7 +128,7 @@ async fn metrics(source: web::Data<dyn OpsSource>) -> HttpResponse {
 pub(crate) async fn with_timeout<T>(future: impl Future<Output = T>) -> Result<T, String> {
     timeout(SOURCE_TIMEOUT, future)
         .await
-        .map_err(|_| format!("no answer within {} seconds", SOURCE_TIMEOUT.as_secs()))
+        .map_err(|_| format!("no response within {} seconds", SOURCE_TIMEOUT.as_secs()))
 }
 
 /// Builds a response that describes the current state, so no proxy may cache it.

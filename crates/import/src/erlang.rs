@@ -90,7 +90,7 @@ impl<R: Read> ErlangParser<R> {
             return Ok(None);
         }
         let term = self.parse_value(0)?;
-        self.0.expect(b".", "a term lacks its dot")?;
+        self.0.expect(b".", "a term is missing its final dot")?;
         Ok(Some(term))
     }
 
@@ -110,7 +110,7 @@ impl<R: Read> ErlangParser<R> {
             (Some(b'<'), Some(b'<')) => self.parse_binary(),
             (Some(b'<' | b'#'), _) => {
                 self.0.take_while(256, |byte| byte != b'>')?;
-                self.0.expect(b">", "a process or a reference lacks its end").map(|()| ErlangTerm::Other)
+                self.0.expect(b">", "a process id or a reference is not terminated").map(|()| ErlangTerm::Other)
             }
             (Some(b'"'), _) => self.parse_string().map(ErlangTerm::Bytes),
             (Some(b'\''), _) => {
@@ -145,7 +145,7 @@ impl<R: Read> ErlangParser<R> {
 
     fn parse_pair(&mut self, depth: usize) -> SyntaxResult<ErlangTerm> {
         let key = self.parse_value(depth + 1)?;
-        self.0.expect(b"=>", "a key lacks its value")?;
+        self.0.expect(b"=>", "a key has no value")?;
         Ok(ErlangTerm::Tuple(vec![key, self.parse_value(depth + 1)?]))
     }
 
@@ -167,7 +167,7 @@ impl<R: Read> ErlangParser<R> {
     /// A binary, whose segments are strings and bytes.
     fn parse_binary(&mut self) -> SyntaxResult<ErlangTerm> {
         let mut bytes = Vec::new();
-        self.0.expect(b"<<", "a binary lacks its start")?;
+        self.0.expect(b"<<", "a binary has no opening <<")?;
         while !self.0.accept(b'>')? {
             if self.0.peek_token()? == Some(b'"') {
                 bytes.extend(self.parse_string()?);
@@ -179,7 +179,7 @@ impl<R: Read> ErlangParser<R> {
             }
             self.0.accept(b',')?;
         }
-        self.0.expect(b">", "a binary lacks its end").map(|()| ErlangTerm::Bytes(bytes))
+        self.0.expect(b">", "a binary has no closing >>").map(|()| ErlangTerm::Bytes(bytes))
     }
 
     fn parse_string(&mut self) -> SyntaxResult<Vec<u8>> {
@@ -214,9 +214,9 @@ impl<R: Read> ErlangParser<R> {
                 self.0.take()?;
                 let digits = self.0.take_while(6, |byte| byte.is_ascii_hexdigit())?;
                 let character = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-                let character = character.ok_or_else(|| self.0.syntax_error("an escape is no character"))?;
+                let character = character.ok_or_else(|| self.0.syntax_error("an escape sequence is not a valid character"))?;
                 bytes.extend(character.encode_utf8(&mut [0; 4]).bytes());
-                return self.0.expect(b"}", "an escape lacks its end");
+                return self.0.expect(b"}", "an escape sequence is not terminated");
             }
             b'x' => self.0.byte_in_digits(2, 16)?,
             byte => byte,

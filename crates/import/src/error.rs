@@ -26,7 +26,8 @@ pub enum MigrationError {
     },
     /// The temporary file has failed.
     #[error(
-        "the temporary file in which the data is sorted: {0}. TMPDIR names its folder, which needs room for the data"
+        "cannot use the temporary file for sorting the data: {0}. Set TMPDIR to a directory with \
+         enough space for all the data"
     )]
     Spool(#[from] rusqlite::Error),
 }

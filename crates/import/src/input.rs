@@ -10,7 +10,7 @@ const BUFFER_BYTES: usize = 16 << 10;
 #[derive(Debug, thiserror::Error)]
 pub enum SyntaxError {
     /// It ends within a value.
-    #[error("it is cut: it ends in the middle of a value, in line {0}")]
+    #[error("it is truncated: it ends in the middle of a value, in line {0}")]
     Truncated(u64),
     /// It has something that the server does not write.
     #[error("line {0} is damaged: {1}")]
@@ -179,6 +179,6 @@ impl<R: Read> ParserInput<R> {
     /// Takes up to `max` digits as the value of a byte.
     pub(crate) fn byte_in_digits(&mut self, max: usize, radix: u32) -> SyntaxResult<u8> {
         let digits = self.take_while(max, |byte| char::from(byte).is_digit(radix))?;
-        u8::from_str_radix(&digits, radix).map_err(|_| self.syntax_error("an escape is no byte"))
+        u8::from_str_radix(&digits, radix).map_err(|_| self.syntax_error("an escape sequence is not a valid byte"))
     }
 }

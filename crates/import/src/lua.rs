@@ -97,9 +97,9 @@ impl<R: Read> LuaParser<R> {
         let value = match &*self.parse_word()? {
             "return" => self.parse_value(0)?,
             "item" => {
-                self.0.expect(b"(", "item lacks its bracket")?;
+                self.0.expect(b"(", "a bracket of an item statement is missing")?;
                 let value = self.parse_value(0)?;
-                self.0.expect(b")", "item lacks its bracket")?;
+                self.0.expect(b")", "a bracket of an item statement is missing")?;
                 value
             }
             _ => return Err(self.0.syntax_error("a statement must be return or item")),
@@ -127,7 +127,7 @@ impl<R: Read> LuaParser<R> {
             Some(b'(') => {
                 self.0.take()?;
                 let dividend = self.parse_number()?;
-                self.0.expect(b"/0)", "only infinity stands in brackets")?;
+                self.0.expect(b"/0)", "only infinity is allowed in brackets")?;
                 Ok(LuaValue::Number(dividend / 0.0))
             }
             _ => {
@@ -167,7 +167,7 @@ impl<R: Read> LuaParser<R> {
                 }
             }
             if !self.0.accept(b';')? && !self.0.accept(b',')? && self.0.peek_token()? != Some(b'}') {
-                return Err(self.0.syntax_error("a table lacks a separator"));
+                return Err(self.0.syntax_error("a separator is missing in a table"));
             }
         }
         Ok(LuaValue::Table(list, pairs))
@@ -180,8 +180,8 @@ impl<R: Read> LuaParser<R> {
             return Ok((Some(LuaValue::Text(key)), self.parse_value(depth)?));
         } else if self.0.accept(b'[')? {
             let key = self.parse_value(depth)?;
-            self.0.expect(b"]", "a key lacks its bracket")?;
-            self.0.expect(b"=", "a key lacks its value")?;
+            self.0.expect(b"]", "a bracket of a key is missing")?;
+            self.0.expect(b"=", "a key has no value")?;
             return Ok((Some(key), self.parse_value(depth)?));
         } else if !self.0.peek_token()?.is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'_') {
             return Ok((None, self.parse_value(depth)?));
@@ -224,7 +224,7 @@ impl<R: Read> LuaParser<R> {
             b'r' => b'\r',
             b'x' => self.0.byte_in_digits(2, 16)?,
             byte @ (b'\\' | b'"' | b'\'' | b'\n') => byte,
-            _ => return Err(self.0.syntax_error("an escape is unknown")),
+            _ => return Err(self.0.syntax_error("an escape sequence is unknown")),
         })
     }
 }

@@ -62,29 +62,31 @@ impl SourceFormat {
     fn description(self) -> &'static str {
         match self {
             Self::ProsodyFolder => {
-                "Prosody's data folder. It never holds passwords in LDAP, stores that are in SQL, or the groups of \
-                 mod_groups, whose file is a source of its own."
+                "Prosody's data folder. It does not contain LDAP passwords, stores that use SQL, \
+                 or the groups of mod_groups (pass their file as another source)."
             }
             Self::ProsodySql => {
-                "Prosody's database. It never holds passwords in LDAP, the groups of mod_groups, whose file is a source of \
-                 its own, or uploaded files, for which --uploads names the data folder."
+                "Prosody's database. It does not contain LDAP passwords, the groups of mod_groups \
+                 (pass their file as another source), or uploaded files (pass the data folder \
+                 with --uploads)."
             }
-            Self::ProsodyGroups => "the groups file of Prosody. It holds nothing but groups.",
+            Self::ProsodyGroups => "Prosody's groups file. It contains only groups.",
             Self::EjabberdDump => {
-                "ejabberd's dump. It never holds the data of modules that use SQL, temporary rooms, or uploaded files, \
-                 for which --uploads names the docroot."
+                "ejabberd's dump. It does not contain the data of modules that use SQL, temporary \
+                 rooms, or uploaded files (pass the docroot with --uploads)."
             }
             Self::EjabberdSql => {
-                "ejabberd's database. It never holds the data of modules that use Mnesia, temporary rooms, or uploaded \
-                 files, for which --uploads names the docroot."
+                "ejabberd's database. It does not contain the data of modules that use Mnesia, \
+                 temporary rooms, or uploaded files (pass the docroot with --uploads)."
             }
             Self::Xep0227 => {
-                "XEP-0227. It never holds rooms, nodes of services, push registrations, shared groups or files. That of \
-                 ejabberd also lacks archives, OMEMO keys and all other personal nodes. That of Prosody also lacks block \
-                 lists and waiting messages."
+                "XEP-0227. It does not contain rooms, PubSub nodes, push registrations, shared \
+                 groups or files. ejabberd's export also lacks archives, OMEMO keys and all other \
+                 PEP nodes. Prosody's export also lacks block lists and offline messages."
             }
             Self::Export => {
-                "an export of Stentor. It never holds login tokens, invitations, last logouts, or hats and voices in rooms."
+                "an export of Stentor. It does not contain login tokens, invitations, last \
+                 logouts, or hats and voice grants in rooms."
             }
         }
     }
@@ -123,8 +125,8 @@ pub fn read(
         if collector.spool.added() == before {
             collector.report.borrow().check_damage()?;
             let hint = match source_format {
-                SourceFormat::EjabberdDump => ". If ejabberd uses SQL, name its database instead",
-                SourceFormat::ProsodyGroups => ". Name a groups file behind the source that has its accounts",
+                SourceFormat::EjabberdDump => ". If ejabberd uses SQL, pass its database URL instead",
+                SourceFormat::ProsodyGroups => ". Pass a groups file after the source that has its accounts",
                 _ => "",
             };
             return Err(MigrationError::unreadable(
@@ -194,8 +196,9 @@ fn read_path(path: &Path, options: &ImportOptions, collector: &ImportCollector<'
             )
         }
         _ => refuse(
-            "this is no data folder or SQLite file of Prosody, no dump of ejabberd, and no XEP-0227. For a database, \
-             give its postgresql:// or mysql:// URL, and not a file of SQL statements",
+            "this is not a Prosody data folder or SQLite file, an ejabberd dump, or a XEP-0227 \
+             export. For a database, pass its postgresql:// or mysql:// URL, not a file of SQL \
+             statements",
         ),
     }
 }
@@ -233,7 +236,8 @@ fn read_database(
     } else if let Some(server) = refused {
         Err(MigrationError::unreadable(
             database.display_name(),
-            format!("this is the database of {server}, which cannot be read"),
+            format!("this is the database of {server}, which cannot be read. Export XEP-0227 from that \
+             server, and import the export"),
         ))
     } else if has("users") && has("rosterusers") {
         ejabberd::read_database(database, &tables, options.domain.as_deref(), collector)
@@ -241,7 +245,7 @@ fn read_database(
     } else {
         Err(MigrationError::unreadable(
             database.display_name(),
-            "it has neither the tables of Prosody nor those of ejabberd",
+            "it has neither Prosody's nor ejabberd's tables; check the database name",
         ))
     }
 }

@@ -104,11 +104,11 @@ impl BlockListFetcher<'_> {
         let Ok(Ok(CommandReply::Response(response))) =
             timeout(BLOCK_LIST_RESPONSE_TIMEOUT, self.context.send_command(&host, command)).await
         else {
-            return Err(ControlError::timed_out(format!("{} does not answer", source.service)));
+            return Err(ControlError::timed_out(format!("{} does not respond", source.service)));
         };
         match response.error() {
             Some(error) => {
-                Err(ControlError::refused(format!("{} answers {}", source.service, error.condition.name())))
+                Err(ControlError::refused(format!("{} responded with {}", source.service, error.condition.name())))
             }
             None => Ok(response.payload()),
         }
@@ -130,7 +130,7 @@ impl BlockListFetcher<'_> {
             let page = self.send_request(source, IqType::Get, |_| set.build()).await?;
             let page = page
                 .filter(|page| page.namespace() == ns::DISCO_ITEMS)
-                .ok_or_else(|| ControlError::refused(format!("{} answers without items", source.service)))?;
+                .ok_or_else(|| ControlError::refused(format!("{} responded without items", source.service)))?;
             let before = entries.len();
             entries.extend(
                 page.children().filter_map(|item| item.attribute("name")).map(HostRules::block_list_entry),
@@ -222,7 +222,7 @@ impl BlockListFetcher<'_> {
 }
 
 fn too_many_entries_error() -> ControlError {
-    ControlError::refused(format!("all block lists together can have {BLOCK_LIST_ENTRIES_MAX} entries"))
+    ControlError::refused(format!("all block lists together can have at most {BLOCK_LIST_ENTRIES_MAX} entries"))
 }
 
 impl Job for BlockListFetcher<'_> {
@@ -236,13 +236,13 @@ impl Job for BlockListFetcher<'_> {
 
     fn on_failure(&self, error: &ControlError, is_first: bool) -> Duration {
         if is_first {
-            tracing::warn!(%error, "could not fetch a block list; the stored one stays in force");
+            tracing::warn!(%error, "could not fetch a block list; the stored copy stays in effect");
         }
         BLOCK_LIST_POLL_INTERVAL
     }
 
     fn alert(_: &str, error: &ControlError) -> Option<HealthAlert> {
-        let text = format!("A block list cannot be fetched, so the stored one stays in force: {error}");
+        let text = format!("A block list cannot be fetched, so the stored copy stays in effect: {error}");
         Some(AlertSubject::BlockList.warning(text))
     }
 

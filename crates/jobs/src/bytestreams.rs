@@ -172,7 +172,8 @@ impl BytestreamProxy {
         let per_holder_max = self.settings.transfers_per_account_max as usize;
         let permit = self.accounts.try_acquire(from.bare().to_owned(), per_holder_max, TRANSFERS_MAX).ok_or_else(|| {
             let text = format!(
-                "The limit of transfers at a time is {per_holder_max} for an account, and {TRANSFERS_MAX} in all."
+                "Too many concurrent transfers: the limit is {per_holder_max} per account and \
+                 {TRANSFERS_MAX} in total. Try again later."
             );
             StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
         })?;

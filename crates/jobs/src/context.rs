@@ -53,7 +53,7 @@ impl JobContext {
             return Ok(());
         }
         let message =
-            format!("{domain} is not served here; `stentor domain list` shows the domains that are");
+            format!("{domain} is not served here; `stentor domain list` shows the served domains");
         Err(ControlError::not_found(message))
     }
 

@@ -107,7 +107,7 @@ impl ControlError {
 
     /// An entity did not respond, or could not read the store.
     pub fn failed() -> Self {
-        Self::internal("the server could not carry it out; its log says why")
+        Self::internal("the operation failed; see the server's log for the reason")
     }
 
     /// Its status code in HTTP.

@@ -113,7 +113,8 @@ impl PushApps {
                 .collect();
             if !outages.is_empty() {
                 let text = format!(
-                    "The notifications of the push app {name} are not accepted by {}. `stentor push test` tries again.",
+                    "The notifications of the push app {name} are not accepted by {}. Run \
+                     `stentor push test` to try again.",
                     summarize_names(&outages)
                 );
                 alerts.push(AlertSubject::Push.urgent(text));
@@ -125,7 +126,7 @@ impl PushApps {
     /// Calls the push service once. Returns the verdict, and the response as text.
     pub async fn send(&self, PushRequest { to, notification, .. }: &PushRequest) -> (PushVerdict, String) {
         let Some(app) = self.app(&to.app) else {
-            return (PushVerdict::Later(0), "a reload has removed the app".to_owned());
+            return (PushVerdict::Later(0), "the app was removed by a reload".to_owned());
         };
         let PushCallResult { verdict, response } = app.send(to, notification).await;
         let mut stats = self.stats.lock();
@@ -138,7 +139,7 @@ impl PushApps {
                 app = to.app,
                 answer = response,
                 result = result_name(verdict),
-                "a push service has not accepted a notification"
+                "a push service did not accept a notification"
             );
         }
         (verdict, response)

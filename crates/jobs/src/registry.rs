@@ -16,7 +16,7 @@ pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
     let known = value.filter(|value| value.get("v").is_some_and(|version| version == VERSION));
     let decoded = known.and_then(|value| serde_json::from_value(value).ok());
     if decoded.is_none() {
-        tracing::error!(record = name, "a record of administration is damaged, or has a newer version");
+        tracing::error!(record = name, "an administration record is damaged, or was written by a newer version of Stentor");
     }
     decoded
 }
@@ -29,7 +29,7 @@ impl JobContext {
     pub async fn read(&self, owner: EntityKey, queries: Vec<StoreQuery>) -> ControlResult<Vec<QueryResult>> {
         let results = self.administration.read(owner, queries).await;
         if results.is_empty() || results.iter().any(|result| matches!(result, QueryResult::Failed(_))) {
-            return Err(ControlError::unavailable("the store did not answer; try again"));
+            return Err(ControlError::unavailable("the store did not respond; try again"));
         }
         Ok(results)
     }

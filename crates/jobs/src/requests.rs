@@ -76,7 +76,7 @@ impl JobContext {
         let shows_text = is_account || condition == Some(StanzaCondition::NotAcceptable);
         let text = if shows_text { refusal.and_then(|refusal| refusal.text) } else { None };
         let default_text =
-            || format!("{address} refuses it: {}", condition.map_or("nothing", StanzaCondition::name));
+            || format!("{address} refused the request: {}", condition.map_or("nothing", StanzaCondition::name));
         Err(ControlError::new(kind, text.unwrap_or_else(default_text)))
     }
 }
@@ -87,8 +87,8 @@ pub fn check_reply(key: &EntityKey, reply: Option<CommandReply>) -> ControlResul
         None | Some(CommandReply::Failed) => Err(ControlError::failed()),
         Some(CommandReply::NotFound) => Err(missing(key)),
         Some(CommandReply::Exists) => Err(ControlError::conflict(match key {
-            EntityKey::User(jid) => format!("there is an account {jid} already"),
-            _ => format!("there is a room {} already", key.jid()),
+            EntityKey::User(jid) => format!("the account {jid} already exists"),
+            _ => format!("the room {} already exists", key.jid()),
         })),
         Some(reply) => Ok(reply),
     }

@@ -33,7 +33,7 @@ impl Job for RetentionJob<'_> {
     }
 
     fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
-        tracing::warn!(fault = %error, "could not look for old messages; trying again in an hour");
+        tracing::warn!(fault = %error, "could not look for old messages; retrying in an hour");
         RETENTION_INTERVAL
     }
 

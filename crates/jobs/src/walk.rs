@@ -182,13 +182,13 @@ impl RetryAttempts {
 /// # Errors
 /// Too many have failed.
 pub fn record_failure(failed: &mut u64, owner: &EntityKey, error: &ControlError) -> ControlResult<()> {
-    tracing::warn!(owner = %owner.jid(), %error, "a command had to leave out an account or a room");
+    tracing::warn!(owner = %owner.jid(), %error, "a command had to skip an account or a room");
     *failed += 1;
     if *failed < WALK_FAILURES_MAX {
         return Ok(());
     }
     Err(ControlError::internal(format!(
-        "gave up after {failed} accounts or rooms had failed; repeat the command: {error}"
+        "gave up after too many accounts or rooms failed ({failed}); repeat the command: {error}"
     )))
 }
 
@@ -239,7 +239,7 @@ impl JobContext {
                 }
                 _ => {
                     attempts
-                        .wait_or_fail(ControlError::internal(format!("{} does not answer", owner.jid())))
+                        .wait_or_fail(ControlError::internal(format!("{} does not respond", owner.jid())))
                         .await?
                 }
             }

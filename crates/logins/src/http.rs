@@ -72,7 +72,7 @@ impl HttpLoginProvider {
                 HttpLoginProtocol::Json => format!("Bearer {}", *secret),
                 HttpLoginProtocol::MongooseIm => format!("Basic {}", STANDARD.encode(&*secret)),
             };
-            let invalid = |_| format!("{} has a character that no HTTP header may have", path.display());
+            let invalid = |_| format!("{} has a character that is not allowed in an HTTP header", path.display());
             let mut value = HeaderValue::try_from(text).map_err(invalid)?;
             value.set_sensitive(true);
             Ok::<_, String>(value)
@@ -80,7 +80,8 @@ impl HttpLoginProvider {
         let url = url.clone().ok_or("login.http.url is not set")?;
         if *protocol == HttpLoginProtocol::MongooseIm && url.contains('?') {
             return Err(
-                "login.http.url has a query, but MongooseIM's methods are added to its end".to_owned()
+                "login.http.url has a query, but MongooseIM's method names are appended to the \
+                 URL: remove the query".to_owned()
             );
         }
         Ok(Self {
@@ -99,7 +100,7 @@ impl HttpLoginProvider {
     ) -> Result<ProviderIdentity, ProviderLoginError> {
         let LoginCredentials { user, domain, secret } = login;
         let user =
-            user.ok_or_else(|| ProviderLoginError::Denied("the client has named no user".to_owned()))?;
+            user.ok_or_else(|| ProviderLoginError::Denied("the client sent no user name".to_owned()))?;
         match self.check_user(user, domain, Some(secret), login_trace).await? {
             Ok(identity) => Ok(identity),
             Err(reason) => Err(ProviderLoginError::Denied(reason)),
@@ -136,7 +137,7 @@ impl HttpLoginProvider {
         let HttpLoginVerdict { allow, reason, name, id, password_changed } = verdict;
         if !allow {
             let reason = reason.map(|reason| format!(": {}", quoted(&reason))).unwrap_or_default();
-            return Ok(Err(format!("the service says no{reason}")));
+            return Ok(Err(format!("the service refused the login{reason}")));
         }
         // Go and PHP write an empty string where they have no value.
         let text = |value: Value| {
@@ -170,11 +171,12 @@ impl HttpLoginProvider {
         let request = request.body(body.to_string()).map_err(|error| self.unavailable(error))?;
         let (status, body) = self.call(request, login_trace).await?;
         if status != StatusCode::OK {
-            return Err(self.unavailable(format_args!("the status is {status}, but a yes or a no needs 200")));
+            return Err(self.unavailable(format_args!("the status is {status}, but the service must respond with 200 to allow or refuse a login")));
         }
         // The parser's error could quote the response, which could contain the password.
         serde_json::from_slice(&body).map_err(|_| {
-            self.unavailable("the answer is no JSON object with \"allow\": true or false, and texts for \"name\" and \"reason\"")
+            self.unavailable("the response is not a JSON object with \"allow\": true or false, and optional \
+             strings for \"name\" and \"reason\"")
         })
     }
 
@@ -213,7 +215,7 @@ impl HttpLoginProvider {
         match (status, body.trim_ascii()) {
             (StatusCode::OK, b"true") => Ok(true),
             (StatusCode::OK, b"false") => Ok(false),
-            (StatusCode::OK, _) => Err(self.unavailable("the answer is neither true nor false")),
+            (StatusCode::OK, _) => Err(self.unavailable("the response is neither true nor false")),
             _ => Err(self.unavailable(format_args!("the status is {status}"))),
         }
     }

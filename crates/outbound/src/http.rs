@@ -77,7 +77,7 @@ impl tower_service::Service<Name> for DestinationPolicy {
     }
 }
 
-const NOT_PUBLIC: &str = "the URL must have https and a public address";
+const NOT_PUBLIC: &str = "the URL must use https and have a public address";
 
 /// A request got no complete response. The service may still have executed it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -86,10 +86,10 @@ pub enum HttpCallError {
     #[error("{0}")]
     Connection(String),
     /// The time ran out.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     TimedOut(Duration),
     /// The response body exceeds the limit, in bytes.
-    #[error("the answer has more than {0} bytes")]
+    #[error("the response is larger than {0} bytes")]
     TooLarge(usize),
 }
 

@@ -149,7 +149,7 @@ impl PushApp {
             PushBackend::WebPush(_) => web_push::origin(&to.device),
         };
         let Some(name) = name else {
-            return PushCallResult::new(PushVerdict::DeviceRejected, "the endpoint is no URL");
+            return PushCallResult::new(PushVerdict::DeviceRejected, "the endpoint is not a valid URL");
         };
         let origin = self.origins.get(&name);
         let result = self.call(&origin, to, notification).await;
@@ -165,7 +165,7 @@ impl PushApp {
     ) -> PushCallResult {
         let Ok(Some(_permits)) = tokio::time::timeout(CALL_TIMEOUT, self.origins.acquire(origin)).await
         else {
-            return PushCallResult::retry_later("too many calls to the service are in flight");
+            return PushCallResult::retry_later("too many requests to the push service are in flight");
         };
         let result = match &self.backend {
             PushBackend::Fcm(fcm) => fcm.send(&self.client, &to.device, notification).await,

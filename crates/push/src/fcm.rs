@@ -41,7 +41,8 @@ pub(crate) struct FcmClient {
 impl FcmClient {
     pub(crate) fn new(file: &[u8], url: Option<&str>) -> Result<Self, String> {
         let account: FcmServiceAccount = serde_json::from_slice(file).map_err(|_| {
-            "is no service account: JSON with project_id, client_email, token_uri and private_key".to_owned()
+            "is not a service account key: expected JSON with project_id, client_email, token_uri \
+             and private_key".to_owned()
         })?;
         let origin = url.unwrap_or(URL);
         Ok(Self {
@@ -84,7 +85,7 @@ impl FcmClient {
             PushCallResult::misconfigured
         };
         let token = text("access_token")
-            .ok_or_else(|| failed(format!("{refusal}, to the service account's login")))?;
+            .ok_or_else(|| failed(format!("{refusal}, in response to the service account's login")))?;
         Ok((format!("Bearer {token}"), seconds))
     }
 
@@ -125,7 +126,7 @@ pub(crate) fn check_device(device: &PushDevice) -> Result<(), &'static str> {
         return Err("FCM needs the device's token in device_id, or its fid, without spaces.");
     }
     if device.is_voip() {
-        return Err("FCM cannot send VoIP pushes. Register the token of PushKit with an app for APNs.");
+        return Err("FCM cannot send VoIP pushes. Register the PushKit token with an APNs app.");
     }
     Ok(())
 }

@@ -24,7 +24,8 @@ impl JwtSigner {
             &SystemRandom::new(),
         );
         key.map(Self::Es256).map_err(|_| {
-            "has no P-256 key in PKCS #8, as from `openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256`".to_owned()
+            "has no P-256 key in PKCS #8 format; create one with `openssl genpkey -algorithm EC \
+             -pkeyopt ec_paramgen_curve:P-256`".to_owned()
         })
     }
 

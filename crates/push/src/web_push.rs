@@ -50,7 +50,7 @@ impl WebPushClient {
             serialize_within_limit(notification, |shortened| data(shortened).into()).into_bytes(),
         );
         let body =
-            body.map_err(|_| PushCallResult::new(PushVerdict::DeviceRejected, "p256dh or auth is no key"))?;
+            body.map_err(|_| PushCallResult::new(PushVerdict::DeviceRejected, "p256dh or auth is not a valid key"))?;
         let headers = [
             ("authorization", &*format!("vapid t={proof}, k={}", self.public_key)),
             ("content-encoding", "aes128gcm"),
@@ -82,10 +82,10 @@ pub(crate) fn check_device(device: &PushDevice, policy: DestinationPolicy) -> Re
         return Err("Web Push needs endpoint, a URL of at most 1000 bytes.");
     }
     if !url.parse().is_ok_and(|uri| policy.allows(&uri)) {
-        return Err("The endpoint must have https and a public address.");
+        return Err("The endpoint must use https and have a public address.");
     }
     if device.is_voip() {
-        return Err("Web Push has no VoIP pushes.");
+        return Err("Web Push does not support VoIP pushes.");
     }
     match encrypt(device, Vec::new()) {
         Ok(_) => Ok(()),

@@ -57,7 +57,7 @@ impl RunningCall {
         work: impl FnOnce(&mut HookCall) -> std::result::Result<T, String>,
     ) -> Result<T> {
         let mut call = self.call.try_borrow_mut().map_err(Error::runtime)?;
-        let call = call.as_mut().ok_or_else(|| Error::runtime("this works only inside a hook"))?;
+        let call = call.as_mut().ok_or_else(|| Error::runtime("this function can only be called inside a hook"))?;
         work(call).map_err(|why| Error::RuntimeError(truncate_text(why)))
     }
 }
@@ -165,20 +165,20 @@ impl LuauInterpreter {
         // Such a function is most likely a hook with a typo in its name.
         match globals.find(|(name, value)| value.is_function() && !names.contains(&name.as_str())) {
             Some((name, _)) => script_error(format!(
-                "{name} is no hook; write `local function {name}`, or one of: {}",
+                "{name} is not a hook; write `local function {name}`, or use one of: {}",
                 names.join(", ")
             )),
             None if hooks.is_empty() => {
-                script_error(format!("it defines no hook; there are: {}", names.join(", ")))
+                script_error(format!("it defines no hook; define one of: {}", names.join(", ")))
             }
             None if !events.is_empty() && !hooks.contains(&ScriptHook::Event) => {
-                script_error("events needs the function event".to_owned())
+                script_error("the list `events` needs a function named `event`".to_owned())
             }
             None if namespaces.is_empty() == hooks.contains(&ScriptHook::Request) => {
-                script_error("the function request and the list namespaces need each other".to_owned())
+                script_error("the function `request` and the list `namespaces` must be defined together".to_owned())
             }
             None if namespaces.iter().any(|namespace| is_internal(namespace)) => {
-                script_error("namespaces has one of the server's own".to_owned())
+                script_error("`namespaces` contains a namespace that is reserved for the server; remove it".to_owned())
             }
             None => Ok(ScriptManifest { hooks, events, namespaces }),
         }

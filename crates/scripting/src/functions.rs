@@ -54,14 +54,14 @@ impl RunningCall {
 /// Checks an argument that is an address or a name, before it is copied into an effect or an error.
 fn short_text(text: &str) -> Result<&str> {
     if text.len() > NAME_BYTES_MAX {
-        return Err(Error::runtime(format!("an address or a name can have {NAME_BYTES_MAX} bytes")));
+        return Err(Error::runtime(format!("an address or a name can have at most {NAME_BYTES_MAX} bytes")));
     }
     Ok(text)
 }
 
 fn address(text: &str) -> Result<Jid> {
     Jid::parse(short_text(text)?)
-        .map_err(|why| Error::runtime(truncate_text(format!("{text:?} is no address: {why}"))))
+        .map_err(|why| Error::runtime(truncate_text(format!("{text:?} is not a valid address: {why}"))))
 }
 
 pub(crate) fn install(lua: &Lua, running: &Rc<RunningCall>) -> Result<()> {
@@ -142,7 +142,7 @@ fn install_pure_functions(global: &FunctionRegistrar<'_>) -> Result<()> {
     global.register("in_network", |_, _, (address, network): (BorrowedStr, BorrowedStr)| {
         let network: IpNet = short_text(&network)?
             .parse()
-            .map_err(|_| Error::runtime(format!("{} is no network, such as 10.0.0.0/8", &*network)))?;
+            .map_err(|_| Error::runtime(format!("{} is not a network such as 10.0.0.0/8", &*network)))?;
         Ok(address.parse::<IpAddr>().is_ok_and(|address| network.contains(&address.to_canonical())))
     })?;
     global.register("sha256", |_, running, text: BorrowedBytes| {

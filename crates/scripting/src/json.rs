@@ -126,7 +126,7 @@ fn build<'de>(lua: &Lua, json: impl Deserializer<'de>, is_readonly: bool) -> Res
 }
 
 fn not_json(why: impl fmt::Display) -> Error {
-    Error::runtime(format!("this is no JSON: {why}"))
+    Error::runtime(format!("invalid JSON: {why}"))
 }
 
 pub(crate) fn to_luau(lua: &Lua, json: &Json, is_readonly: bool) -> Result<Value> {
@@ -136,7 +136,7 @@ pub(crate) fn to_luau(lua: &Lua, json: &Json, is_readonly: bool) -> Result<Value
 /// Reads a JSON text.
 pub(crate) fn decode(lua: &Lua, text: &str) -> Result<Value> {
     if text.len() > JSON_BYTES_MAX {
-        return Err(Error::runtime(format!("json.decode can read {JSON_BYTES_MAX} bytes")));
+        return Err(Error::runtime(format!("json.decode can read at most {JSON_BYTES_MAX} bytes")));
     }
     let mut deserializer = serde_json::Deserializer::from_str(text);
     let value = build(lua, &mut deserializer, false)?;
@@ -158,7 +158,8 @@ impl ValueSize {
         self.bytes = self.bytes.saturating_add(values.saturating_mul(8).saturating_add(text_bytes));
         if depth > VALUE_DEPTH_MAX || self.bytes > VALUE_BYTES_MAX {
             return Err(Error::runtime(format!(
-                "a value can have {VALUE_BYTES_MAX} bytes, in {VALUE_DEPTH_MAX} levels"
+                "a value can have at most {VALUE_BYTES_MAX} bytes and {VALUE_DEPTH_MAX} levels of \
+                 nesting"
             )));
         }
         self.memory += values * size_of::<Json>() + text_bytes;
@@ -190,7 +191,7 @@ fn convert_value(value: &Value, depth: usize, size: &mut ValueSize) -> Result<Js
         Value::Table(table) => convert_table(table, depth, size)?,
         other => {
             return Err(Error::runtime(format!(
-                "this {} is no value that can be kept or sent",
+                "this {} cannot be stored or sent",
                 other.type_name()
             )));
         }
@@ -198,7 +199,7 @@ fn convert_value(value: &Value, depth: usize, size: &mut ValueSize) -> Result<Js
 }
 
 fn convert_table(table: &Table, depth: usize, size: &mut ValueSize) -> Result<Json> {
-    let mixed = || Error::runtime("a table must be a list, or have only texts as keys");
+    let mixed = || Error::runtime("a table must be a list, or have only string keys");
     let length_min = table.metatable().and_then(|metatable| metatable.raw_get::<usize>(LENGTH_MIN).ok());
     let index_max = if length_min.is_some() { usize::MAX } else { table.raw_len() };
     let mut items = Vec::new();

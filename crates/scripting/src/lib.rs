@@ -57,7 +57,8 @@ pub fn compile(source: ScriptSource<'_>) -> Result<(Arc<dyn CompiledScript>, Scr
     return engine::compile(source);
     #[cfg(not(feature = "luau"))]
     Err(format!(
-        "{}: this program was compiled without scripts; `cargo install` and the packages have them",
+        "{}: this program was compiled without scripts; use a package, or `cargo install` with \
+         the default features",
         source.file
     ))
 }

@@ -35,7 +35,7 @@ impl StanzaHandle {
 /// An element as a read-only table. It is built in the interpreter, so the memory limit applies.
 fn tree(lua: &Lua, element: ElementRef<'_>, depth: usize) -> Result<Table> {
     if depth > VALUE_DEPTH_MAX {
-        return Err(Error::runtime(format!("the element has more than {VALUE_DEPTH_MAX} levels")));
+        return Err(Error::runtime(format!("the element is nested more than {VALUE_DEPTH_MAX} levels deep")));
     }
     let attributes =
         lua.create_table_from(element.attributes().map(|attribute| (attribute.name, attribute.value)))?;

@@ -98,7 +98,7 @@ fn bad_calls_end_in_a_failure() {
         ("for i = 1, 3 do set(i, string.rep('x', 4e5)) end", "can keep 1048576 bytes"),
         ("call('user.add')", "needs a role"),
         ("ask('other', 1)", "no service other"),
-        ("timer('t', 1)", "needs the function event"),
+        ("timer('t', 1)", "needs a function named `event`"),
         ("message.to = 'c@x'", "t.luau:2"),
         ("message.body = '\\0'", "U+0000"),
         ("message.body = string.rep('x', 1e5)", "can grow by"),
@@ -112,7 +112,7 @@ fn bad_calls_end_in_a_failure() {
         ("regex('(?s).*a.{2000}b'):find(string.rep('a', 1e6) .. 'b')", "too much time"),
         ("regex(''):replace(string.rep('a', 100), string.rep('b', 1e6))", "16 MiB of memory"),
         ("json.decode(string.rep(' ', 5e6))", "json.decode can read"),
-        ("json.decode('1 2')", "this is no JSON"),
+        ("json.decode('1 2')", "invalid JSON"),
         ("json.encode({ [5] = 1 })", "must be a list"),
         ("local t = json.decode('[]') t[1e9] = 1 json.encode(t)", "a value can have"),
         ("bare(string.rep('a', 1e4))", "an address or a name can have"),
@@ -152,11 +152,11 @@ fn errors_in_a_file_are_reported() {
         ("function sent()\nif then end", "t.luau:2: "),
         ("\n\nerror('no')", "t.luau:3: no"),
         ("while true do end", "t.luau:1: the call takes too many steps"),
-        ("get('x')", "t.luau:1: this works only inside a hook"),
+        ("get('x')", "t.luau:1: this function can only be called inside a hook"),
         ("local x = 1", "t.luau: it defines no hook"),
-        ("function recieved() end", "recieved is no hook"),
+        ("function recieved() end", "recieved is not a hook"),
         ("events = { 'account.new' } function event() end", "events has account.new; allowed: "),
-        ("function request() end", "need each other"),
+        ("function request() end", "must be defined together"),
     ] {
         let error = script(text).expect_err(text);
         assert!(error.contains(expected), "{text}: {error}");

@@ -62,7 +62,7 @@ data = "/var/lib/stentor/data"
   {{- $_ := mergeOverwrite $host (deepCopy (.settings | default dict)) }}
   {{- if not $sharesUploads }}
     {{- if dig "upload" "file_bytes_max" 0 $host }}
-      {{- fail (print "uploads of " .domain " need a place that all members share: set uploads.existingClaim or settings.s3") }}
+      {{- fail (print "uploads of " .domain " need storage that all cluster members share: set uploads.existingClaim or settings.s3") }}
     {{- end }}
     {{- $_ := set $host "upload" (dict "file_bytes_max" 0) }}
   {{- end }}

@@ -80,7 +80,7 @@ fn logins_fail_over_from_stopped_and_hanging_servers() {
 
     first.signal("STOP");
     let mut juliet = online("juliet");
-    eventually(|| std::fs::read_to_string(server.log()).unwrap(), |log| log.contains("no answer within"));
+    eventually(|| std::fs::read_to_string(server.log()).unwrap(), |log| log.contains("no response within"));
     second.stop();
     for password in [PASSWORD, "wrong"] {
         assert_eq!(outcome(&server, "juliet", password), "internal-server-error");

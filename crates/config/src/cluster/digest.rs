@@ -34,12 +34,12 @@ pub fn describe_difference(config: &Config, theirs: u64) -> String {
         let mut changed = hosts.clone();
         changed.remove(at);
         if digest(config, &changed) == theirs {
-            return format!("this member has the host {domain}, and the others do not");
+            return format!("this cluster member has the host {domain}, and the others do not");
         }
         changed.push((*domain, !keep));
         if digest(config, &changed) == theirs {
             return format!(
-                "`keep` of the host {domain} is {keep} on this member, and {} on the others",
+                "`keep` of the host {domain} is {keep} on this cluster member, and {} on the others",
                 !keep
             );
         }
@@ -48,10 +48,11 @@ pub fn describe_difference(config: &Config, theirs: u64) -> String {
         let mut changed = config.clone();
         changed.webhooks.remove(at);
         if digest(&changed, &hosts) == theirs {
-            return format!("this member has the webhook {}, and the others do not", webhook.name);
+            return format!("this cluster member has the webhook {}, and the others do not", webhook.name);
         }
     }
-    "the others have a host that this member does not have, or profiles, webhooks, scripts or several settings differ"
+    "the other cluster members have a host that this server lacks, or their profiles, webhooks, \
+     scripts or several settings differ"
         .to_owned()
 }
 

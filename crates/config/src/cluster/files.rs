@@ -33,10 +33,10 @@ pub enum GossipKeysError {
     #[error("cannot be read: {0}")]
     Unreadable(#[from] io::Error),
     /// A line is neither a key nor a comment.
-    #[error("has no valid key in line {0}; `stentor cluster key` creates keys")]
+    #[error("has an invalid key in line {0}; create a key with `stentor cluster key`")]
     Line(usize),
     /// There are no keys, or too many.
-    #[error("has {0} keys, but must have 1 to {GOSSIP_KEYS_MAX}")]
+    #[error("must have 1 to {GOSSIP_KEYS_MAX} keys, but has {0}")]
     Count(usize),
 }
 
@@ -106,7 +106,7 @@ fn check_member(
             let trust_error = authorities.and_then(|roots| check_trust(roots, leaf, rest, &name, now).err());
             if let Some(error) = trust_error {
                 let what = format!("{} {}", member.certificate.display(), describe_rejection(&error, member));
-                let allowed = "a certificate that `stentor cluster certificate` created with this authority";
+                let allowed = "a certificate that `stentor cluster certificate` created with this CA";
                 file_checker.report(DiagnosticSeverity::Error, "certificate", what, allowed);
             }
         }
@@ -120,7 +120,7 @@ fn check_member(
 impl FileChecker<'_> {
     /// Checks a file in the format of [`read_gossip_keys`].
     pub(crate) fn check_gossip_keys(&mut self, key: &str, path: &Path) {
-        let allowed = "a file with keys that `stentor cluster key` created, one on each line";
+        let allowed = "a file with keys from `stentor cluster key`, one per line";
         if let Some(text) = self.read(key, path, FileSensitivity::Private, allowed)
             && let Err(error) = parse_gossip_keys(&text)
         {
@@ -133,10 +133,11 @@ fn describe_rejection(error: &rustls::Error, member: &ClusterConfig) -> String {
     use CertificateError::{InvalidPurpose, InvalidPurposeContext};
     match error {
         rustls::Error::InvalidCertificate(InvalidPurpose | InvalidPurposeContext { .. }) => {
-            "cannot be used for both ends of a link: its extended key usage needs serverAuth and clientAuth"
+            "cannot be used as both a client and a server certificate: its extended key usage \
+             needs serverAuth and clientAuth"
                 .to_owned()
         }
-        error => format!("was not issued by the authority in {}: {error}", member.authority.display()),
+        error => format!("was not issued by the CA in {}: {error}", member.authority.display()),
     }
 }
 

@@ -189,7 +189,7 @@ impl ValueRule<Option<ClusterConfig>> for ClusterSectionRule {
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let Some(cluster) = &config.cluster else { return };
     if !config.store.engine.is_shared() {
-        let what = "needs a store that its members share";
+        let what = "needs a store that all cluster members share";
         reader.report_at(root, &["cluster"], what, &format!("{SHARED_ENGINES} in [store]"));
     }
     let addresses =
@@ -197,8 +197,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
     for (key, address, advertise) in addresses {
         // A value there that cannot be read is reported separately.
         if address.ip().is_unspecified() && root.node(&["cluster", advertise]).is_none() {
-            let what = format!("is {address}, where no other member can find it");
-            let allowed = format!("the address of one interface, or {advertise} beside it");
+            let what = format!("is {address}, which other cluster members cannot connect to");
+            let allowed = format!("the address of a specific interface, or also set {advertise}");
             reader.report_at(root, &["cluster", key], &what, &allowed);
         }
     }

@@ -57,7 +57,7 @@ pub(super) struct AdvertisedAddressRule;
 
 impl ValueRule<SocketAddr> for AdvertisedAddressRule {
     fn allowed(&self) -> String {
-        "an address and port that other members can reach, such as \"10.0.0.1:5280\"".to_owned()
+        "an address and port that other cluster members can reach, such as \"10.0.0.1:5280\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<SocketAddr> {

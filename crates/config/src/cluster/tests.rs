@@ -50,7 +50,7 @@ fn each_error_names_location_and_allowed_values() {
             "/etc/s.toml:5:1: cluster: lacks certificate; allowed: a path",
             "/etc/s.toml:5:1: cluster: lacks key; allowed: a path",
             "/etc/s.toml:5:1: cluster: lacks gossip_keys; allowed: a path",
-            "/etc/s.toml:5:1: cluster: needs a store that its members share; allowed: with engine = \"postgres\" or \"mongodb\" in \
+            "/etc/s.toml:5:1: cluster: needs a store that all cluster members share; allowed: with engine = \"postgres\" or \"mongodb\" in \
              [store]",
         ],
     );
@@ -88,12 +88,12 @@ fn each_error_names_location_and_allowed_values() {
                 .replace("gossip = '127.0.0.1:5280'", "gossip = '[::]:5280'\nweight = 0")
         }),
         &[
-            "/etc/s.toml:10:8: listen.c2s: 0.0.0.0:5222 is in conflict with 0.0.0.0:5222 of cluster.link; allowed: \
+            "/etc/s.toml:10:8: listen.c2s: 0.0.0.0:5222 conflicts with 0.0.0.0:5222 of cluster.link; allowed: \
              each address and port once",
             "/etc/s.toml:15:18: cluster.advertise_link: is \"10.0.0.1:0\"; allowed: an address and port that other \
-             members can reach, such as \"10.0.0.1:5280\"",
-            "/etc/s.toml:16:10: cluster.gossip: is [::]:5280, where no other member can find it; allowed: the \
-             address of one interface, or advertise_gossip beside it",
+             cluster members can reach, such as \"10.0.0.1:5280\"",
+            "/etc/s.toml:16:10: cluster.gossip: is [::]:5280, which other cluster members cannot connect to; allowed: the \
+             address of a specific interface, or also set advertise_gossip",
             "/etc/s.toml:17:10: cluster.weight: is 0; allowed: 1 to 1000 shares",
         ],
     );
@@ -119,8 +119,8 @@ fn database_url_must_not_contain_a_password() {
     check("postgres://a%20b@[2001:db8::7]/x", None);
     check("postgres://stentor@[2001:db8::7]:5432/x", None);
     check("postgres://stentor@[2001:db8::7]:5432,db.example.org,db2.example.org:5433/x", None);
-    check("postgresql://a@b,:5432/x", Some("is \"postgresql://a@b,:5432/x\": it names no host"));
-    check("postgresql://a@b:0,c:1/x", Some("is \"postgresql://a@b:0,c:1/x\": the port is no number"));
+    check("postgresql://a@b,:5432/x", Some("is \"postgresql://a@b,:5432/x\": the host is missing"));
+    check("postgresql://a@b:0,c:1/x", Some("is \"postgresql://a@b:0,c:1/x\": the port is not a number"));
     check(
         "postgresql://stentor:secret@localhost/stentor",
         Some("has a password in it; allowed: postgresql://USER"),
@@ -129,13 +129,13 @@ fn database_url_must_not_contain_a_password() {
     check("postgresql://a@localhost/stentor?password=secret", Some("has a password in it"));
     check("host=localhost password=secret", Some("does not begin with postgresql://"));
     check("mysql://a@b/c", Some("does not begin with postgresql://"));
-    check("postgresql://localhost/stentor", Some("is \"postgresql://localhost/stentor\": it names no user"));
-    check("postgresql://a@:5432/x", Some("is \"postgresql://a@:5432/x\": it names no host"));
-    check("postgresql://a@b:0/x", Some("is \"postgresql://a@b:0/x\": the port is no number"));
-    check("postgresql://a@b", Some("is \"postgresql://a@b\": it names no database"));
+    check("postgresql://localhost/stentor", Some("is \"postgresql://localhost/stentor\": the user is missing"));
+    check("postgresql://a@:5432/x", Some("is \"postgresql://a@:5432/x\": the host is missing"));
+    check("postgresql://a@b:0/x", Some("is \"postgresql://a@b:0/x\": the port is not a number"));
+    check("postgresql://a@b", Some("is \"postgresql://a@b\": the database name is missing"));
     check(
         "postgresql://a@b/c?sslmode=off",
-        Some("is \"postgresql://a@b/c?sslmode=off\": nothing may follow"),
+        Some("is \"postgresql://a@b/c?sslmode=off\": the only supported parameters"),
     );
 }
 
@@ -216,19 +216,19 @@ fn different_settings_are_named() {
     let with_keep_off =
         |text: &str| text.replace("key = 'a.key'\n[store]", "key = 'a.key'\nkeep = false\n[store]");
     let two = format!("{second}{one}");
-    let unnamed = "the others have a host that this member does not have, or profiles, webhooks, scripts or several settings differ";
+    let unnamed = "the other cluster members have a host that this server lacks, or their profiles, webhooks, scripts or several settings differ";
     for (ours, theirs, expected) in [
         (
             one.clone(),
             with_keep_off(&one),
-            "`keep` of the host example.org is true on this member, and false on the others",
+            "`keep` of the host example.org is true on this cluster member, and false on the others",
         ),
         (
             with_keep_off(&two),
             two.clone(),
-            "`keep` of the host example.org is false on this member, and true on the others",
+            "`keep` of the host example.org is false on this cluster member, and true on the others",
         ),
-        (two.clone(), one.clone(), "this member has the host a.example, and the others do not"),
+        (two.clone(), one.clone(), "this cluster member has the host a.example, and the others do not"),
         (one.clone(), two.clone(), unnamed),
         (two, with_keep_off(&one), unnamed),
     ] {
@@ -248,19 +248,19 @@ fn mongodb_has_its_own_url_and_limit() {
     for (engine, url, more, expected) in [
         ("mongodb", "mongodb://a@b:1,c/d", "", ""),
         ("mongodb", "mongodb://a@b/d?authSource=admin", "", ""),
-        ("mongodb", "mongodb://a@b/d?authSource=admin&w=1", "", "nothing may follow"),
+        ("mongodb", "mongodb://a@b/d?authSource=admin&w=1", "", "the only supported parameters"),
         ("postgres", "postgres://a@b/d?sslmode=require&channel_binding=require", "", ""),
         ("postgres", "postgres://a@b/d?sslmode=verify-full", "", ""),
         ("postgres", "postgres://a@b/d?sslmode=verify-ca", "authority = 'a.crt'", ""),
         ("postgres", "postgres://a@b/d?sslmode=require", "tls = 'authority'\nauthority = 'a.crt'", ""),
-        ("postgres", "postgres://a@b/d?sslmode=verify-ca", "", "authority is missing"),
+        ("postgres", "postgres://a@b/d?sslmode=verify-ca", "", "authority is not set"),
         ("postgres", "postgres://a@b/d?sslmode=require", "tls = 'off'", "contradicts"),
         ("postgres", "postgres://a@b/d?sslmode=disable", "tls = 'verify'", "contradicts"),
-        ("mongodb", "mongodb://a@b/d", "tls = 'authority'\nauthority = 'a.crt'", "cannot leave out the name"),
+        ("mongodb", "mongodb://a@b/d", "tls = 'authority'\nauthority = 'a.crt'", "cannot skip host name verification"),
         ("mongodb", "mongodb://a:secret@b/d", "", "has a password in it"),
         ("mongodb", "mongodb+srv://a@b/d", "", "does not begin with postgresql:// or mongodb://"),
-        ("mongodb", "postgresql://a@b/d", "", "is not for the engine \"mongodb\""),
-        ("postgres", "mongodb://a@b/d", "", "is not for the engine \"postgres\""),
+        ("mongodb", "postgresql://a@b/d", "", "does not match the engine \"mongodb\""),
+        ("postgres", "mongodb://a@b/d", "", "does not match the engine \"postgres\""),
         ("mongodb", "mongodb://a@b/d", "[limits]\nstanza_bytes_max = 15_000_000", "up to 14680064 bytes"),
     ] {
         let found = diagnostic(engine, url, more);

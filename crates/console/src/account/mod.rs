@@ -58,7 +58,7 @@ async fn handle_request(
     let page_layout = PageLayout::new(&request, &site);
     let response = match context.get() {
         Some(context) => handle_authenticated(context, &page_layout, &request, body).await,
-        None => Err(ControlError::unavailable("the server is starting")),
+        None => Err(ControlError::unavailable("the server is starting; try again in a moment")),
     };
     response.unwrap_or_else(|error| {
         login_form(&page_layout, error_status(&error), page_layout.language.text(problem(&error)), "")

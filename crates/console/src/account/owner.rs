@@ -156,7 +156,7 @@ impl<'a> AccountOwnerRequest<'a> {
     ) -> OperationResult<HttpResponse> {
         let (status, problem) = match self.try_action(action, values).await {
             Ok(Ok(result)) => {
-                tracing::info!(account = %self.jid, action, address = %self.peer, "a user acted on the page of the account");
+                tracing::info!(account = %self.jid, action, address = %self.peer, "a user made a change on the account page");
                 return Ok(result);
             }
             Ok(Err(problem)) => (StatusCode::BAD_REQUEST, problem),

@@ -16,7 +16,7 @@ async function refresh(live) {
     document.body.classList.toggle("stale", !fresh);
     document.getElementById("stale").hidden = Boolean(fresh);
     const reason = page?.querySelector("#problem, .notice.bad")?.textContent;
-    if (!fresh) document.querySelector("#stale strong").textContent = reason || "The server does not answer.";
+    if (!fresh) document.querySelector("#stale strong").textContent = reason || "The server is not responding.";
     if (fresh && fresh.children.length !== live.children.length) live.replaceChildren(...fresh.children);
     [...fresh?.children ?? []].forEach((part, at) => {
       const old = live.children[at];

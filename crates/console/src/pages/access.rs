@@ -66,7 +66,7 @@ async fn administrators(request: &ConsoleRequest) -> OperationResult<TableCard> 
         ];
         table.add(
             cells,
-            [request.action("Take the role away", &administrators::Revoke::METADATA, &[("jid", jid)])],
+            [request.action("Revoke the role", &administrators::Revoke::METADATA, &[("jid", jid)])],
         );
     }
     let last = if list.has_more { list.entries.last() } else { None };
@@ -94,7 +94,7 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
     );
     let ResultPage { entries, has_more, .. } = request.call(&input).await?;
     let mut table =
-        TableCard::new("", &["What", "About", "Who", "When", "Outcome"], "There is no such entry.");
+        TableCard::new("", &["What", "About", "Who", "When", "Outcome"], "No entries were found.");
     for AuditEntry { time: when, event, .. } in &entries {
         let mut about =
             [&event.account, &event.room, &event.detail, &event.created].into_iter().flatten().cloned();
@@ -115,7 +115,7 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
     let last = if has_more { entries.last() } else { None };
     table.pages = request.paging_links(last.map(|last| last.id.to_string()).as_deref());
     let mut page = ConsolePage::new(AUDIT, "Audit log");
-    page.intro = "What administrators have changed or looked at, and the accounts that users have deleted. The newest comes first.".to_owned();
+    page.intro = "Changes and lookups by administrators, and accounts that users have deleted, newest first.".to_owned();
     page.set_actions([Some(PageLink::new("Export CSV", export))]);
     page.add(FilterForm {
         fields: filters.map(|(name, label)| (name, label, request.parameter(name).to_owned())).into(),

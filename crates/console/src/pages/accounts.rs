@@ -39,7 +39,7 @@ async fn results(request: &ConsoleRequest, text: &str, host: &str) -> OperationR
     };
     let entries = if !text.is_empty() && can_search_names(request) {
         let matches = request.call(&user_list::Search { text: text.to_owned(), host }).await?;
-        table.empty = format!("No name or address has “{text}”.");
+        table.empty = format!("No name or address contains “{text}”.");
         if matches.is_indexing {
             table.remark =
                 "Names are still being indexed, so people may be missing. Search again in a moment."
@@ -191,7 +191,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     let data = [
         action("Contacts", &contacts::List::METADATA),
         action("Blocked addresses", &contacts::Blocked::METADATA),
-        action("Files and space", &files::List::METADATA),
+        action("Files and storage", &files::List::METADATA),
         action("Nodes", &nodes::List::METADATA),
         request.may_call(&user_export::Export::METADATA).then_some(export),
     ];
@@ -226,7 +226,7 @@ fn membership_table(
     link: fn(&str) -> TableCell,
     show_all: Option<PageLink>,
 ) -> TableCard {
-    let mut table = TableCard::new(title, &[title], "The account is in none.");
+    let mut table = TableCard::new(title, &[title], "The account is not in any group.");
     for entry in entries.iter().take(PAGE_ROWS) {
         table.add(vec![link(&entry.jid)], []);
     }
@@ -244,7 +244,7 @@ fn sessions(request: &ConsoleRequest, user: &UserDetails) -> TableCard {
         let peer = session
             .peer
             .as_deref()
-            .map_or(TableCell::badge("Waits to resume", StatusTone::Warn), TableCell::text);
+            .map_or(TableCell::badge("Waiting to resume", StatusTone::Warn), TableCell::text);
         let end = request.action("End", &sessions::Kick::METADATA, &[("jid", &session.jid)]);
         table.add(
             vec![TableCell::text(resource), peer, TableCell::text(duration(session.age_seconds))],
@@ -259,8 +259,8 @@ async fn devices(request: &ConsoleRequest, account: &AccountJid) -> OperationRes
     let devices = request.call(&devices::List { jid: account.clone() }).await?;
     let mut table = TableCard::new(
         "Devices",
-        &["Device", "Logs in by", "First seen", "Last login"],
-        "No device is known.",
+        &["Device", "Login method", "First seen", "Last login"],
+        "The account has no known devices.",
     );
     for device in devices {
         let cells = vec![

@@ -30,7 +30,7 @@ async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest) -> Operati
     };
     let first = request.call(&input).await?;
     if first.has_more {
-        let count = request.action("Count the active ones", &user_count::Count::METADATA, &[("_run", "yes")]);
+        let count = request.action("Count active accounts", &user_count::Count::METADATA, &[("_run", "yes")]);
         page.add(ButtonCard { title: "People", actions: count.into_iter().collect() });
     } else {
         let AccountCounts { accounts, day, week, month, .. } =
@@ -50,7 +50,7 @@ async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest) -> Operati
 async fn warnings(request: &ConsoleRequest) -> OperationResult<TableCard> {
     let list = request.call(&process::Warnings {}).await?;
     let mut table =
-        TableCard::new("Recent warnings", &["What", "Kind", "When"], "There was none since the start.");
+        TableCard::new("Recent warnings", &["What", "Kind", "When"], "No warnings since the server started.");
     for LogWarning { time, is_error, message, details } in list.entries.iter().take(WARNINGS_DISPLAYED_MAX) {
         let kind = if *is_error {
             TableCell::badge("Error", StatusTone::Bad)

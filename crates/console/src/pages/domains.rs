@@ -72,7 +72,7 @@ pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<Co
         let (text, tone) = match source.as_str() {
             "none" if order.is_some() => ("Ordered", StatusTone::Warn),
             "none" => ("Missing", StatusTone::Bad),
-            "acme" => ("Renews itself", StatusTone::Good),
+            "acme" => ("Renews automatically", StatusTone::Good),
             "added" => ("Stored", StatusTone::Plain),
             "files" => ("File", StatusTone::Plain),
             _ => ("Wildcard", StatusTone::Plain),
@@ -102,7 +102,7 @@ pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<Co
     let last = if has_more { entries.last() } else { None };
     table.pages = request.paging_links(last.map(|last| last.domain.as_str()));
     let mut page = ConsolePage::new(CERTIFICATES, "Certificates");
-    page.intro = "Clients and other servers connect to a domain only if it has one.".to_owned();
+    page.intro = "Clients and other servers can only connect to a domain that has a certificate.".to_owned();
     page.add(table);
     Ok(page)
 }

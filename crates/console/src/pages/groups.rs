@@ -30,7 +30,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         _ => format!("No id begins with “{prefix}”."),
     };
     let mut table =
-        TableCard { is_result: true, ..TableCard::new("", &["Group", "Members", "Room", "Kept by"], empty) };
+        TableCard { is_result: true, ..TableCard::new("", &["Group", "Members", "Room", "Managed by"], empty) };
     for entry in &entries {
         let group =
             TableCell::link(&entry.name, address(GROUPS, &[("show", &entry.group)])).with_note(&entry.group);
@@ -94,19 +94,19 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
         ));
     }
     if pending > 0 {
-        page.add(NoticeBox::new(StatusTone::Plain, "The last change is still on its way to the accounts."));
+        page.add(NoticeBox::new(StatusTone::Plain, "The last change is still being applied to the accounts."));
     }
     let properties = [
         ("Members", TableCell::text(number(entry.size as u64))),
         ("Room", room(&entry)),
-        ("Kept by", TableCell::text(capital(entry.source()))),
+        ("Managed by", TableCell::text(capital(entry.source()))),
     ];
     page.add(PropertyCard {
         title: String::new(),
         facts: properties.map(|(name, cell)| (name.to_owned(), cell)).into(),
     });
 
-    let mut table = TableCard::new("Members", &["Account", "Shown as"], "The group has no members.");
+    let mut table = TableCard::new("Members", &["Account", "Display name"], "The group has no members.");
     let after = request.parameter("after");
     let first = members.iter().position(|member| member.jid == after).map_or(0, |at| at + 1);
     let shown: Vec<_> = members.iter().skip(first).take(PAGE_ROWS).collect();
@@ -114,7 +114,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
         let mut account = accounts::link(&member.jid);
         if member.missing > 0 {
             account =
-                account.with_note(format!("The contact list is full, and lacks {} members.", member.missing));
+                account.with_note(format!("The contact list is full. Group members missing from it: {}.", member.missing));
         }
         let remove = action("Remove", &groups::Remove::METADATA, &[("members", &member.jid)]);
         table.add(vec![account, TableCell::text(member.name.clone().unwrap_or_default())], [remove]);

@@ -25,7 +25,7 @@ fn state(failure: Option<&str>) -> TableCell {
 pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let list = request.call(&components::List {}).await?;
     let mut table =
-        TableCard::new("", &["Component", "State", "Stanzas that wait"], "The settings have no component.");
+        TableCard::new("", &["Component", "State", "Queued stanzas"], "No components are configured.");
     for ComponentEntry { domain, names, is_connected, waiting } in list.entries {
         let state = if is_connected {
             TableCell::badge("Connected", StatusTone::Good)
@@ -41,13 +41,13 @@ pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<Cons
             [],
         );
     }
-    Ok(page(COMPONENTS, "Components", "Bridges and other programs that serve a domain of their own.", table))
+    Ok(page(COMPONENTS, "Components", "Bridges and other external programs that serve their own domain.", table))
 }
 
 pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let WebhookList { webhooks } = request.call(&webhooks::List {}).await?;
-    let columns = ["Webhook", "State", "Events that wait", "Last delivery"];
-    let mut table = TableCard::new("", &columns, "The settings have no webhook.");
+    let columns = ["Webhook", "State", "Queued events", "Last delivery"];
+    let mut table = TableCard::new("", &columns, "No webhooks are configured.");
     for webhook in webhooks {
         let cells = vec![
             TableCell::text(&webhook.name).with_note(webhook.receiver),
@@ -60,14 +60,14 @@ pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<Consol
     Ok(page(
         WEBHOOKS,
         "Webhooks",
-        "Programs that are told about new accounts, messages and other events.",
+        "HTTP endpoints that are notified of new accounts, messages and other events.",
         table,
     ))
 }
 
 pub(super) async fn directories(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let mut table =
-        TableCard::new("", &["Domain", "State", "People", "Last sync"], "No domain has a directory.");
+        TableCard::new("", &["Domain", "State", "People", "Last sync"], "No domain uses an LDAP directory.");
     for domain in request.domains().await {
         let values = [("domain", domain.as_str())];
         let input = ldap::Status { domain: parse_required("domain", &domain)? };
@@ -89,5 +89,5 @@ pub(super) async fn directories(request: &ConsoleRequest) -> OperationResult<Con
         ];
         table.add(vec![TableCell::text(&domain), state, people, ended], actions);
     }
-    Ok(page(LDAP, "LDAP", "The domains whose accounts and groups follow a directory.", table))
+    Ok(page(LDAP, "LDAP", "Domains whose accounts and groups are synced from an LDAP directory.", table))
 }

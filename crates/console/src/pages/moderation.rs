@@ -22,7 +22,7 @@ pub(super) async fn invitations(request: &ConsoleRequest) -> OperationResult<Con
         limit: Some(PAGE_ROWS as u16),
     };
     let CursorPage { entries, position: PageCursor { next }, .. } = request.call(&input).await?;
-    let mut table = TableCard::new("", &["For", "Invited by", "Expires"], "No invitation is open.");
+    let mut table = TableCard::new("", &["For", "Invited by", "Expires"], "There are no open invitations.");
     for InvitationEntry { id, host, name, contact, ends, .. } in entries {
         let host = host.unwrap_or_default();
         let guest = name.map_or(format!("any name at {host}"), |name| format!("{name}@{host}"));
@@ -32,7 +32,7 @@ pub(super) async fn invitations(request: &ConsoleRequest) -> OperationResult<Con
     }
     table.pages = request.paging_links(next.as_deref());
     let mut page = ConsolePage::new(INVITATIONS, "Invitations");
-    page.intro = "Those that nobody has used yet. The server does not keep their links.".to_owned();
+    page.intro = "Invitations that have not been used yet. The server does not store their links.".to_owned();
     let host = [("host", request.parameter("domain"))];
     page.set_actions([
         request.action("Welcome message", &welcome::Change::METADATA, &host),
@@ -51,7 +51,7 @@ pub(super) async fn reports(request: &ConsoleRequest) -> OperationResult<Console
         limit: Some(PAGE_ROWS as u16),
     };
     let CursorPage { entries, position: PageCursor { next }, .. } = request.call(&input).await?;
-    let mut table = TableCard::new("", &["Reported", "Reason", "By", "When"], "No report is open.");
+    let mut table = TableCard::new("", &["Reported", "Reason", "By", "When"], "There are no open reports.");
     for ReportEntry { id, time: when, reporter, reported, resource, author, reason, comment, .. } in entries {
         let resource = resource.map(|nickname| match &author {
             Some(author) => format!("{nickname} ({author})"),
@@ -79,7 +79,7 @@ pub(super) async fn reports(request: &ConsoleRequest) -> OperationResult<Console
     }
     table.pages = request.paging_links(next.as_deref());
     let mut page = ConsolePage::new(REPORTS, "Reports");
-    page.intro = "Addresses that users have blocked and reported. The newest comes first.".to_owned();
+    page.intro = "Addresses that users have blocked and reported, newest first.".to_owned();
     page.set_actions([
         request.action("Banned addresses", &ban_list::Banned::METADATA, &[]),
         request.action("Ban an address", &ban::Ban::METADATA, &[]),

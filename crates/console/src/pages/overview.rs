@@ -74,7 +74,7 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         OverviewChart { title, current_value, unit, curve: curve(&values, steps) }
     };
     let mut page = ConsolePage::new(HOME, if answered_by.is_some() { "Cluster" } else { "Server" });
-    page.intro = answered_by.as_ref().map_or("Live".to_owned(), |name| format!("Live, as {name} sees it"));
+    page.intro = answered_by.as_ref().map_or("Live".to_owned(), |name| format!("Live view from {name}"));
     page.set_actions([
         request.action("Trace messages", &trace::Trace::METADATA, &[]),
         request.action("Announce", &announce::Announce::METADATA, &[]),
@@ -118,7 +118,7 @@ fn member((index, (member, band)): (usize, (&MemberOverview, String))) -> Member
     let note = match (member.gone_seconds, member.uptime_seconds.zip(member.version.as_ref())) {
         (Some(seconds), _) => format!("Left {}", ago(seconds)),
         (None, Some((seconds, version))) => format!("Version {version}, up {}", duration(seconds)),
-        (None, None) => "Does not answer".to_owned(),
+        (None, None) => "Not responding".to_owned(),
     };
     MemberCard {
         name: member.name.clone(),
@@ -141,13 +141,13 @@ fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBo
         notices.extend(match state {
             MemberState::Unreachable => Some(notice(
                 StatusTone::Bad,
-                format!("{name} does not answer."),
-                "If its lease runs out, the other members take over its slots.",
+                format!("{name} is not responding."),
+                "If its lease expires, the other cluster members take over its slots.",
             )),
             MemberState::Gone => Some(notice(
                 StatusTone::Warn,
                 format!("{name} has left."),
-                "The other members have taken over its slots.",
+                "The other cluster members have taken over its slots.",
             )),
             _ => None,
         });

@@ -12,11 +12,11 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let ScriptList { scripts } = request.call(&scripts::List {}).await?;
     let mut page = ConsolePage::new(SCRIPTS, "Scripts");
     let columns = ["Script", "Calls", "Refusals", "Failures"];
-    let mut table = TableCard::new("Since the start", &columns, "The settings have no script.");
+    let mut table = TableCard::new("Since the server started", &columns, "No scripts are configured.");
     for script in &scripts {
         let is_twice = scripts.iter().any(|other| other.name == script.name && other.digest != script.digest);
         let version = if is_twice {
-            format!("; members differ, and these have {}", script.digest)
+            format!("; cluster members have different versions, and this one is {}", script.digest)
         } else {
             String::new()
         };

@@ -29,7 +29,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         request.action("Block a server", &s2s_blocks::Block::METADATA, &[]),
     ]);
     let mut unreachable =
-        TableCard::new("Unreachable", &["Server", "Reason"], "No attempt has failed in the last hour.");
+        TableCard::new("Unreachable", &["Server", "Reason"], "No connection attempt has failed in the last hour.");
     for server in &overview.unreachable {
         let retry = request.action("Try now", &s2s::Connect::METADATA, &[("domain", &server.domain)]);
         unreachable.add(vec![link(&server.domain), TableCell::text(sentence(&server.reason))], [retry]);
@@ -54,11 +54,11 @@ fn add_blocks(page: &mut ConsolePage, request: &ConsoleRequest, blocks: &Federat
         );
     }
     for domain in blocks.servers_in_settings.iter() {
-        servers.add(vec![TableCell::text(domain), TableCell::text("the settings")], []);
+        servers.add(vec![TableCell::text(domain), TableCell::text("the configuration")], []);
     }
     page.add(servers);
     let mut lists =
-        TableCard::new("Block lists", &["List", "Source", "Entries"], "The settings have no block list.");
+        TableCard::new("Block lists", &["List", "Source", "Entries"], "No block lists are configured.");
     for list in &blocks.lists {
         let entries = list.entries.map_or(TableCell::badge("Not fetched yet", StatusTone::Bad), |count| {
             TableCell::text(number(count))
@@ -86,8 +86,8 @@ pub(super) async fn detail_page(request: &ConsoleRequest, domain: &str) -> Opera
     ]);
     let mut links = TableCard::new(
         "Sending",
-        &["From", "State", "Stanzas that wait", "Next attempt"],
-        "Nothing was sent lately.",
+        &["From", "State", "Queued stanzas", "Next attempt"],
+        "Nothing was sent recently.",
     );
     for link in details.links {
         let tone = match link.state.as_str() {
@@ -113,7 +113,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, domain: &str) -> Opera
 }
 
 fn connections(title: &str, open: &[PeerEntry]) -> TableCard {
-    let columns = ["Server", "Opened by", "Proved by", "Stanzas", "Open for"];
+    let columns = ["Server", "Opened by", "Authenticated by", "Stanzas", "Open for"];
     let mut table = TableCard::new(title, &columns, "No connection is open.");
     for connection in open {
         let mut names = connection.domains.iter().cloned();
@@ -124,7 +124,7 @@ fn connections(title: &str, open: &[PeerEntry]) -> TableCard {
             .map_or("not yet", |by_certificate| if by_certificate { "certificate" } else { "DNS" });
         let cells = vec![
             server.with_note(note.join(", ")),
-            TableCell::text(if connection.is_outgoing { "this server" } else { "the other" }),
+            TableCell::text(if connection.is_outgoing { "this server" } else { "the remote server" }),
             TableCell::text(proved_by),
             TableCell::text(number(connection.stanzas)),
             TableCell::text(duration(connection.age_seconds)),

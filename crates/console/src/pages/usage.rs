@@ -20,7 +20,7 @@ pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<Consol
         let peer = session
             .peer
             .as_deref()
-            .map_or(TableCell::badge("Waits to resume", StatusTone::Warn), TableCell::text);
+            .map_or(TableCell::badge("Waiting to resume", StatusTone::Warn), TableCell::text);
         let cells = vec![
             accounts::link(account).with_note(resource),
             peer,
@@ -39,10 +39,10 @@ pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<Consol
 /// The storage page. Counting messages reads all of them, so that only starts at the press of a button.
 pub(super) async fn space(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let mut page = ConsolePage::new(SPACE, "Space");
-    page.intro = "The accounts whose uploaded files take the most.".to_owned();
+    page.intro = "The accounts whose uploaded files use the most storage.".to_owned();
     page.set_actions([
-        request.action("Messages of accounts", &space::Accounts::METADATA, &[("_run", "yes")]),
-        request.action("Messages of rooms", &space::Rooms::METADATA, &[("_run", "yes")]),
+        request.action("Account messages", &space::Accounts::METADATA, &[("_run", "yes")]),
+        request.action("Room messages", &space::Rooms::METADATA, &[("_run", "yes")]),
     ]);
     match request.call(&space::Files { host: None, limit: space::DEFAULT_LIMIT }).await {
         Err(error) if error.is_permanent => {

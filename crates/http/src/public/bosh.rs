@@ -47,6 +47,6 @@ async fn post(request: HttpRequest, body: web::Bytes, site: web::Data<PublicSite
 }
 
 async fn page() -> HttpResponse {
-    let text = "XMPP clients connect here, by BOSH (XEP-0124). This page is all that a browser sees; /chat is a chat for browsers.\n";
+    let text = "This is the BOSH endpoint (XEP-0124) for XMPP clients. To chat in a browser, open /chat.\n";
     cors_response(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)
 }

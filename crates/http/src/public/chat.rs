@@ -51,8 +51,8 @@ async fn redirect() -> HttpResponse {
 
 async fn page(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse {
     if !is_installed(&site) {
-        let text = "The chat for browsers is not installed: its folder lacks the files of Converse.js. docs/web.md says how to get \
-                    them.\n";
+        let text = "The web chat is not installed: the files of Converse.js are missing from its directory. \
+         See docs/web.md for how to install them.\n";
         return response_builder(StatusCode::NOT_FOUND).content_type("text/plain; charset=utf-8").body(text);
     }
     let Some(domain) = site.domain(request.connection_info().host()) else {

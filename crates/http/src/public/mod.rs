@@ -104,7 +104,7 @@ impl PublicHttpServer {
         })?;
         started_receiver
             .recv()
-            .map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
+            .map_err(|_| io::Error::other("the public HTTP port's thread exited during startup"))?;
         Ok(Self { connections, removed, files: UploadAdmin(upload_admin) })
     }
 
@@ -122,7 +122,7 @@ impl PublicHttpServer {
     /// Accepts a connection of the client with this address. If the queue is full, the connection is closed.
     pub fn accept(&self, address: IpAddr, purpose: ConnectionPurpose, connect: ConnectionFactory) {
         if self.connections.try_send(QueuedConnection { connect, address, purpose }).is_err() {
-            tracing::warn!(%address, "too many requests at the public HTTP port; closed a connection");
+            tracing::warn!(%address, "too many requests on the public HTTP port; closed a connection");
         }
     }
 }
@@ -160,9 +160,9 @@ async fn serve(
         actix_web::rt::spawn(async move {
             tokio::select! {
                 served = served => if let Err(error) = served {
-                    tracing::debug!(%address, ?error, "a connection of HTTP failed");
+                    tracing::debug!(%address, ?error, "an HTTP connection failed");
                 },
-                () = progress.stalled(STALL_TIMEOUT) => tracing::debug!(%address, "closed a silent connection of HTTP"),
+                () = progress.stalled(STALL_TIMEOUT) => tracing::debug!(%address, "closed an idle HTTP connection"),
             }
         });
     }

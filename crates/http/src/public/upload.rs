@@ -90,12 +90,12 @@ async fn put(
 ) -> HttpResponse {
     let (name, file_name) = path.into_inner();
     let Some(upload_manager) = upload_manager else {
-        return reject(StatusCode::NOT_FOUND, "There are no uploads here.");
+        return reject(StatusCode::NOT_FOUND, "File uploads are not enabled on this server.");
     };
     let Some(slot) =
         upload_query.and_then(|upload_query| upload_manager.verify_ticket(&upload_query.slot, &name))
     else {
-        return reject(StatusCode::FORBIDDEN, "This slot was not given here, or too long ago.");
+        return reject(StatusCode::FORBIDDEN, "This upload slot is invalid or has expired. Request a new slot.");
     };
     // XEP-0363 7: "MUST reject the file upload if the Content-Length does not match the size of the slot request".
     let length =
@@ -105,7 +105,7 @@ async fn put(
     if length != Some(slot.bytes) && !is_chunked {
         return reject(
             StatusCode::BAD_REQUEST,
-            "Content-Length is not the size that the slot was asked for.",
+            "Content-Length does not match the size in the upload slot request.",
         );
     }
     // As a separate task, the upload cleans up after itself even if its connection ends.

@@ -18,7 +18,6 @@ async fn page(request: HttpRequest) -> HttpResponse {
             .force_close()
             .finish();
     }
-    let text = "XMPP clients connect here, by WebSocket (RFC 7395). This page is all that a browser sees; /chat is a chat for \
-                browsers.\n";
+    let text = "This is the WebSocket endpoint (RFC 7395) for XMPP clients. To chat in a browser, open /chat.\n";
     cors_response(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)
 }

@@ -85,7 +85,7 @@ fn health_and_readiness_are_reported() {
     assert_eq!((status, body.as_str()), (200, "ready\n"));
     server.never_responds.store(true, Ordering::SeqCst);
     let (status, _, body) = get(address, "/ready");
-    assert_eq!((status, body.as_str()), (503, "no answer within 5 seconds\n"));
+    assert_eq!((status, body.as_str()), (503, "no response within 5 seconds\n"));
     // The process still responds.
     assert_eq!(get(address, "/health").0, 200);
 }

@@ -71,7 +71,7 @@ pub(crate) fn read_dump(path: &Path, collector: &ImportCollector<'_>) -> Result 
         || erlang_parser.next_term().map_err(|error| MigrationError::unreadable(path.display(), error));
     let header = next()?.filter(|header| header.at(0).is_atom("tables"));
     let header =
-        header.ok_or_else(|| MigrationError::unreadable(path.display(), "this is no dump of ejabberd"))?;
+        header.ok_or_else(|| MigrationError::unreadable(path.display(), "this is not an ejabberd dump; create one with `ejabberdctl dump FILE`"))?;
     let fields = |table: &ErlangTerm| (text(table.at(0)), values(table.at(1).get("attributes")));
     let tables: BTreeMap<String, Vec<String>> = header.at(1).parts().iter().map(fields).collect();
     let mut groups = SharedGroups::default();
@@ -86,7 +86,7 @@ pub(crate) fn read_dump(path: &Path, collector: &ImportCollector<'_>) -> Result 
             _ if row.fields.len() + 1 != term.parts().len() => {
                 return Err(MigrationError::unreadable(
                     path.display(),
-                    format!("a row does not fit the table {table:.50}"),
+                    format!("a row does not match the columns of the table {table:.50}"),
                 ));
             }
             ("sr_group", [name, host]) => groups.add_options(&name, &host, row.get("opts")),

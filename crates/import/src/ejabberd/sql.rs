@@ -69,7 +69,7 @@ pub(crate) fn read_database(
         host.ok_or_else(|| {
             MigrationError::unreadable(
                 &source_name,
-                "its schema does not store the domain: name it with --domain",
+                "its schema does not store the domain: specify it with --domain",
             )
         })
     };

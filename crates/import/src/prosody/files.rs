@@ -48,7 +48,7 @@ impl ProsodyStoreFile {
             _ => {
                 return importer
                     .collector
-                    .report_omitted(path.display(), "this is no file of a store")
+                    .report_omitted(path.display(), "this is not a Prosody store file")
                     .map(|()| None);
             }
         };
@@ -133,7 +133,7 @@ pub(super) fn for_each_statement(
     let damage = loop {
         match reader.next_statement() {
             Ok(Some(value)) => take(value, reader.bytes())?,
-            Ok(None) if lacks_value => break "it is cut: it is empty".to_owned(),
+            Ok(None) if lacks_value => break "it is truncated: it is empty".to_owned(),
             Ok(None) => return Ok(None),
             Err(error) if start > 0 => break format!("{error}, counted from byte {start}"),
             Err(error) => break error.to_string(),

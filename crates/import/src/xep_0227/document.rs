@@ -51,13 +51,13 @@ impl PieDocument {
                 Err(self.unreadable(&format!("an element has more than {VALUE_BYTES_MAX} bytes")))
             }
             Ok(Event::Eof) | Err(quick_xml::Error::Syntax(_)) => {
-                Err(self.unreadable("it is cut: an element does not end"))
+                Err(self.unreadable("it is truncated: an element is not closed"))
             }
             Ok(Event::DocType(_)) => {
-                Err(self.unreadable("it has a document type, which XEP-0227 does not use"))
+                Err(self.unreadable("it has a document type declaration, which XEP-0227 does not use"))
             }
             Ok(event) => Ok(event),
-            Err(_) => Err(self.unreadable("it is no well-formed XML in UTF-8")),
+            Err(_) => Err(self.unreadable("it is not well-formed XML in UTF-8")),
         }
     }
 
@@ -87,7 +87,7 @@ impl PieDocument {
                 Ok(Event::Empty(start)) => self.tag(&start, &NamespaceScope::new(), true),
                 Ok(Event::Eof) => Ok(None),
                 Ok(_) => continue,
-                Err(_) => Err(self.unreadable("it is no well-formed XML in UTF-8")),
+                Err(_) => Err(self.unreadable("it is not well-formed XML in UTF-8")),
             };
         }
     }

@@ -74,7 +74,7 @@ pub(crate) fn read_folder(folder: &Path, collector: &ImportCollector<'_>) -> Res
     is_own.ok_or_else(|| {
         MigrationError::unreadable(
             folder.display(),
-            "this is no data folder of Prosody, and has no file of XEP-0227",
+            "this is not a Prosody data folder, and it contains no XEP-0227 file",
         )
     })
 }
@@ -102,7 +102,7 @@ impl PieReader<'_> {
         if path.starts_with(&self.folder) {
             Ok(path)
         } else {
-            Err(document.unreadable("it names a file outside its folder"))
+            Err(document.unreadable("it includes a file outside its folder"))
         }
     }
 
@@ -136,7 +136,7 @@ impl PieReader<'_> {
                 );
             }
             (ParentElement::Top, ..) => {
-                return Err(document.unreadable("this is no XEP-0227: its root is not server-data"));
+                return Err(document.unreadable("this is not a XEP-0227 export: its root element is not server-data"));
             }
             (ParentElement::Server, "host", _) => {
                 (ParentElement::Host, TransferOwner::Host(attribute("jid")))

@@ -93,14 +93,14 @@ fn truncated_and_empty_sources_are_errors() {
     let user = "<server-data xmlns='urn:xmpp:pie:0'><host jid='a.example'><user name='a'/>";
     let include = "<server-data xmlns='urn:xmpp:pie:0'><include xmlns='http://www.w3.org/2001/XInclude' href='../other'/>";
     for (name, content, source, expected) in [
-        ("a/accounts/b.dat", "return { password = \"x", "", "it is cut"),
-        ("a/accounts/b.dat", "", "", "it is cut"),
-        ("dump", &format!("{TABLES}{{passwd,{{<<\"a\">>"), "dump", "it is cut"),
+        ("a/accounts/b.dat", "return { password = \"x", "", "it is truncated"),
+        ("a/accounts/b.dat", "", "", "it is truncated"),
+        ("dump", &format!("{TABLES}{{passwd,{{<<\"a\">>"), "dump", "it is truncated"),
         ("dump", TABLES, "dump", "If ejabberd uses SQL"),
         ("dump", "", "dump", "it is empty"),
         ("backup", "\x01\x02\x03\x04cXM", "backup", "ejabberdctl dump"),
         ("a.sql", "insert into users", "a.sql", "postgresql://"),
-        ("a.xml", user, "a.xml", "it is cut"),
+        ("a.xml", user, "a.xml", "it is truncated"),
         ("a.xml", "<server-data xmlns='urn:xmpp:pie:0'/>", "", "it is empty"),
         ("a.xml", "<Openfire/>", "a.xml", "Openfire's own format"),
         ("in/a.xml", include, "in", "outside its folder"),

@@ -44,7 +44,7 @@ impl From<Error> for AcmeError {
         let Error::Api(problem) = &error else {
             let causes = std::iter::successors(error.source(), |cause| (*cause).source());
             let text = causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"));
-            return format!("no usable answer from the authority: {text}").into();
+            return format!("no usable response from the CA: {text}").into();
         };
         // RFC 8555 7.3.6: a deactivated account gets the status 401.
         let is_account_unknown = kind(problem) == "accountDoesNotExist" || problem.status == Some(401);
@@ -144,7 +144,7 @@ async fn challenges(order: &mut Order) -> Result<Vec<String>, AcmeError> {
         if authorization.status == AuthorizationStatus::Pending {
             let challenge = authorization.challenge(ChallengeType::Http01);
             let challenge =
-                challenge.ok_or_else(|| "the authority offers no challenge by HTTP".to_owned())?;
+                challenge.ok_or_else(|| "the CA offers no HTTP-01 challenge".to_owned())?;
             challenges.push(line(challenge.key_authorization().as_str()));
         }
     }

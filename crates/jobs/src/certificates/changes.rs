@@ -24,7 +24,7 @@ type KeystoreChangeResult = ControlResult<Vec<String>>;
 /// The name of the record for a domain or a wildcard.
 pub(super) fn normalize_name(name: &str) -> ControlResult<String> {
     let (star, domain) = name.strip_prefix("*.").map_or(("", name), |domain| ("*.", domain));
-    let bad = |_| ControlError::bad_request(format!("{name:?} is no domain"));
+    let bad = |_| ControlError::bad_request(format!("{name:?} is not a valid domain"));
     Ok(format!("{star}{}", prepare_domainpart(domain).map_err(bad)?))
 }
 
@@ -40,7 +40,7 @@ impl Keystore {
         let mut warnings = Vec::from_iter(self.missing_names_warning(&name, &certificate));
         if self.ordered_names(&name).is_some() {
             warnings.push(format!(
-                "{name} has acme = true, so an order replaces it on {}",
+                "{name} has acme = true, so a newly ordered certificate replaces this one on {}",
                 date(certificate.renews)
             ));
         }
@@ -60,7 +60,7 @@ impl Keystore {
         })
         .await?;
         let ordered =
-            self.ordered_names(&name).map(|_| format!("{name} has acme = true, so a new one is ordered"));
+            self.ordered_names(&name).map(|_| format!("{name} has acme = true, so a new certificate will be ordered"));
         Ok(ordered.into_iter().chain(self.notify_members().await).collect())
     }
 
@@ -70,9 +70,10 @@ impl Keystore {
         self.require_domain(&name)?;
         let mut limited_until = 0;
         self.update(|table| {
-            let why = "it needs acme = true, a directory under [acme] since the last start, and must be open";
+            let why = "the domain must be open and have acme = true, and directory under [acme] must have \
+             been set when the server started";
             self.ordered_names(&name)
-                .ok_or_else(|| ControlError::refused(format!("{name} gets no orders: {why}")))?;
+                .ok_or_else(|| ControlError::refused(format!("cannot order a certificate for {name}: {why}")))?;
             let mut record = table.get(&name).cloned().unwrap_or_default();
             let order = &mut record.order;
             order.is_asked = true;
@@ -83,7 +84,7 @@ impl Keystore {
         })
         .await?;
         let waits = (limited_until > now())
-            .then(|| format!("the authority accepts no order before {}", date(limited_until)));
+            .then(|| format!("the CA accepts no orders before {}", date(limited_until)));
         Ok(waits.into_iter().chain(self.notify_members().await).collect())
     }
 
@@ -94,11 +95,11 @@ impl Keystore {
                 Err(ControlError::conflict(format!("{} is being removed", host.domain)))
             }
             Some(host) if *host.domain != *name => Err(ControlError::refused(format!(
-                "{name} shows the certificate of {}: name that domain",
+                "{name} uses the certificate of {}: specify that domain instead",
                 host.domain
             ))),
             None if !name.starts_with("*.") => {
-                Err(ControlError::not_found(format!("there is no domain {name}")))
+                Err(ControlError::not_found(format!("there is no domain {name}; see `stentor domain list`")))
             }
             _ => Ok(()),
         }
@@ -118,7 +119,7 @@ impl Keystore {
     async fn notify_members(&self) -> impl Iterator<Item = String> {
         let silent = self.sync_members().await.into_iter().filter(|(_, ids)| ids.is_none());
         silent.map(|(name, _)| {
-            format!("the member {name} does not answer; it finds the change within a minute")
+            format!("the cluster member {name} does not respond; it will pick up the change within a minute")
         })
     }
 
@@ -155,7 +156,7 @@ impl Keystore {
             self.sync_members().await;
         }
         if !has_other(&id) {
-            tracing::info!(id, "encrypted all stored keys with the new secret");
+            tracing::info!(id, "re-encrypted all stored keys with the new secret");
         }
         Ok(())
     }

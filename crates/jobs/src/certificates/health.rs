@@ -9,7 +9,7 @@ pub(crate) const EXPIRY_HEALTH: HealthCheck<JobContext> = HealthCheck {
     scope: HealthScope::Process,
     run: |context| {
         let alert = |warning: String| {
-            let text = format!("Renewal is overdue: {warning}. `stentor certificate list` says more.");
+            let text = format!("Renewal is overdue: {warning}. Run `stentor certificate list` for details.");
             AlertSubject::Certificate.urgent(text)
         };
         Box::pin(std::future::ready(Ok(context.keystore.warnings().into_iter().map(alert).collect())))
@@ -25,7 +25,8 @@ pub(crate) const DOMAIN_HEALTH: HealthCheck<JobContext> =
 pub fn self_signed_alert(mut domains: Vec<String>) -> Option<HealthAlert> {
     domains.retain(|domain| domain != "localhost" && !domain.ends_with(".localhost"));
     let text = format!(
-        "The certificate is self-signed, so apps and other servers do not trust it: {}. Get one from an authority.",
+        "The certificate is self-signed, so apps and other servers do not trust it: {}. Get a \
+         certificate from a CA such as Let's Encrypt.",
         summarize_names(&domains)
     );
     (!domains.is_empty()).then(|| AlertSubject::Certificate.warning(text))
@@ -59,13 +60,14 @@ async fn domain_alerts(context: &JobContext) -> ControlResult<Vec<HealthAlert>> 
     let mut alerts = Vec::new();
     if !missing.is_empty() {
         let text = format!(
-            "There is no certificate, so clients do not trust the server: {}.",
+            "There is no certificate, so clients do not trust the server: {}. Add one with \
+             `stentor certificate add`, or set acme = true.",
             summarize_names(&missing)
         );
         alerts.push(AlertSubject::Certificate.urgent(text));
     }
     if !failing.is_empty() {
-        let text = format!("The certificate cannot be renewed or read: {}.", summarize_names(&failing));
+        let text = format!("The certificate cannot be renewed or read: {}. Run `stentor certificate list` for details.", summarize_names(&failing));
         alerts.push(AlertSubject::Certificate.warning(text));
     }
     alerts.extend(self_signed_alert(self_signed));

@@ -44,7 +44,7 @@ impl HttpClient for AcmeHttpClient {
         Box::pin(async move {
             // RFC 8555 6.1. The CA supplies most URLs itself.
             if request.uri().scheme_str() != Some("https") {
-                return Err(Error::Str("a URL of the authority does not begin with https://"));
+                return Err(Error::Str("a URL of the CA does not begin with https://"));
             }
             let (head, body) = request.into_parts();
             let Ok(body) = body.collect().await;

@@ -61,12 +61,13 @@ impl KeystoreSettings {
             return Ok(settings);
         };
         let lack = match &config.tls.secret_file {
-            Some(path) => format!("{} does not have it", path.display()),
+            Some(path) => format!("{} does not contain that secret", path.display()),
             None => "tls.secret_file is not set".to_owned(),
         };
         Err(format!(
-            "stored keys ({count}) are encrypted with the secret {id}, but {lack}. Use the file of the server that \
-             stored them. If the secret is lost, write lost_secrets = [\"{id}\"] under [tls]"
+            "stored keys ({count}) are encrypted with the secret {id}, but {lack}. Use the secret \
+             file of the server that stored them. If the secret is lost, set lost_secrets = \
+             [\"{id}\"] under [tls]"
         ))
     }
 
@@ -182,7 +183,8 @@ impl Keystore {
             {
                 tracing::error!(
                     id,
-                    "this member lacks the secret of a stored key; add it to tls.secret_file, and reload"
+                    "this server lacks the secret of a stored key; add it to tls.secret_file, and \
+                     reload"
                 );
             }
             table.set(&name, record);
@@ -262,9 +264,9 @@ impl Keystore {
         let obstacle = |id: &str| {
             members.iter().find_map(|(name, ids)| match ids {
                 Some(ids) if ids.iter().any(|theirs| theirs == id) => None,
-                Some(_) => Some(format!("the member {name} lacks the secret {id} in its tls.secret_file")),
+                Some(_) => Some(format!("the cluster member {name} lacks the secret {id} in its tls.secret_file")),
                 None if table.keys_per_secret.contains_key(id) => None,
-                None => Some(format!("the member {name} does not answer, and may lack the secret {id}")),
+                None => Some(format!("the cluster member {name} does not respond, and may lack the secret {id}")),
             })
         };
         if let Some(id) = settings.secrets.ids().find(|id| obstacle(id).is_none()) {
@@ -273,8 +275,8 @@ impl Keystore {
         Err(match settings.secrets.ids().find_map(obstacle) {
             Some(why) => ControlError::unavailable(why),
             None => ControlError::refused(
-                "a stored key needs a secret: write the output of `stentor cluster key` into a file, name that as \
-                 secret_file under [tls], and reload",
+                "a stored key needs a secret to encrypt it: save the output of `stentor cluster \
+                 key` in a file, set secret_file under [tls] to that file, and reload",
             ),
         })
     }

@@ -98,7 +98,7 @@ impl<'a> OrderAttempt<'a> {
                         domain,
                         name,
                         error,
-                        "the authority refused a name; the certificate lacks it"
+                        "the CA refused a domain name; the certificate does not include it"
                     );
                 }
             }
@@ -206,7 +206,7 @@ impl<'a> OrderAttempt<'a> {
         let (mut certificate, key) = StoredCertificate::from_pem(chain.as_bytes(), key.as_bytes(), now())?;
         // Otherwise the certificate would count as outdated, and be ordered again at once.
         let lacking = names.iter().filter(|name| !certificate.names.contains(name));
-        missing.extend(lacking.map(|name| (name.clone(), "the authority left it out".to_owned())));
+        missing.extend(lacking.map(|name| (name.clone(), "the CA did not include it".to_owned())));
         certificate.directory = Some(self.directory.to_owned());
         let key = self.keystore.seal(&id, self.domain, &key)?;
         Ok(OrderOutcome { issued: Some(KeystoreRecord::new(certificate, key)), missing })
@@ -217,7 +217,7 @@ impl<'a> OrderAttempt<'a> {
         // `instant-acme` panics at a URL that it cannot parse.
         self.directory
             .parse::<stentor_outbound::Uri>()
-            .map_err(|why| format!("acme.directory is no URL: {why}"))?;
+            .map_err(|why| format!("acme.directory is not a valid URL: {why}"))?;
         let name = ca_record_name(self.directory);
         let builder = Account::builder_with_http(Box::new(client.clone()));
         let stored = self.keystore.table().get(&name).cloned().unwrap_or_default();

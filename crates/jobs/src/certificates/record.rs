@@ -115,13 +115,13 @@ impl StoredCertificate {
         let chain = stentor_files::certificates(chain).map_err(|why| format!("the certificate {why}"))?;
         let key = stentor_files::private_key(key).map_err(|why| format!("the key {why}"))?;
         if chain.iter().map(|one| one.len()).sum::<usize>() > CHAIN_BYTES_MAX {
-            return Err(format!("the certificate and its issuers have more than {CHAIN_BYTES_MAX} bytes"));
+            return Err(format!("the certificate chain is larger than {CHAIN_BYTES_MAX} bytes"));
         }
         let chain = sort_chain(chain, &key);
         let der = Zeroizing::new(key.secret_der().to_vec());
         let leaf = chain.first().ok_or("there is no certificate")?;
         let (_, parsed) =
-            X509Certificate::from_der(leaf).map_err(|_| "the certificate is no X.509 certificate")?;
+            X509Certificate::from_der(leaf).map_err(|_| "the certificate is not an X.509 certificate")?;
         let ends = parsed.validity().not_after;
         let expires = u64::try_from(ends.timestamp()).ok().filter(|expires| *expires > now);
         let expires = expires.ok_or_else(|| format!("the certificate expired on {ends}"))?;
@@ -135,7 +135,7 @@ impl StoredCertificate {
             renews: expires - (expires - now) / 3,
             directory: None,
         };
-        certificate.with_key(&der).map_err(|why| format!("the key does not fit the certificate: {why}"))?;
+        certificate.with_key(&der).map_err(|why| format!("the key does not match the certificate: {why}"))?;
         Ok((certificate, der))
     }
 

@@ -47,7 +47,7 @@ impl KeystoreEntry {
         let decrypt = || {
             let certified_key = self.record.certified_key(name, secrets);
             if certified_key.is_none() {
-                tracing::error!(domain = name, "the stored key of a certificate is damaged; add or renew it");
+                tracing::error!(domain = name, "the stored key of a certificate is damaged; add or renew the certificate");
             }
             certified_key.map(Arc::new)
         };
@@ -200,17 +200,17 @@ fn decode(stored: &stentor_engine::StoredRecord) -> ControlResult<Option<Keystor
         Err(DecodeError::Corrupt) => {
             tracing::error!(
                 name = &*stored.key,
-                "the record of a certificate is damaged; it counts as absent"
+                "the record of a certificate is damaged and is ignored; add or renew the certificate"
             );
             Ok(None)
         }
         Err(DecodeError::NewerVersion) => {
-            let message = format!("the record {} was written by a newer version of Stentor", stored.key);
+            let message = format!("the record {} was written by a newer version of Stentor; upgrade this server", stored.key);
             Err(ControlError::internal(message))
         }
     }
 }
 
 pub(super) fn unavailable() -> ControlError {
-    ControlError::unavailable("the store did not answer a question about certificates")
+    ControlError::unavailable("the store did not respond to a certificate query")
 }

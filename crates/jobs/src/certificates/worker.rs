@@ -47,7 +47,7 @@ impl JobContext {
         if let Err(error) = level
             && keystore.settings().config.acme.directory.is_some()
         {
-            tracing::warn!(%error, "no certificates are ordered yet");
+            tracing::warn!(%error, "certificate ordering has not started yet");
         }
         let order = async {
             self.administration.wait_for_level(FormatLevel::V2).await;
@@ -112,7 +112,7 @@ impl Job for CertificateWorker<'_> {
 
     fn on_failure(&self, error: &ControlError, is_first: bool) -> Duration {
         if is_first {
-            tracing::warn!(%error, "could not look after the stored certificates; trying again");
+            tracing::warn!(%error, "could not maintain the stored certificates; retrying");
         }
         DOMAIN_WORK_DELAY
     }

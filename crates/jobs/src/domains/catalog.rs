@@ -166,7 +166,7 @@ fn decode_domain(record: &StoredRecord) -> ControlResult<DomainRecord> {
         Err(DecodeError::Corrupt) => {
             tracing::error!(
                 domain = &*record.key,
-                "the record of a domain is damaged; the domain counts as closed"
+                "the record of a domain is damaged; the domain is treated as closed"
             );
             let mut domain = DomainRecord::new(&record.key, DEFAULT_PROFILE, None);
             domain.state = DomainState::Closed;
@@ -255,7 +255,7 @@ pub(crate) async fn read(
 }
 
 fn unavailable() -> ControlError {
-    ControlError::unavailable("the store did not answer a question about domains")
+    ControlError::unavailable("the store did not respond to a domain query")
 }
 
 fn unreadable(record: &str, error: DecodeError) -> ControlError {
@@ -263,5 +263,5 @@ fn unreadable(record: &str, error: DecodeError) -> ControlError {
         DecodeError::NewerVersion => "was written by a newer version of Stentor",
         DecodeError::Corrupt => "is damaged",
     };
-    ControlError::internal(format!("the record {record} in the catalog of domains {why}"))
+    ControlError::internal(format!("the record {record} in the domain catalog {why}"))
 }

@@ -31,7 +31,8 @@ impl CatalogSync {
     /// of a message for a remote one.
     pub async fn add(&self, addition: DomainAddition<'_>) -> ControlResult<()> {
         if !self.is_agreed(self.catch_up().await?) {
-            let message = "the members have different hosts, profiles, webhooks or scripts: reload them all with the same ones";
+            let message = "the cluster members have different hosts, profiles, webhooks or scripts: give them \
+             all the same configuration, and reload each one";
             return Err(ControlError::unavailable(message));
         }
         let sync_states =
@@ -49,7 +50,8 @@ impl CatalogSync {
             sync_states.iter().find_map(|(name, state)| Some((name, state.missing_profile.as_ref()?)))
         {
             let message =
-                format!("the member {name} lacks the profile {profile}; new domains open once it has it");
+                format!("the cluster member {name} lacks the profile {profile}; new domains open once you \
+                 add the profile there and reload");
             return Err(ControlError::unavailable(message));
         }
         self.advance(domains, DomainState::Adding, DomainState::Open).await
@@ -174,7 +176,7 @@ impl CatalogSync {
             return Ok(());
         }
         // A program of level 1 does not read the salt, so it could only join with the previous hosts.
-        let allowed = self.administration.level().require(FormatLevel::V2, "changing them while members run");
+        let allowed = self.administration.level().require(FormatLevel::V2, "changing them in a running cluster");
         allowed.map_err(ControlError::conflict)?;
         let sync_states = self.sync_members().await?;
         let others: Vec<_> = sync_states
@@ -183,12 +185,12 @@ impl CatalogSync {
             .map(|(name, _)| &**name)
             .collect();
         if !others.is_empty() {
-            return Err(ControlError::conflict(format!("reload {} with the same ones", others.join(", "))));
+            return Err(ControlError::conflict(format!("reload {} with the same hosts, profiles, webhooks and scripts", others.join(", "))));
         }
         let unannounced = self.announce_guard();
         let change = CatalogChange::new(Vec::new(), Some(known.digest ^ member.settings_digest));
         if !self.commit(change, known.position).await? && !self.is_agreed(self.catch_up().await?) {
-            return Err(ControlError::unavailable("the server tries again by itself"));
+            return Err(ControlError::unavailable("the server retries automatically"));
         }
         drop(guard);
         unannounced.announce().await.map(drop)
@@ -210,7 +212,7 @@ impl DomainAddition<'_> {
             for name in table.claimed_domains(&VirtualHost::from_record(&record)) {
                 if prepare_domainpart(&name).ok().as_deref() != Some(&*name) {
                     return Err(ControlError::refused(format!(
-                        "{domain} cannot be added: {name} is no domain"
+                        "{domain} cannot be added: {name} is not a valid domain"
                     )));
                 }
                 let component =
@@ -224,7 +226,7 @@ impl DomainAddition<'_> {
         }
         if table.stored_count() > STORED_DOMAINS_MAX {
             return Err(ControlError::refused(format!(
-                "a server can have {STORED_DOMAINS_MAX} stored domains"
+                "a server can have at most {STORED_DOMAINS_MAX} stored domains"
             )));
         }
         Ok(records)
@@ -234,7 +236,7 @@ impl DomainAddition<'_> {
 fn taken(name: &str, by: &VirtualHost) -> String {
     match by.state {
         DomainState::Removing(_) => format!("{} is still being removed", by.domain),
-        _ if *by.domain == *name => format!("{name} is a domain of this server already"),
+        _ if *by.domain == *name => format!("{name} is already a domain of this server"),
         _ => format!("{name} belongs to {}", by.domain),
     }
 }
@@ -242,8 +244,9 @@ fn taken(name: &str, by: &VirtualHost) -> String {
 fn not_stored_error(hosts: &Hosts, domain: &str) -> ControlError {
     if hosts.get(domain).is_some() {
         let message =
-            format!("{domain} is a [[host]] of the configuration: change it there, and run `stentor reload`");
+            format!("{domain} is a [[host]] in the configuration file: change it there, and run `stentor \
+             reload`");
         return ControlError::refused(message);
     }
-    ControlError::not_found(format!("there is no domain {domain}"))
+    ControlError::not_found(format!("there is no domain {domain}; see `stentor domain list`"))
 }

@@ -97,7 +97,7 @@ impl CatalogSync {
             |_| true,
             times,
         );
-        let then = "the server goes on by itself once it does, or has left";
-        responses.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not answer; {then}")))
+        let then = "the change continues automatically once it responds or has left the cluster";
+        responses.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not respond; {then}")))
     }
 }

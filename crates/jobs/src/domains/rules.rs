@@ -34,15 +34,16 @@ impl CatalogSync {
             change(&mut rules)?;
             if rules.banned.iter().chain(&rules.blocked).map(String::len).sum::<usize>() > RULES_BYTES_MAX {
                 return Err(ControlError::refused(format!(
-                    "the banned addresses and blocked servers can have {RULES_BYTES_MAX} bytes together: remove some, \
-                     and block their domains by federation.blocked"
+                    "the banned addresses and blocked servers exceed their combined limit of \
+                     {RULES_BYTES_MAX} bytes: remove some, and block their domains with \
+                     federation.blocked"
                 )));
             }
             if rules == earlier || self.commit(CatalogChange::from_rules(rules), position).await? {
                 break earlier;
             }
             if begun.elapsed() >= DOMAIN_CHANGE_TIMEOUT {
-                return Err(ControlError::timed_out("the change was not confirmed in time; repeat it"));
+                return Err(ControlError::timed_out("the change was not confirmed in time; try again"));
             }
             sleep(DOMAIN_RETRY_DELAY).await;
         };

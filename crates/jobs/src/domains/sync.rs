@@ -103,11 +103,12 @@ impl CatalogSync {
         }
         match (was_agreed, is_agreed) {
             (false, true) => {
-                tracing::info!(target: LOG_TARGET, "all members have the same hosts, profiles, webhooks and scripts again")
+                tracing::info!(target: LOG_TARGET, "all cluster members have the same hosts, profiles, webhooks and scripts again")
             }
             (true, false) => {
                 tracing::error!(
-                    target: LOG_TARGET, "the other members have changed their hosts, profiles, webhooks or scripts; reload this one"
+                    target: LOG_TARGET, "the other cluster members have changed their hosts, profiles, webhooks or \
+                     scripts; update this server's configuration and reload it"
                 )
             }
             _ => {}
@@ -132,8 +133,8 @@ impl CatalogSync {
         let waits = self.agree_on_config().await.err()?;
         self.worker_wakeup.notify_one();
         Some(format!(
-            "the members differ in their hosts, profiles, webhooks or scripts, and added and dropped hosts and profiles take \
-             effect when all members have them: {waits}"
+            "the cluster members differ in their hosts, profiles, webhooks or scripts; added and \
+             removed hosts and profiles take effect once all cluster members agree: {waits}"
         ))
     }
 }
@@ -150,7 +151,8 @@ pub fn check_configuration(hosts: &Hosts, table: &DomainTable) -> Result<(), Str
     for name in of_hosts.chain(hosts.components.domains().map(Into::into)) {
         if let Some(stored) = table.reserved_by(&name) {
             return Err(format!(
-                "the configuration has {name}, which belongs to the stored domain {}: take it out of the configuration",
+                "the configuration has {name}, which belongs to the stored domain {}: remove it \
+                 from the configuration",
                 stored.domain
             ));
         }

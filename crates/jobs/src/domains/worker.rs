@@ -76,7 +76,7 @@ impl Job for DomainWorker<'_> {
 
     fn on_failure(&self, error: &ControlError, is_first: bool) -> Duration {
         if is_first {
-            tracing::warn!(%error, "could not finish a change of domains; trying again");
+            tracing::warn!(%error, "could not finish a domain change; retrying");
         }
         DOMAIN_WORK_DELAY
     }

@@ -21,7 +21,7 @@ pub fn check_name(name: &str) -> ControlResult<()> {
     let is_unfit = |character: char| character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}');
     if name.trim().is_empty() || name.len() > GROUP_NAME_BYTES_MAX || name.contains(is_unfit) {
         return Err(ControlError::refused(format!(
-            "{name:.80?}: a name has 1 to {GROUP_NAME_BYTES_MAX} bytes, and no control characters"
+            "{name:.80?}: a name must have 1 to {GROUP_NAME_BYTES_MAX} bytes, and no control characters"
         )));
     }
     Ok(())
@@ -121,11 +121,11 @@ impl JobContext {
         let created = group_record
             .map_or(self.has_group_identities().then_some(u64::MAX), |group_record| group_record.created);
         let room = self.room_of_group(group);
-        let room = room.ok_or_else(|| ControlError::refused(format!("{} has no rooms", group.domain())))?;
+        let room = room.ok_or_else(|| ControlError::refused(format!("{} has no room service; set rooms = true for it", group.domain())))?;
         if is_room_free(&self.read(EntityKey::Room(room.clone()), room_queries()).await?, created) {
             return Ok(());
         }
-        Err(ControlError::conflict(format!("there is a room {room} already, which is not the group's")))
+        Err(ControlError::conflict(format!("the room {room} already exists, and does not belong to the group")))
     }
 
     /// These accounts as members of a group, in order. `None` for one that does not exist.
@@ -137,7 +137,7 @@ impl JobContext {
         if let Some(other) = accounts.iter().find(|account| account.domain() != group.domain()) {
             let domain = group.domain();
             return Err(ControlError::refused(format!(
-                "{other} cannot join: a group of {domain} has only accounts of {domain}"
+                "{other} cannot join: a group of {domain} can only contain accounts of {domain}"
             )));
         } else if accounts.len() > MEMBERS_MAX {
             return Err(too_large(group));
@@ -164,13 +164,14 @@ impl JobContext {
         let id = group.local().unwrap_or_default().to_owned();
         if id.len() > GROUP_NAME_BYTES_MAX {
             return Err(ControlError::refused(format!(
-                "the id of a group has at most {GROUP_NAME_BYTES_MAX} bytes"
+                "a group id can have at most {GROUP_NAME_BYTES_MAX} bytes"
             )));
         }
         let command = GroupChange { id, is_directory, created: None, edit }.command();
         if matches!(&command, EntityCommand::Request(request) if request.size() > GROUP_CHANGE_BYTES_MAX) {
             let message = format!(
-                "the addresses and names of the members have more than {GROUP_CHANGE_BYTES_MAX} bytes"
+                "the addresses and names of the members have more than {GROUP_CHANGE_BYTES_MAX} \
+                 bytes; add fewer members at a time"
             );
             return Err(ControlError::refused(message));
         }
@@ -179,7 +180,7 @@ impl JobContext {
             GroupChangeOutcome::Stored(size) => Ok(size),
             GroupChangeOutcome::NotFound => Err(not_found(group)),
             GroupChangeOutcome::Exists => {
-                Err(ControlError::conflict(format!("there is a group {group} already")))
+                Err(ControlError::conflict(format!("the group {group} already exists")))
             }
             GroupChangeOutcome::OtherSource => Err(source_conflict_error(group, is_directory)),
             GroupChangeOutcome::TooLarge => Err(too_large(group)),
@@ -190,7 +191,7 @@ impl JobContext {
 /// The error for a directory that meets a group that was made by hand, or the other way round.
 pub fn source_conflict_error(group: &BareJid, is_directory: bool) -> ControlError {
     ControlError::conflict(match is_directory {
-        true => format!("the group {group} was made by hand, so the directory leaves it alone"),
-        false => format!("the group {group} comes from the directory, and can only be changed there"),
+        true => format!("the group {group} was created manually, so the LDAP sync does not change it"),
+        false => format!("the group {group} comes from the LDAP directory, and can only be changed there"),
     })
 }

@@ -37,7 +37,7 @@ impl JobContext {
             }
             [] => return Ok(ImportProgress::Stored(0)),
             [TransferRecord::Group(group)] => group,
-            _ => return Err(ControlError::bad_request("a group is one piece")),
+            _ => return Err(ControlError::bad_request("a group must be imported as a single record")),
         };
         check_name(&group.name)?;
         for name in group.members.values().flatten() {
@@ -48,7 +48,7 @@ impl JobContext {
         let people = self.resolve_members(address, &accounts.iter().collect::<Vec<_>>()).await?;
         let absent = group.members.len() - people.iter().flatten().count();
         if absent > 0 {
-            tracing::warn!(group = %address, absent, "an imported group lacks the members that have no account");
+            tracing::warn!(group = %address, absent, "members without an account were omitted from an imported group");
         }
         let members = people
             .into_iter()

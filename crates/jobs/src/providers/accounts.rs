@@ -158,7 +158,7 @@ impl ProviderRegistry {
         };
         if identity.id.iter().chain(&identity.password_changed).any(is_bad) {
             return Err(ControlError::refused(
-                "the provider's id or time for the person is too long, or is no text",
+                "the provider's id or timestamp for the user is too long, or is not text",
             ));
         }
         let password_changed = if self.is_level_3() { identity.password_changed.clone() } else { None };
@@ -183,14 +183,14 @@ impl ProviderRegistry {
                 .await?
             {
                 Some(CommandReply::Done) => {
-                    tracing::info!(account = %jid, "created an account for a provider's person");
+                    tracing::info!(account = %jid, "created an account for a login provider's user");
                     return Ok(AdmissionOutcome::Created);
                 }
                 // Another login was quicker.
                 Some(CommandReply::Exists) => {}
                 _ => {
                     return Err(ControlError::unavailable(
-                        "could not create the account; it may be being imported",
+                        "could not create the account; an import may be in progress",
                     ));
                 }
             },
@@ -250,7 +250,7 @@ impl ProviderRegistry {
             SuspendAccount { reason: Some("the login provider no longer admits this person".into()) },
         )
         .await?;
-        tracing::info!(account = %jid, reason, "disabled an account for its provider");
+        tracing::info!(account = %jid, reason, "disabled an account because its login provider no longer admits the user");
         Ok(())
     }
 
@@ -288,5 +288,5 @@ impl ProviderRegistry {
 }
 
 fn no_response_error() -> ControlError {
-    ControlError::unavailable("the store did not answer; try again")
+    ControlError::unavailable("the store did not respond; try again")
 }

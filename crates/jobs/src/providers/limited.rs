@@ -109,7 +109,7 @@ impl LimitedProvider {
 
     async fn with_limits<T>(&self, call: impl Future<Output = T>) -> Result<T, ProviderUnavailableError> {
         let full = |_| {
-            ProviderUnavailableError(format!("{PROVIDER_REQUESTS_MAX} logins wait for the provider already"))
+            ProviderUnavailableError(format!("{PROVIDER_REQUESTS_MAX} logins are already waiting for the provider"))
         };
         let _queue_permit = self.queue_permits.try_acquire().map_err(full)?;
         let response = tokio::time::timeout(self.timeout, async {
@@ -117,7 +117,7 @@ impl LimitedProvider {
             call.await
         });
         response.await.map_err(|_| {
-            ProviderUnavailableError(format!("no answer within {} seconds", self.timeout.as_secs()))
+            ProviderUnavailableError(format!("no response within {} seconds", self.timeout.as_secs()))
         })
     }
 

@@ -53,11 +53,11 @@ impl LimitedProvider {
         let identity = self.verify(LoginCredentials { user, domain, secret }, login_trace).await?;
         match (BareJid::new(Some(&identity.user), domain), account) {
             (Err(why), _) => Err(ProviderLoginError::Denied(format!(
-                "no address can have the name {:?}: {why}",
+                "{:?} is not a valid account name: {why}",
                 identity.user
             ))),
             (Ok(proved), Some(named)) if proved != *named => {
-                Err(ProviderLoginError::Denied(format!("this is the login of {proved}, not of {named}")))
+                Err(ProviderLoginError::Denied(format!("the credentials belong to {proved}, not to {named}")))
             }
             (Ok(proved), _) => Ok((proved, identity)),
         }
@@ -71,10 +71,12 @@ impl AdmissionOutcome {
             Self::Created | Self::Admitted => None,
             Self::Disabled => Some("an operator has disabled the account"),
             Self::OtherIdentity => Some(
-                "the account belongs to an earlier person with this name; `stentor user enable` hands it over with its data",
+                "the account belongs to a previous user with this name; `stentor user enable` \
+                 hands it over with its data",
             ),
             Self::Reserved => Some(
-                "the name is that of a removed account, which only `stentor user create` gives out again, or no account may have it",
+                "the name is not allowed, or belongs to a deleted account; only `stentor user \
+                 create` can reuse a deleted account's name",
             ),
         }
     }
@@ -107,7 +109,7 @@ impl ProviderRegistry {
         self.record_outcome(ProviderOutcome::Denied);
         // The per-address limits on failed logins also limit these log lines.
         let account = login.account.as_ref().map_or(login.domain.as_str(), BareJid::as_str);
-        tracing::info!(account, reason, "refused a login for its provider");
+        tracing::info!(account, reason, "refused a login that needs a login provider");
         Err(failure)
     }
 
@@ -167,7 +169,7 @@ impl ProviderRegistry {
                     JobContext::now() < seen.saturating_add(OUTAGE_GRACE_PERIOD.as_millis() as u64);
                 is_trusted
                     .then_some(true)
-                    .ok_or_else(|| ControlError::unavailable("the login provider does not answer"))
+                    .ok_or_else(|| ControlError::unavailable("the login provider does not respond"))
             }
         }
     }

@@ -33,7 +33,7 @@ pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
     scope: HealthScope::Process,
     run: |context| {
         let alert = |(owner, reason): (String, String)| {
-            AlertSubject::Provider.urgent(format!("The login provider of {owner} does not answer: {reason}"))
+            AlertSubject::Provider.urgent(format!("The login provider of {owner} does not respond: {reason}"))
         };
         Box::pin(std::future::ready(Ok(context.providers.failures().into_iter().map(alert).collect())))
     },
@@ -176,9 +176,9 @@ impl ProviderRegistry {
         let rechecks =
             [("done", count(ProviderOutcome::Rechecked)), ("failed", count(ProviderOutcome::RecheckFailed))];
         let calls: usize = table.0.values().map(|limited| limited.in_flight()).sum();
-        let checked = "Logins that a provider had to check";
-        let searches = "Searches for people whom a provider has disabled";
-        let waiting = "Calls to login providers that are under way, or wait for their turn";
+        let checked = "Logins that were checked by a login provider";
+        let searches = "Checks for users that a login provider has disabled";
+        let waiting = "Requests to login providers that are in flight or queued";
         let mut metrics = vec![
             Metric::counters("stentor_provider_logins_total", checked, "outcome", logins),
             Metric::counters("stentor_provider_rechecks_total", searches, "outcome", rechecks),
@@ -196,8 +196,8 @@ impl JobContext {
             return Ok(());
         }
         Err(ControlError::refused(format!(
-            "a provider checks the logins of {domain}, so its accounts have no password here; `stentor user create \
-             --no-password` creates one before its first login"
+            "a provider checks the logins of {domain}, so its accounts have no password here; to \
+             create an account before its first login, run `stentor user create --no-password`"
         )))
     }
 }

@@ -151,7 +151,8 @@ impl ProviderRegistry {
         drop(responses);
         if !has_enabled && disabled.len() >= ALL_DISABLED_MIN {
             return Err(format!(
-                "the service knows none of {} people, so it may have lost its data",
+                "the service knows none of the checked users ({}), so it may have lost its data; \
+                 check the service",
                 disabled.len()
             ));
         }
@@ -187,7 +188,7 @@ impl Job for RecheckJob {
     fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
         let provider = self.owner.name();
         let reason = &error.message;
-        tracing::warn!(provider, reason, "could not find out whom a login provider has disabled");
+        tracing::warn!(provider, reason, "could not check which users a login provider has disabled");
         self.due - Instant::now()
     }
 }

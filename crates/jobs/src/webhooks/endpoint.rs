@@ -140,7 +140,7 @@ impl WebhookEndpoint {
         }
         let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
         Err(WebhookError {
-            reason: format!("the answer has the status {}{hint}", status.as_u16()),
+            reason: format!("the response has the status {}{hint}", status.as_u16()),
             retry_after: stentor_outbound::retry_after(&response, SystemTime::now())
                 .map(|delay| delay.min(RETRY_AFTER_MAX)),
         })

@@ -77,7 +77,7 @@ impl JobContext {
             if !names.is_empty()
                 && let Err(error) = level
             {
-                tracing::warn!(%error, "webhooks get no events yet");
+                tracing::warn!(%error, "webhook delivery has not started yet");
             }
             workers.retain(|name, _| names.contains(name));
             self.webhooks.metrics.retain(&names);

@@ -72,11 +72,11 @@ impl ScriptServiceClient {
             .uris
             .get(&service_request.service)
             .zip(self.client.as_ref())
-            .ok_or("it is not in the settings")?;
+            .ok_or("it is not listed in the script's services setting")?;
         let _permit = self
             .permits
             .try_acquire()
-            .map_err(|_| format!("{SERVICE_REQUESTS_MAX} questions are under way"))?;
+            .map_err(|_| format!("{SERVICE_REQUESTS_MAX} requests are already in flight"))?;
         let id = format!("ask_{:016x}", getrandom::u64().unwrap_or_default());
         let request = signed(uri, &self.keys, &id, Bytes::from(service_request.body.to_string()))?;
         let response = client
@@ -84,10 +84,10 @@ impl ScriptServiceClient {
             .await
             .map_err(|why| why.to_string())?;
         match response.status() {
-            status if !status.is_success() => Err(format!("the answer has the status {}", status.as_u16())),
+            status if !status.is_success() => Err(format!("the response has the status {}", status.as_u16())),
             _ if response.body().is_empty() => Ok(Value::Null),
             _ => {
-                serde_json::from_slice(response.body()).map_err(|why| format!("the answer is no JSON: {why}"))
+                serde_json::from_slice(response.body()).map_err(|why| format!("the response is not valid JSON: {why}"))
             }
         }
     }
@@ -104,7 +104,7 @@ impl JobContext {
         let services = self.webhooks.endpoints.borrow().scripts.get(&script).map(Arc::clone);
         let answer = match services {
             Some(services) => services.call(service_request).await,
-            None => Err("a reload has removed the script".to_owned()),
+            None => Err("the script was removed by a reload".to_owned()),
         };
         let response =
             Stanza::iq(IqType::Result, "script").with(&ScriptServiceResponse { id, answer }.to_element());
@@ -134,7 +134,7 @@ impl WebhookDispatcher {
         attempts: u32,
     ) -> Result<(), String> {
         use ControlErrorKind::{Fault, TimedOut, TooManyRequests, Unavailable};
-        let action_executor = self.action_executor.get().ok_or("the server starts")?;
+        let action_executor = self.action_executor.get().ok_or("the server is starting")?;
         let fail = |owner: &str, reason: &str| {
             if let Some(loaded_script) = self.administration.hosts().script(script) {
                 loaded_script.record_failure(owner, reason);
@@ -143,7 +143,7 @@ impl WebhookDispatcher {
         for event in events {
             let Ok(ScriptActionPayload { owner, action }) = ScriptActionPayload::deserialize(&event.data)
             else {
-                fail("", &format!("actions were dropped, since too many waited: {}", event.data));
+                fail("", &format!("actions were dropped because the queue was full: {}", event.data));
                 continue;
             };
             let name = match &action {

@@ -115,7 +115,7 @@ impl WebhookWorker {
         };
         // Throttled per webhook, since all of its queues would log the same failure.
         if self.webhooks.metrics.record_failure(&self.name) {
-            tracing::warn!(target: LOG_TARGET, webhook = self.name, reason, "could not deliver events; trying again");
+            tracing::warn!(target: LOG_TARGET, webhook = self.name, reason, "could not deliver events; retrying");
         }
         self.failures = self.failures.saturating_add(1);
         self.retry_batch_size = Some(batch.entries.max(1));
@@ -129,7 +129,7 @@ impl WebhookWorker {
         let metrics = &self.webhooks.metrics;
         let (_, serial) = batch.last;
         if metrics.record_delivered(&self.name, batch.events.len() as u64) {
-            tracing::info!(target: LOG_TARGET, webhook = self.name, "events are delivered again");
+            tracing::info!(target: LOG_TARGET, webhook = self.name, "event delivery has recovered");
         }
         if serial >= head.last_serial() {
             metrics.record_backlog(&self.name, self.queue_number, None);
@@ -171,7 +171,7 @@ impl Job for WebhookWorker {
 
     async fn run_round(&mut self) -> ControlResult<Duration> {
         self.backoff = None;
-        let attempt = self.attempt().await.ok_or("the queue or the store has not answered".to_owned());
+        let attempt = self.attempt().await.ok_or("the queue or the store did not respond".to_owned());
         attempt.flatten().map(|()| Duration::ZERO).map_err(ControlError::unavailable)
     }
 

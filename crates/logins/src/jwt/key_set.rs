@@ -83,9 +83,9 @@ impl JwksCache {
         if response.status() != StatusCode::OK {
             return Err(format!("the status is {}", response.status()));
         }
-        let keys = keys::parse_json(response.body()).map_err(|why| format!("the answer {why}"))?;
+        let keys = keys::parse_json(response.body()).map_err(|why| format!("the response {why}"))?;
         // Everybody can read the set, and could sign with such a key.
         let public: Vec<_> = keys.into_iter().filter(|key| !key.is_secret()).collect();
-        if public.is_empty() { Err("the answer has no public key".to_owned()) } else { Ok(public) }
+        if public.is_empty() { Err("the response has no public key".to_owned()) } else { Ok(public) }
     }
 }

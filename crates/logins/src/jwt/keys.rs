@@ -60,11 +60,11 @@ impl JwtKey {
 
 /// The keys for signatures in a JWK, or in a set of them (RFC 7517).
 pub(super) fn parse_json(text: &[u8]) -> Result<Vec<JwtKey>, String> {
-    let json: Value = serde_json::from_slice(text).map_err(|_| "is no JSON")?;
+    let json: Value = serde_json::from_slice(text).map_err(|_| "is not valid JSON")?;
     let all = json.get("keys").and_then(Value::as_array).map_or(std::slice::from_ref(&json), Vec::as_slice);
     let none = match json.get("jwks_uri") {
-        Some(_) => "describes a provider; name the address in its jwks_uri",
-        None => "has no key for signatures",
+        Some(_) => "is an OpenID discovery document; use the URL in its jwks_uri instead",
+        None => "has no signing key",
     };
     check_count(all.iter().filter_map(JwtKey::from_jwk).collect(), none)
 }
@@ -79,19 +79,19 @@ fn parse_pem(text: &[u8]) -> Result<Vec<JwtKey>, String> {
     let mut issuer = None;
     let blocks = stentor_files::normalize_pem(text);
     if blocks.len() < String::from_utf8_lossy(text).matches(PEM_BEGIN).count() {
-        return Err(format!("has no usable public key in its block {} of PEM", blocks.len() + 1));
+        return Err(format!("has no usable public key in PEM block {}", blocks.len() + 1));
     }
     for (number, block) in (1..).zip(blocks) {
         let (subject, next_issuer) = subject_and_issuer(&block).unzip();
         if subject.is_none() || subject != issuer {
             let key = readers.iter().find_map(|read| read(&block).ok());
             keys.push(JwtKey::unnamed(
-                key.ok_or_else(|| format!("has no usable public key in its block {number} of PEM"))?,
+                key.ok_or_else(|| format!("has no usable public key in PEM block {number}"))?,
             ));
         }
         issuer = next_issuer.filter(|issuer| Some(issuer) != subject.as_ref());
     }
-    check_count(keys, "has neither a public key in PEM nor a JWK")
+    check_count(keys, "has neither a PEM public key nor a JWK")
 }
 
 /// The subject and the issuer, if the block is a certificate.
@@ -129,7 +129,7 @@ pub(super) fn read_secret_file(path: &Path) -> Result<Vec<JwtKey>, String> {
     let secret = files::secret(path)?;
     // The first line of a key file is the same everywhere, and so no secret.
     if secret.starts_with(PEM_BEGIN) {
-        return checked(path, Err("has a key in PEM; name it by key_file".to_owned()));
+        return checked(path, Err("has a PEM key; set it as key_file instead".to_owned()));
     }
     let key = DecodingKey::from_secret(secret.as_bytes()).map_err(|_| "is empty".to_owned());
     checked(path, key.map(|key| vec![JwtKey::unnamed(key)]))
@@ -138,7 +138,7 @@ pub(super) fn read_secret_file(path: &Path) -> Result<Vec<JwtKey>, String> {
 fn checked(path: &Path, keys: Result<Vec<JwtKey>, String>) -> Result<Vec<JwtKey>, String> {
     let keys = keys.map_err(|why| format!("{} {why}", path.display()))?;
     if keys.iter().any(JwtKey::is_too_short) {
-        return Err(format!("{} has a secret of less than {SECRET_BYTES_MIN} bytes", path.display()));
+        return Err(format!("{} has a secret of less than {SECRET_BYTES_MIN} bytes; use a longer secret", path.display()));
     }
     Ok(keys)
 }

@@ -130,7 +130,7 @@ impl JwtProvider {
     pub async fn refresh(&self, login_trace: &mut LoginTrace) -> Result<(), ProviderUnavailableError> {
         if let JwtKeySource::Jwks(set) = &self.source {
             set.refresh().await?;
-            login_trace.record(format_args!("{}: {} keys for signatures", set.url, set.keys().len()));
+            login_trace.record(format_args!("{}: signing keys: {}", set.url, set.keys().len()));
         }
         Ok(())
     }
@@ -154,10 +154,10 @@ impl JwtProvider {
         login_trace: &mut LoginTrace,
     ) -> Result<ProviderIdentity, ProviderLoginError> {
         let header = decode_header(login.secret).map_err(|_| {
-            ProviderLoginError::Denied("this is no JWT, or none with a known kind of signature".to_owned())
+            ProviderLoginError::Denied("this is not a JWT, or its signature algorithm is not supported".to_owned())
         })?;
         let key = header.kid.as_deref().map(|id| format!(" and the key {}", quoted(id))).unwrap_or_default();
-        login_trace.record(format_args!("the token names the algorithm {:?}{key}", header.alg));
+        login_trace.record(format_args!("the token specifies the algorithm {:?}{key}", header.alg));
         let mut claims = self.decode(login, &header);
         let is_known = header.kid.is_some() && self.keys().iter().any(|key| key.id == header.kid);
         if claims.is_none() && !is_known {
@@ -165,11 +165,11 @@ impl JwtProvider {
             claims = self.decode(login, &header);
         }
         let unsigned = || match self.keys().iter().any(|key| key.matches_header(&header)) {
-            true => "the token's signature is wrong".to_owned(),
-            false => format!("no key fits the token, which names the algorithm {:?}{key}", header.alg),
+            true => "the token's signature is invalid".to_owned(),
+            false => format!("no key matches the token, which specifies the algorithm {:?}{key}", header.alg),
         };
         let claims = claims.unwrap_or_else(|| Err(unsigned())).map_err(ProviderLoginError::Denied)?;
-        login_trace.record("its signature is right, and so are its times, its issuer and its audience");
+        login_trace.record("its signature, validity period, issuer and audience are correct");
         self.check_claims(&header, &claims)
             .and_then(|()| self.user_from_claims(&claims, login.domain))
             .map_err(ProviderLoginError::Denied)
@@ -208,7 +208,7 @@ impl JwtProvider {
         let is_logout =
             header.typ.as_ref().is_some_and(|typ| typ.to_ascii_lowercase().ends_with("logout+jwt"));
         if is_logout || claims.get("events").is_some_and(Value::is_object) {
-            return Err("the token reports an event, such as a logout".to_owned());
+            return Err("the token is an event token, such as a logout token, and cannot be used to log in".to_owned());
         }
         // OpenID Connect Core 5.1 has such claims for `email` and `phone_number`.
         if has_claim(claims, &format!("{user_claim}_verified"), "false") {
@@ -226,7 +226,7 @@ impl JwtProvider {
         let text = |name: &str| match claims.get(name) {
             Some(Value::String(text)) if !text.is_empty() => Ok(text.clone()),
             Some(Value::Number(number)) => Ok(number.to_string()),
-            _ => Err(format!("the token has no claim {name} with a text")),
+            _ => Err(format!("the token has no string claim {name}")),
         };
         let named = text(user_claim)?;
         let is_for_domain =
@@ -249,8 +249,8 @@ impl JwtProvider {
         };
         if *is_shared && !is_for_domain && (suffix.is_some() || user == named) {
             return Err(format!(
-                "the token would open accounts in all domains of the profile: write the whole address in \
-                 {user_claim}, or {DOMAIN} in login.jwt.audience"
+                "the token would be valid for accounts in all domains of the profile: put the \
+                 full address in {user_claim}, or {DOMAIN} in login.jwt.audience"
             ));
         }
         Ok(ProviderIdentity {
@@ -289,7 +289,7 @@ fn explain(error: &ErrorKind, claims: &Value, issuer: Option<&str>, audience: Op
     };
     match (error, audience) {
         (ErrorKind::ExpiredSignature, _) => format!("the token expired {} seconds ago", seconds("exp")),
-        (ErrorKind::ImmatureSignature, _) => format!("the token is only valid in {} seconds", seconds("nbf")),
+        (ErrorKind::ImmatureSignature, _) => format!("the token is not valid for another {} seconds; check the clocks of this server and the issuer", seconds("nbf")),
         (ErrorKind::InvalidIssuer, _) => {
             format!("the token's iss is {}, not {:?}", shown("iss"), issuer.unwrap_or_default())
         }
@@ -301,7 +301,8 @@ fn explain(error: &ErrorKind, claims: &Value, issuer: Option<&str>, audience: Op
         }
         (ErrorKind::MissingRequiredClaim(name), Some(audience)) if name == "aud" => {
             format!(
-                "the token has no aud; its issuer must add {audience:?}, in Keycloak by an audience mapper"
+                "the token has no aud; its issuer must add {audience:?} (in Keycloak, with an \
+                 audience mapper)"
             )
         }
         (ErrorKind::MissingRequiredClaim(name) | ErrorKind::InvalidClaimFormat(name), _) => {

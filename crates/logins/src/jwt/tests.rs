@@ -71,14 +71,14 @@ async fn each_claim_is_checked() {
         (json!({ "sub": "juliet@a.example." }), "yes: juliet."),
         (
             json!({ "events": { "http://schemas.openid.net/event/backchannel-logout": {} } }),
-            "no: the token reports",
+            "no: the token is an event token",
         ),
-        (json!({ "sub": "" }), "no: the token has no claim sub"),
-        (json!({ "sub": null }), "no: the token has no claim sub"),
+        (json!({ "sub": "" }), "no: the token has no string claim sub"),
+        (json!({ "sub": null }), "no: the token has no string claim sub"),
         (json!({ "exp": now - 600 }), "no: the token expired"),
         (json!({ "exp": null }), "no: the token has no valid exp"),
         (json!({ "exp": "never" }), "no: the token has no valid exp"),
-        (json!({ "nbf": now + 3_000 }), "no: the token is only valid in"),
+        (json!({ "nbf": now + 3_000 }), "no: the token is not valid for another"),
         (json!({ "iss": "other" }), "no: the token's iss is \"other\""),
         (json!({ "iss": null }), "no: the token has no valid iss"),
         (json!({ "aud": "b.example" }), "no: the token's aud is \"b.example\""),
@@ -96,13 +96,13 @@ async fn forged_and_malformed_tokens_are_refused() {
     let same = json!({});
     let own_key = json!({ "alg": "HS256", "jwk": { "kty": "oct", "k": encoded("other") } });
     for (token, expected) in [
-        (token(&json!({ "alg": "none" }), &same, |_| Vec::new()), "no: this is no JWT"),
-        (token(&plain, &same, |_| Vec::new()), "no: the token's signature is wrong"),
-        (by_secret("other", &own_key, &same), "no: the token's signature is wrong"),
-        (by_secret(SECRET, &json!({ "alg": "RS256" }), &same), "no: no key fits"),
+        (token(&json!({ "alg": "none" }), &same, |_| Vec::new()), "no: this is not a JWT"),
+        (token(&plain, &same, |_| Vec::new()), "no: the token's signature is invalid"),
+        (by_secret("other", &own_key, &same), "no: the token's signature is invalid"),
+        (by_secret(SECRET, &json!({ "alg": "RS256" }), &same), "no: no key matches"),
         (by_secret(SECRET, &json!({ "alg": "HS256", "crit": ["x"] }), &same), "no: the token is malformed"),
-        (by_secret(SECRET, &plain, &same) + ".x", "no: this is no JWT"),
-        ("a password".to_owned(), "no: this is no JWT"),
+        (by_secret(SECRET, &plain, &same) + ".x", "no: this is not a JWT"),
+        ("a password".to_owned(), "no: this is not a JWT"),
     ] {
         check(&jwt, &token, expected).await;
     }
@@ -112,7 +112,7 @@ async fn forged_and_malformed_tokens_are_refused() {
 async fn token_for_a_profile_must_name_its_domain() {
     let shared = |secret_file| JwtSettings { secret_file, is_shared: true, ..JwtSettings::default() };
     let jwt = with_file(SECRET, shared).unwrap();
-    for (sub, expected) in [("juliet", "no: the token would open"), ("juliet@a.example", "yes: juliet.")] {
+    for (sub, expected) in [("juliet", "no: the token would be valid"), ("juliet@a.example", "yes: juliet.")] {
         check(
             &jwt,
             &by_secret(SECRET, &json!({ "alg": "HS256" }), &json!({ "sub": sub, "aud": null })),
@@ -127,14 +127,14 @@ async fn public_key_is_never_a_secret() {
     let samples: Value = serde_json::from_str(include_str!("rsa_samples.json")).unwrap();
     let sample = |name: &str| samples[name].as_str().unwrap();
     let jwk = json!({ "kty": "RSA", "alg": "RS256", "n": sample("n"), "e": "AQAB" }).to_string();
-    for (key, by_pss) in [(sample("pem"), "yes: juliet."), (&jwk, "no: no key fits")] {
+    for (key, by_pss) in [(sample("pem"), "yes: juliet."), (&jwk, "no: no key matches")] {
         let jwt = with_file(key, |key_file| JwtSettings { key_file, ..JwtSettings::default() }).unwrap();
         check(&jwt, sample("RS256"), "yes: juliet.").await;
         check(&jwt, sample("PS256"), by_pss).await;
-        check(&jwt, &by_secret(key, &json!({ "alg": "HS256" }), &json!({ "aud": null })), "no: no key fits")
+        check(&jwt, &by_secret(key, &json!({ "alg": "HS256" }), &json!({ "aud": null })), "no: no key matches")
             .await;
     }
-    for (text, expected) in [(sample("pem"), "name it by key_file"), ("short", "less than 32 bytes")] {
+    for (text, expected) in [(sample("pem"), "set it as key_file"), ("short", "less than 32 bytes")] {
         let refused = with_file(text, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap_err();
         assert!(refused.contains(expected), "{refused}");
     }
@@ -170,10 +170,10 @@ async fn published_keys_rotate_and_survive_an_outage() {
         &json!({ "keys": [{ "kty": "new kind" }, new_key("enc"), old_key, secret_key] }).to_string(),
     );
     check(&jwt, &by_old, "yes").await;
-    check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256", "kid": "old" }), &json!({})), "no: no key fits")
+    check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256", "kid": "old" }), &json!({})), "no: no key matches")
         .await;
     assert_eq!(service.requests().len(), 1);
-    futures_util::future::join_all((0..50).map(|_| check(&jwt, &by_new, "no: no key fits"))).await;
+    futures_util::future::join_all((0..50).map(|_| check(&jwt, &by_new, "no: no key matches"))).await;
     assert!(service.requests().len() <= 3, "those who wait share a request");
 
     service.respond_always(200, r#"{"keys":[]}"#);
@@ -184,7 +184,7 @@ async fn published_keys_rotate_and_survive_an_outage() {
 
     service.respond_always(200, &json!({ "keys": [new_key("sig")] }).to_string());
     check(&reloaded, &by_new, "yes").await;
-    check(&reloaded, &by_old, "no: no key fits").await;
+    check(&reloaded, &by_old, "no: no key matches").await;
 }
 
 /// S189
@@ -199,7 +199,7 @@ async fn settings_decide_who_a_token_admits() {
         (&email, "JWT", json!({ "email": "b@a.example", "email_verified": true }), "yes: b."),
         (&email, "JWT", json!({ "email": "b@a.example", "email_verified": false }), "no: the token says"),
         (&email, "JWT", json!({ "email": "b@a.example", "email_verified": "false" }), "no: the token says"),
-        (&email, "logout+jwt", json!({ "email": "b@a.example" }), "no: the token reports"),
+        (&email, "logout+jwt", json!({ "email": "b@a.example" }), "no: the token is an event token"),
         (&required, "JWT", json!({ "realm": { "roles": ["mail", "chat"] }, "email_verified": false }), "yes"),
         (&required, "JWT", json!({ "realm.roles": "chat" }), "yes"),
         (
@@ -211,7 +211,7 @@ async fn settings_decide_who_a_token_admits() {
         (&suffix, "JWT", json!({ "sub": "b@XN--mnchen-3ya.example" }), "yes: b."),
         (&suffix, "JWT", json!({ "sub": "b@a.example" }), "no: the token's sub"),
         (&suffix, "JWT", json!({ "sub": "b" }), "no: the token's sub"),
-        (&shared, "JWT", json!({ "sub": "b@münchen.example" }), "no: the token would open"),
+        (&shared, "JWT", json!({ "sub": "b@münchen.example" }), "no: the token would be valid"),
     ] {
         let jwt = with_file(SECRET, |secret_file| JwtSettings { secret_file, ..settings.clone() }).unwrap();
         check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256", "typ": typ }), &changes), expected).await;

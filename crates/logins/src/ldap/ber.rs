@@ -67,7 +67,7 @@ fn check(mut bytes: &[u8], depth_left: usize, elements_left: &mut usize) -> io::
 }
 
 fn invalid(why: &str) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("the answer {why}"))
+    io::Error::new(ErrorKind::InvalidData, format!("the response {why}"))
 }
 
 /// The fuzz target. For each accepted message, `ldap3` must find the same end, so that it reads nothing unchecked.

@@ -186,7 +186,7 @@ impl LdapConnection {
             }
             Ok(stream.finish().await)
         };
-        let late = |_| LdapCallError::Server(format!("a search got no answer within {PAGE_TIMEOUT:?}"));
+        let late = |_| LdapCallError::Server(format!("a search got no response within {PAGE_TIMEOUT:?}"));
         timeout(PAGE_TIMEOUT, self.drive(page)).await.map_err(late)??
     }
 
@@ -212,7 +212,7 @@ async fn catch_panic<T>(work: impl Future<Output = T>) -> Result<T, LdapCallErro
 }
 
 pub(super) fn malformed() -> LdapCallError {
-    LdapCallError::Server("the answer is not valid LDAP".to_owned())
+    LdapCallError::Server("the response is not valid LDAP".to_owned())
 }
 
 /// The cookie for the next page. It is empty after the last page. `None` if the control is malformed.

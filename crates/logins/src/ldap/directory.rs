@@ -136,7 +136,7 @@ impl LdapProvider {
             };
             failures.push(format!("{}: {why}", server.url));
             if index + 1 < self.servers.len() {
-                login_trace.record(format_args!("went on to the next server after {}: {why}", server.url));
+                login_trace.record(format_args!("tried the next server after {}: {why}", server.url));
             }
         }
         Err(ProviderUnavailableError(failures.join("; ")).into())
@@ -186,7 +186,7 @@ async fn with_timeout<T>(
 ) -> Result<T, LdapCallError> {
     timeout(time, work)
         .await
-        .unwrap_or_else(|_| Err(LdapCallError::Server(format!("no answer within {time:.1?}"))))
+        .unwrap_or_else(|_| Err(LdapCallError::Server(format!("no response within {time:.1?}"))))
 }
 
 async fn check_at_server(
@@ -213,9 +213,9 @@ async fn check_at_server(
         )));
     }
     let mut verdict = match status {
-        None => Err(ProviderLoginError::Denied("the directory has nobody with this name".to_owned())),
+        None => Err(ProviderLoginError::Denied("the directory has no user with this name".to_owned())),
         Some(LdapUserStatus::Disabled) => {
-            Err(ProviderLoginError::Denied("the person is disabled in the directory".to_owned()))
+            Err(ProviderLoginError::Denied("the user is disabled in the directory".to_owned()))
         }
         Some(LdapUserStatus::Ambiguous(why)) => Err(ProviderUnavailableError(why).into()),
         Some(LdapUserStatus::Enabled { identity, dn, .. }) => {

@@ -72,7 +72,7 @@ pub(super) async fn list(
             if seen.insert(other.clone()) {
                 if seen.len() > selected.len() + LOOKUPS_MAX {
                     return Err(LdapCallError::Request(format!(
-                        "groups have more than {LOOKUPS_MAX} members that are no people"
+                        "groups have more than {LOOKUPS_MAX} members that are not users"
                     )));
                 }
                 unread.extend(

@@ -34,9 +34,9 @@ pub(super) fn is_login_rejection(result: &LdapResult) -> bool {
 /// The result in words, with its number and the server's own text.
 pub(super) fn describe(result: &LdapResult) -> String {
     let words = match result.rc {
-        1 => "the directory did not carry it out; it may need bind_dn",
-        3 => "the directory's time limit cut the search short",
-        4 | LIMIT_EXCEEDED => "the directory's size limit cut the listing short; raise it for bind_dn",
+        1 => "the directory reported an operations error; it may require bind_dn",
+        3 => "the search exceeded the directory's time limit; raise it for bind_dn",
+        4 | LIMIT_EXCEEDED => "the search exceeded the directory's size limit; raise it for bind_dn",
         8 | 13 => "the directory requires TLS; use ldaps://, or starttls = \"always\"",
         REFERRAL => "the directory refers to another server, and referrals are not followed; check the base",
         19 => "the account is locked",
@@ -47,9 +47,9 @@ pub(super) fn describe(result: &LdapResult) -> String {
             let reason = REASONS.iter().find(|(data, _)| result.text.contains(data));
             reason.map_or("the password is wrong, or the account is locked", |(_, words)| words)
         }
-        50 => "the rights are missing",
-        51 | 52 => "the directory is busy, or shuts down",
-        53 => "the directory is unwilling to do it",
+        50 => "insufficient access rights; check the permissions in the directory",
+        51 | 52 => "the directory is busy or shutting down",
+        53 => "the directory is unwilling to perform the operation",
         _ => "the directory reports an error",
     };
     let text: String =
@@ -73,7 +73,7 @@ mod tests {
             (49, "data 533", "the account is disabled (result 49: data 533)", true),
             (49, "", "the password is wrong, or the account is locked (result 49)", true),
             (8, "", "the directory requires TLS; use ldaps://, or starttls = \"always\" (result 8)", false),
-            (52, "a\nb", "the directory is busy, or shuts down (result 52: ab)", false),
+            (52, "a\nb", "the directory is busy or shutting down (result 52: ab)", false),
             (80, "", "the directory reports an error (result 80)", false),
         ] {
             let text = text.to_owned();

@@ -64,7 +64,7 @@ impl LdapServer {
             idle.pop()
         };
         let Some((_, mut connection)) = unused else { return self.connect(login_trace).await };
-        login_trace.record(format_args!("took an open connection to {}", self.url));
+        login_trace.record(format_args!("reused an open connection to {}", self.url));
         // It may be bound as the last person. This also shows whether the server has closed it.
         match self.bind_search_account(&mut connection, login_trace).await {
             Err(LdapCallError::Connection(_)) => self.connect(login_trace).await,
@@ -120,7 +120,7 @@ impl LdapServer {
                 tracing::warn!(server = %self.url, reason, "an LDAP server has failed");
             }
         } else if self.breaker.lock().record_success() {
-            tracing::info!(server = %self.url, "an LDAP server answers again");
+            tracing::info!(server = %self.url, "an LDAP server is responding again");
         }
     }
 }

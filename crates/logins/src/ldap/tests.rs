@@ -94,7 +94,7 @@ async fn listing_without_a_proper_end_is_an_error() {
         (vec![user_entry("a"), result(0x65, 3)], "time limit"),
         (vec![result(0x65, 10)], "referrals are not followed"),
         (found(&[]), "nobody below"),
-        (found(&[entry("uid=a", &[("uid", "a")])]), "uid=a shows no entryUUID"),
+        (found(&[entry("uid=a", &[("uid", "a")])]), "uid=a has no readable entryUUID"),
         (found(&[user_entry("a"), tag(0x64, &[])]), "not valid LDAP"),
         (vec![user_entry("a"), tag(0x65, &[])], "not valid LDAP"),
     ] {

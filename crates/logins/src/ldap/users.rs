@@ -84,7 +84,7 @@ impl LdapUsers {
                 Ok(user) => self.insert(&user, enabled(schema, entry, &user)),
                 Err(_) if is_disabled => {}
                 Err(_) => {
-                    self.invalid.push(format!("{}: {name:?} cannot be the name of an account", entry.dn))
+                    self.invalid.push(format!("{}: {name:?} is not a valid account name", entry.dn))
                 }
             }
         }
@@ -126,7 +126,7 @@ fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus
     let attribute = &schema.id_attribute;
     let id = entry_id(schema, entry);
     if id.is_none() && !attribute.is_empty() {
-        return LdapUserStatus::Ambiguous(format!("{dn} shows no {attribute} (id_attribute)"));
+        return LdapUserStatus::Ambiguous(format!("{dn} has no readable {attribute} (id_attribute)"));
     }
     let name = entry.texts(&schema.display_name_attribute).chain(entry.texts("cn")).next().map(str::to_owned);
     let primary_group = entry.texts(schema.primary_group().0).find_map(|number| number.parse().ok());
@@ -196,7 +196,7 @@ mod tests {
         check("", &["Juliet", "!romeo"], "juliet is cn=0; romeo is disabled");
         check("", &["!juliet", "juliet", "!JULIET"], "juliet is cn=1");
         check("", &["juliet", "JULIET"], "both cn=0 and cn=1 have the name juliet");
-        check("", &["o'brien", "!a b"], "cn=0: \"o'brien\" cannot be the name of an account");
+        check("", &["o'brien", "!a b"], "cn=0: \"o'brien\" is not a valid account name");
         check("@example.org", &["juliet@Example.ORG", "romeo@example.net", "é"], "juliet is cn=0");
     }
 

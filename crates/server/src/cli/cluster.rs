@@ -359,9 +359,9 @@ mod tests {
         assert_eq!(keys.len(), 2);
         assert_ne!(keys.first(), keys.last());
         for (text, expected) in [
-            ("", "has 0 keys, but must have 1 to 8"),
-            ("# no\nc2hvcnQ=\n", "has no valid key in line 2"),
-            ("nonsense", "has no valid key in line 1"),
+            ("", "must have 1 to 8 keys, but has 0"),
+            ("# no\nc2hvcnQ=\n", "has an invalid key in line 2"),
+            ("nonsense", "has an invalid key in line 1"),
             (&text.repeat(9), "has 9 keys"),
         ] {
             fs::write(&file, text).expect("written");

@@ -216,16 +216,16 @@ fn certificates_are_checked() {
         &|at| std::fs::remove_file(at.join("example.org.crt")).expect("removed"),
         0,
         Err(&[
-            "stentor.toml:19:1: host.0.certificate: certificates/example.org.crt cannot be read: No such file",
+            "stentor.toml:20:1: host.0.certificate: certificates/example.org.crt cannot be read: No such file",
         ]),
     );
-    check(&|at| write(&at.join("example.org.crt"), "nothing"), 0, Err(&["has no certificate in it"]));
-    check(&|at| write(&at.join("example.org.key"), "nothing"), 0, Err(&["has no private key in it"]));
+    check(&|at| write(&at.join("example.org.crt"), "nothing"), 0, Err(&["contains no certificate"]));
+    check(&|at| write(&at.join("example.org.key"), "nothing"), 0, Err(&["contains no private key"]));
     check(
         &|at| copy(&other("example.net.key"), &at.join("example.org.key")),
         0,
         Err(&[
-            "host.0.key: certificates/example.org.crt and certificates/example.org.key do not belong together",
+            "host.0.key: certificates/example.org.crt and certificates/example.org.key do not match",
         ]),
     );
     check(
@@ -250,13 +250,13 @@ fn certificates_are_checked() {
             std::fs::create_dir(at.join("example.org.crt")).expect("created");
         },
         0,
-        Err(&["cannot be read: is no file"]),
+        Err(&["cannot be read: is not a regular file"]),
     );
     let armour = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
     check(
         &|at| write(&at.join("example.org.crt"), armour),
         0,
-        Err(&["do not belong together", "is no X.509 certificate", "is not for example.org, but for: "]),
+        Err(&["do not match", "is not an X.509 certificate", "is not for example.org, but for: "]),
     );
 }
 
@@ -279,7 +279,7 @@ fn certificate_and_key_are_checked_separately() {
             // The name may be the key itself, so it is not shown.
             [
                 "host.0.certificate: is a number".to_owned(),
-                "host.0.key: names a file that cannot be read: ".to_owned(),
+                "host.0.key: refers to a file that cannot be read: ".to_owned(),
             ],
         ),
     ] {
@@ -375,24 +375,24 @@ fn cluster_files_are_checked() {
     );
     check(
         &|at| rename(&at.join("b.key"), &at.join("a.key")),
-        &["cluster/a.crt and cluster/a.key do not belong"],
+        &["cluster/a.crt and cluster/a.key do not match"],
     );
     check(
         &|at| {
             cluster::init(&at.join("x"), &[], &CliOutput { is_json: true }).expect("made");
             rename(&at.join("x/authority.crt"), &at.join("authority.crt"));
         },
-        &["cluster.certificate: cluster/a.crt was not issued by the authority in cluster/authority.crt: "],
+        &["cluster.certificate: cluster/a.crt was not issued by the CA in cluster/authority.crt: "],
     );
     for usage in [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth] {
         check(
             &|at| issue(at, usage.clone()),
-            &["cluster/a.crt cannot be used for both ends of a link: its extended key"],
+            &["cluster/a.crt cannot be used as both a client and a server certificate: its extended key"],
         );
     }
     check(
         &|at| private(&at.join("gossip.keys"), "nonsense"),
-        &["cluster.gossip_keys: cluster/gossip.keys has no valid key in line 1; `stentor cluster key`"],
+        &["cluster.gossip_keys: cluster/gossip.keys has an invalid key in line 1; create a key with `stentor cluster key`"],
     );
     check(
         &|at| {
@@ -410,7 +410,7 @@ fn cluster_files_are_checked() {
         },
         &[
             "authority.crt cannot be read: No such file",
-            "cluster.gossip_keys: names a file that cannot be read: No such file",
+            "cluster.gossip_keys: refers to a file that cannot be read: No such file",
         ],
     );
 }

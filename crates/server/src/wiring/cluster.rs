@@ -252,7 +252,7 @@ mod tests {
             join_error(ClusterJoinError::Ended(MembershipEndedError(membership_end)), &config("false"), 0)
                 .to_string();
         let expected = "cluster: the settings that all members must share differ between \"b\" and the member \"a\": \
-                        `keep` of the host a.example is false on this member, and true on the others. All cluster \
+                        `keep` of the host a.example is false on this cluster member, and true on the others. All cluster \
                         members need the same hosts and `keep`; to compare them, run `stentor check` on each";
         assert_eq!(message, expected);
     }

@@ -236,7 +236,7 @@ fn unreadable_file_is_reported_with_its_cause() {
         };
         assert!(diagnostics.len() == 1 && diagnostics[0].contains(expected), "{name}: {diagnostics:#?}");
     };
-    let domain = "stentor.toml:7:10: host.0.domain: has a letter that is not UTF-8; allowed: text in UTF-8";
+    let domain = "stentor.toml:7:10: host.0.domain: has a character that is not valid UTF-8; allowed: UTF-8 text";
     check("stentor.toml", latin_1, domain);
     check("password", latin_1, "password has a first line that is not UTF-8");
     check("password", |_| Vec::new(), "password has no password in its first line");
@@ -250,10 +250,10 @@ fn unreadable_file_is_reported_with_its_cause() {
     check(
         "host.key",
         |text| text[..100].into(),
-        "host.key is cut off: the private key that begins in line 1",
+        "host.key is truncated: the private key that begins in line 1",
     );
     let other: FileEdit = |text| text.replace("X509 CRL", "CERTIFICATE").into();
-    check("crls", other, "has no revocation list in it, but a certificate");
+    check("crls", other, "contains no revocation list, but a certificate");
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn secret_instead_of_a_path_is_not_quoted() {
     let text = CONFIG.replace("'password'", "hunter2 and more");
     let diagnostics = Config::parse(Path::new("s"), &text, &[]).expect_err("it is not TOML").to_string();
     assert!(
-        diagnostics.contains("s:5:17: this is not TOML") && !diagnostics.contains("hunter2"),
+        diagnostics.contains("s:5:17: invalid TOML") && !diagnostics.contains("hunter2"),
         "{diagnostics}"
     );
 }

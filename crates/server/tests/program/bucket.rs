@@ -41,9 +41,9 @@ fn unusable_bucket_is_reported() {
         3,
         "refuses access to the bucket \"other\": 404 Not Found, NoSuchBucket",
     );
-    check("files", Some("nowhere"), 3, "names a file that cannot be read");
+    check("files", Some("nowhere"), 3, "refers to a file that cannot be read");
     check("files", Some("stentor.toml"), 3, "has no aws_access_key_id");
-    check("files", None, 3, "AWS_ACCESS_KEY_ID or AWS_SECRET_ACCESS_KEY is not set");
+    check("files", None, 3, "AWS_ACCESS_KEY_ID or AWS_SECRET_ACCESS_KEY is missing");
 
     // Chats work without the bucket.
     let mut serve = command("other", &["serve"]);

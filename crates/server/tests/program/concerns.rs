@@ -49,7 +49,7 @@ fn status_reload_and_overview_report_the_same_concerns() {
     let expected = [
         "\"certificate\" \"There is no certificate, so clients do not trust the server: bare.example.",
         "\"webhook\" \"The webhook backend gets no events",
-        "\"provider\" \"The login provider of example.net does not answer",
+        "\"provider\" \"The login provider of example.net does not respond",
         "\"report\" \"A report of spam or abuse is open.",
         "\"settings\" \"Restart the server to apply the changed settings: control.drain_seconds.",
     ];

@@ -198,17 +198,17 @@ fn invalid_commands_change_nothing() {
     add(&server, "a.example", "");
     let before = server.run_json(&["domain", "list"]);
     for (command, expected) in [
-        ("domain add b.example a.example", "a.example is a domain of this server already"),
-        ("domain add b.example b.example", "b.example is a domain of this server already"),
-        ("domain add example.org", "example.org is a domain of this server already"),
+        ("domain add b.example a.example", "a.example is already a domain of this server"),
+        ("domain add b.example b.example", "b.example is already a domain of this server"),
+        ("domain add example.org", "example.org is already a domain of this server"),
         ("domain add rooms.a.example", "rooms.a.example belongs to a.example"),
         ("domain add upload.example.org", "upload.example.org belongs to example.org"),
-        ("domain add 127.0.0.1", "rooms.127.0.0.1 is no domain"),
+        ("domain add 127.0.0.1", "rooms.127.0.0.1 is not a valid domain"),
         ("domain add b@b.example", "a domain must not contain @"),
         ("domain add b.example --profile gold", "no [[profile]] with the name gold"),
         ("domain add b.example --tenant A/B", "a tenant name must consist of"),
-        ("domain close example.org", "is a [[host]] of the configuration"),
-        ("domain remove example.org", "is a [[host]] of the configuration"),
+        ("domain close example.org", "is a [[host]] in the configuration"),
+        ("domain remove example.org", "is a [[host]] in the configuration"),
         ("domain remove b.example", "there is no domain b.example"),
         ("domain open rooms.a.example", "there is no domain rooms.a.example"),
     ] {

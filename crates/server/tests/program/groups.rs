@@ -102,16 +102,16 @@ fn invalid_commands_are_refused_and_change_nothing() {
     for (command, expected) in [
         ("group create sales", "write a group as id@domain"),
         ("group create sales@example.com", "example.com is not served here"),
-        (&format!("group create {SALES}"), "there is a group sales@example.org already"),
+        (&format!("group create {SALES}"), "the group sales@example.org already exists"),
         (&format!("group create {}@example.org --name A", "a".repeat(257)), "at most 256 bytes"),
         ("group create new@example.org --name a\u{7}", "no control characters"),
         (&format!("group add new@example.org {BERT}"), "there is no group new@example.org"),
         (&format!("group add {SALES} {BERT} nobody@example.org"), "there is no account nobody@example.org"),
-        (&format!("group add {SALES} {BERT} other@example.net"), "has only accounts of example.org"),
+        (&format!("group add {SALES} {BERT} other@example.net"), "can only contain accounts of example.org"),
         (&format!("group add {SALES} {ANNA} {BERT} --name A"), "only be given for one account"),
         (&format!("group remove {SALES} {ANNA} {BERT}"), "bert@example.org is not in sales@example.org"),
         (&format!("group remove {SALES} anna@example.net"), "anna@example.net is not in"),
-        (&format!("group change {SALES} --room"), "there is a room sales@rooms.example.org already"),
+        (&format!("group change {SALES} --room"), "the room sales@rooms.example.org already exists"),
         (&format!("group change {SALES}"), "nothing to change"),
         ("invite --group new@example.org", "there is no group"),
     ] {
@@ -143,7 +143,7 @@ fn later_group_inherits_no_guest_and_no_room() {
     wait_for_members(&server, SALES);
     let invitation = run_json(&server, &format!("invite --group {SALES}"));
     run_json(&server, &format!("group delete {SALES}"));
-    assert_rejected(&server, &format!("group create {SALES} --room"), "which is not the group's");
+    assert_rejected(&server, &format!("group create {SALES} --room"), "does not belong to the group");
     run_json(&server, &format!("group create {SALES} {ANNA}"));
     sign_up(&server, &invitation);
     assert_eq!(wait_for_members(&server, SALES), [ANNA]);

@@ -333,7 +333,7 @@ fn unreadable_sources_are_named_and_refused() {
     for options in [&["--dry-run"][..], &[]] {
         let output = server.command(&[&["import", source.to_str().unwrap()], options].concat());
         assert!(String::from_utf8_lossy(&output.stderr).contains("blocklist/romeo.dat"));
-        let has_counts = String::from_utf8_lossy(&output.stdout).contains("1  accounts");
+        let has_counts = String::from_utf8_lossy(&output.stdout).contains("1  account\n");
         assert_eq!((output.status.code(), has_counts), (Some(1), !options.is_empty()));
     }
     assert_eq!(server.run_json(&["user", "list"]), json!([]));

@@ -74,9 +74,9 @@ fn configuration_errors_are_always_json_objects() {
     let file = folder.join("stentor.toml");
     let text = std::fs::read_to_string(&file).expect("it is there");
     std::fs::write(&file, format!("oops = 1\n{text}")).expect("written");
-    let checked = check(folder, &["check"], 3, "configuration", "oops: is no setting");
+    let checked = check(folder, &["check"], 3, "configuration", "oops: is not a known setting");
     assert_eq!(checked[0]["mistakes"][0]["line"], 1);
-    let reloaded = check(folder, &["reload"], 1, "refused", "oops: is no setting");
+    let reloaded = check(folder, &["reload"], 1, "refused", "oops: is not a known setting");
     let setting = |object: &Value| object["mistakes"][0]["setting"].clone();
     assert_eq!(reloaded.iter().map(setting).collect::<Vec<_>>(), ["oops", "oops"]);
     assert!(

@@ -140,17 +140,17 @@ fn unusable_certificates_are_refused() {
     for (command, expected) in [
         ("add example.org example.net.crt example.net.key", "is not for example.org, but for: example.net"),
         ("add *.example.org example.org.crt example.org.key", "is not for *.example.org"),
-        ("add example.org example.org.crt example.net.key", "the key does not fit"),
-        ("add example.org example.org.key example.org.crt", "has no certificate in it"),
+        ("add example.org example.org.crt example.net.key", "the key does not match"),
+        ("add example.org example.org.key example.org.crt", "contains no certificate"),
         ("add example.org example.org.crt nothing", "nothing: No such file"),
         ("add example.org old.pem old.pem", "expired on"),
         ("add example.org early.pem early.pem", "not valid before 3000"),
-        ("add example.org long.crt example.org.key", "have more than"),
-        ("add rooms.example.org example.org.crt example.org.key", "shows the certificate of example.org"),
+        ("add example.org long.crt example.org.key", "is larger than"),
+        ("add rooms.example.org example.org.crt example.org.key", "uses the certificate of example.org"),
         ("add a.example example.org.crt example.org.key", "there is no domain a.example"),
-        ("add a@b example.org.crt example.org.key", "is no domain"),
+        ("add a@b example.org.crt example.org.key", "is not a valid domain"),
         ("remove example.org", "no certificate is stored"),
-        ("renew example.org", "it needs acme = true"),
+        ("renew example.org", "have acme = true"),
         ("show a.example", "there is no domain a.example"),
     ] {
         assert_fails(&server, &format!("certificate {command}"), expected);
@@ -280,7 +280,7 @@ fn ca_rate_limit_survives_a_restart() {
     let server = server.kill_and_restart();
     assert_eq!(["a.example", "b.example"].map(|domain| entry(&server, domain)), before);
     let warning =
-        format!("the authority accepts no order before {}", before[0]["next_order"].as_str().unwrap());
+        format!("the CA accepts no orders before {}", before[0]["next_order"].as_str().unwrap());
     assert_eq!(server.run_json(&["certificate", "renew", "a.example"]), json!({ "warnings": [warning] }));
     assert_eq!(values(server.http.unwrap())["stentor_certificate_orders_failing"], 1.0);
     stop(server);
@@ -293,7 +293,7 @@ fn nothing_is_stored_at_the_old_format_level() {
     let (server, _authority) = with_ca(server);
     change_file(&server, |text| text + "[[host]]\ndomain = 'a.example'\nacme = true\n");
     let server = server.kill_and_restart();
-    wait_for("a warning", || server.log().concat().contains("no certificates are ordered yet"));
+    wait_for("a warning", || server.log().concat().contains("certificate ordering has not started yet"));
     assert_fails(&server, "certificate add example.org example.org.crt example.org.key", "format level 2");
     assert_succeeds(&server, "backup backup");
     assert!(!fs::read_to_string(server.folder().join("backup")).unwrap().contains("keystore"));

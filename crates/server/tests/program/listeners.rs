@@ -18,7 +18,7 @@ fn check_lists_the_ports_of_a_private_server() {
     ];
     assert_eq!(ports, expected, "{stdout}");
     assert!(
-        stdout.contains("federation.listen_tls: is off, because listen.c2s_tls has its default port"),
+        stdout.contains("federation.listen_tls: is disabled, because listen.c2s_tls uses its default port"),
         "{stdout}"
     );
     assert!(checked.status.success());

@@ -115,7 +115,7 @@ fn server_starts_reloads_and_stops() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{arguments:?}: {stderr}");
         for expected in
-            ["stentor.toml:1:1: oops: is no setting", "using the running server at ", "data/control.sock"]
+            ["stentor.toml:1:1: oops: is not a known setting", "using the running server at ", "data/control.sock"]
         {
             assert!(stderr.contains(expected), "{arguments:?}: {stderr}");
         }

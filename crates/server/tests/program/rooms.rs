@@ -46,7 +46,7 @@ fn operator_creates_changes_and_destroys_a_room() {
     );
 
     run_json(folder, &["create", ROOM, "--owner", "juliet@example.org"]);
-    assert_rejected(folder, &["create", ROOM, "--owner", "romeo@example.org"], "there is a room");
+    assert_rejected(folder, &["create", ROOM, "--owner", "romeo@example.org"], "already exists");
     run_json(folder, &["config", ROOM, "membersonly=1", "whois=anyone", "roomname=The lounge"]);
     let texts =
         ["roomdesc=Mondays, Tuesdays", "roomsecret=one,two", "presencebroadcast=moderator, participant"];

@@ -12,8 +12,8 @@ fn check_finds_missing_cas() {
     fs::write(folder.path().join("empty.pem"), "").expect("written");
     for (variable, value, code, expected) in [
         (SETTING, "['nowhere.pem']", 3, "nowhere.pem cannot be read"),
-        (SETTING, "['empty.pem']", 3, "empty.pem has no certificate in it"),
-        ("SSL_CERT_FILE", "empty.pem", 0, "this system trusts no certificate authorities"),
+        (SETTING, "['empty.pem']", 3, "empty.pem contains no certificate"),
+        ("SSL_CERT_FILE", "empty.pem", 0, "this system has no trusted CA certificates"),
     ] {
         let mut check = stentor(folder.path(), &["check"]);
         let output = check

@@ -114,7 +114,7 @@ fn revoked_certificates(server: &CheckedServer) {
     let reloaded = server.command(&["reload"]);
     assert!(reloaded.status.success());
     let output = String::from_utf8_lossy(&reloaded.stdout) + String::from_utf8_lossy(&reloaded.stderr);
-    assert!(output.contains("is out of date since"), "{output}");
+    assert!(output.contains("all certificates from its CA are refused"), "{output}");
     check(&other, false);
     ca.write_crl(&list, &[], 2090);
     server.signal(rustix::process::Signal::HUP);

@@ -27,13 +27,13 @@ pub struct UploadAdmin(pub(in crate::public) mpsc::Sender<UploadAdminJob>);
 #[derive(Debug, thiserror::Error)]
 pub enum UploadAdminError {
     /// No domain has uploads.
-    #[error("no domain of this server has uploads")]
+    #[error("uploads are not enabled for any domain; see file_bytes_max in [host.upload]")]
     Disabled,
     /// The job queue is full. Nothing was done.
-    #[error("too much work with the uploaded files is under way; try again")]
+    #[error("too many operations on uploaded files are in progress; try again")]
     Busy,
     /// The disk or the S3 server failed. A part of the work may be done.
-    #[error("could not use the uploaded files: {0}")]
+    #[error("could not access the uploaded files: {0}")]
     Storage(String),
 }
 
@@ -283,7 +283,7 @@ impl UploadManager {
 
     async fn delete(&self, files: Vec<UploadedFile>) -> Result<Vec<UploadedFile>, UploadError> {
         for file in &files {
-            self.try_remove(file, "an operator has deleted it").await?;
+            self.try_remove(file, "an operator deleted it").await?;
         }
         Ok(distinct(files))
     }

@@ -18,7 +18,7 @@ use crate::limits::REFRESH_INTERVAL;
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
 const LOG_TARGET: &str = "stentor_http::public::uploads::cleaning";
 
-const QUOTA_EXCEEDED: &str = "the account's share is used up";
+const QUOTA_EXCEEDED: &str = "the account's quota is used up";
 const IS_TOO_OLD: &str = "it is too old";
 pub(super) const ACCOUNT_IS_REMOVED: &str = "its account was removed";
 
@@ -57,7 +57,7 @@ pub(super) async fn watch_space(upload_manager: Data<UploadManager>) {
                 target: LOG_TARGET, refused,
                 used_bytes = space.used(),
                 free_bytes = space.free(),
-                "no room for uploads: free some space on the disk, or raise web.uploads_bytes_max"
+                "no space for uploads: free some disk space, or raise web.uploads_bytes_max"
             );
         }
     }

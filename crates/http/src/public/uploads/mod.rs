@@ -119,7 +119,7 @@ impl UploadManager {
             return Err(UploadError::AccountRemoved);
         }
         if !(self.slots.0)(&file.account, slot.issued_at).await {
-            self.remove(&file, "its slot has ended").await;
+            self.remove(&file, "its upload slot was revoked").await;
             return Err(UploadError::SlotRevoked);
         }
         self.store_file_name(&file, file_name).await;
@@ -127,7 +127,7 @@ impl UploadManager {
         if let Err(error) =
             self.storage.create_note(expiry_index::path(&file.account, expiry_index::hour(unix_time()))).await
         {
-            tracing::error!(%error, "could not note the time of an upload; it may be deleted up to a week late");
+            tracing::error!(%error, "could not record the time of an upload; it may be deleted up to a week late");
         }
         if let Err(error) = self.enforce_quota(&file).await {
             tracing::error!(%error, "could not look for an account's oldest uploads");

@@ -32,7 +32,8 @@ pub enum BucketError {
         why: String,
     },
     /// The server did not carry out the request.
-    #[error("the S3 server {endpoint} refuses access to the bucket {bucket:?}: {why}")]
+    #[error("the S3 server {endpoint} refuses access to the bucket {bucket:?}: {why}; check the access \
+     key and its permissions")]
     Rejected {
         /// The server's address.
         endpoint: String,
@@ -42,7 +43,7 @@ pub enum BucketError {
         why: String,
     },
     /// The bucket is in another region. The server did not carry out the request.
-    #[error("the bucket {bucket:?} is in the region {region}, which s3.region and s3.endpoint must name")]
+    #[error("the bucket {bucket:?} is in the region {region}: set s3.region and s3.endpoint to that region")]
     WrongRegion {
         /// The bucket's name.
         bucket: String,
@@ -61,7 +62,7 @@ type UnsignedHeaders<'a> = &'a [(&'a str, &'a [u8])];
 type S3AttemptResult = Option<Result<S3Response, HttpCallError>>;
 
 /// Why a request failed after [`BUCKET_TIMEOUT`].
-const NO_RESPONSE: &str = "it does not answer";
+const NO_RESPONSE: &str = "it does not respond";
 
 /// The error for a response body that stalls for `BUCKET_TIMEOUT`.
 const BODY_TIMEOUT_ERROR: HttpCallError = HttpCallError::TimedOut(BUCKET_TIMEOUT);
@@ -107,7 +108,7 @@ impl S3Client {
         let mut response = self.check_status(response).await?;
         let text = text(&mut response).await.map_err(|error| self.unavailable(error))?;
         ObjectListPage::parse(&text)
-            .ok_or_else(|| self.rejected(response.status(), Some("no list of objects")))
+            .ok_or_else(|| self.rejected(response.status(), Some("the response is not a list of objects")))
     }
 
     /// Requests an object, with these headers.

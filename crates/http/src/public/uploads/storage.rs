@@ -92,16 +92,16 @@ pub(in crate::public) enum UploadError {
     #[error("the file exists")]
     AlreadyExists,
     /// The limit for all files is reached, or the disk has only its reserve left. Nothing was stored.
-    #[error("there is no room for the file")]
+    #[error("there is no space for the file")]
     Full,
     /// The account was disabled, or got another password, since it was given the slot. The file was deleted again.
-    #[error("the slot has ended")]
+    #[error("the upload slot was revoked")]
     SlotRevoked,
     /// The slot is that of a removed account. The file was deleted again.
     #[error("the account was removed")]
     AccountRemoved,
     /// The body's size differed from the slot's, or the upload stalled or was replaced by a retry. Nothing was stored.
-    #[error("the upload broke off")]
+    #[error("the upload was interrupted")]
     Interrupted,
     /// The disk failed.
     #[error(transparent)]
@@ -115,18 +115,18 @@ impl UploadError {
     /// The status and the text for the client.
     pub(in crate::public) fn status_and_text(&self) -> (StatusCode, &'static str) {
         match self {
-            Self::NotFound => (StatusCode::NOT_FOUND, "This file is not here, or not any more."),
-            Self::AlreadyExists => (StatusCode::CONFLICT, "This file was uploaded already."),
-            Self::Full => (StatusCode::INSUFFICIENT_STORAGE, "The server has no room for this file."),
-            Self::SlotRevoked => (StatusCode::FORBIDDEN, "This slot is no longer valid."),
-            Self::AccountRemoved => (StatusCode::FORBIDDEN, "The account of this slot was removed."),
-            Self::Interrupted => (StatusCode::BAD_REQUEST, "The upload broke off."),
-            Self::Disk(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The server cannot use its files."),
+            Self::NotFound => (StatusCode::NOT_FOUND, "This file does not exist, or was deleted."),
+            Self::AlreadyExists => (StatusCode::CONFLICT, "This file was already uploaded. Request a new slot to upload it again."),
+            Self::Full => (StatusCode::INSUFFICIENT_STORAGE, "The server has no space for this file. Contact the server's administrator."),
+            Self::SlotRevoked => (StatusCode::FORBIDDEN, "This upload slot is no longer valid. Request a new slot."),
+            Self::AccountRemoved => (StatusCode::FORBIDDEN, "The account that requested this upload slot was deleted."),
+            Self::Interrupted => (StatusCode::BAD_REQUEST, "The upload was interrupted. Try again."),
+            Self::Disk(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The server cannot access its file storage. Contact the server's administrator."),
             Self::Bucket(BucketError::Unavailable { .. }) => {
-                (StatusCode::SERVICE_UNAVAILABLE, "The storage for files is not available. Try again later.")
+                (StatusCode::SERVICE_UNAVAILABLE, "The file storage is not available. Try again later.")
             }
             Self::Bucket(BucketError::Rejected { .. } | BucketError::WrongRegion { .. }) => {
-                (StatusCode::BAD_GATEWAY, "The storage for files refused the request.")
+                (StatusCode::BAD_GATEWAY, "The file storage refused the request. Contact the server's administrator.")
             }
         }
     }

@@ -72,7 +72,7 @@ impl LdapSyncRound<'_> {
                 }
             }
             done += page.len();
-            self.report_progress(format!("changed {done} of {total} accounts"));
+            self.report_progress(format!("accounts changed: {done} of {total}"));
             sleep(begun.elapsed().min(WALK_RETRY_DELAY)).await;
         }
         Ok(())
@@ -97,7 +97,8 @@ impl LdapSyncRound<'_> {
                         Ok(change == LdapAccountChange::Link)
                     }
                     AdmissionOutcome::Reserved => Err(ControlError::conflict(
-                        "the name is reserved, as that of a removed account is; `stentor user create --no-password` gives it out",
+                        "the name is reserved, for example because its account was deleted; \
+                         `stentor user create --no-password` makes it available",
                     )),
                 }
             }
@@ -134,6 +135,6 @@ impl LdapSyncRound<'_> {
         if self.failures < WALK_FAILURES_MAX {
             return Ok(());
         }
-        Err(ControlError::unavailable(format!("gave up after {} changes had failed: {error}", self.failures)))
+        Err(ControlError::unavailable(format!("gave up after too many failed changes ({}): {error}", self.failures)))
     }
 }

@@ -21,7 +21,8 @@ impl LdapSyncRound<'_> {
         if groups.iter().flat_map(|group| &group.members).all(|name| self.taken.contains(name))
             && !self.options.is_forced
         {
-            let problem = "no group below group_base has people, so no group is changed without --force";
+            let problem = "no group below group_base has any users, so no group was changed; check group_base \
+             and group_filter, or sync with --force";
             self.report.problems.add(problem.to_owned());
             return Ok(());
         }
@@ -70,7 +71,7 @@ impl LdapSyncRound<'_> {
             LdapUserStatus::Enabled { identity, .. } => Some((self.jid(name)?, identity.name.clone())),
             LdapUserStatus::Disabled | LdapUserStatus::Ambiguous(_) => None,
         });
-        let unfit = || ControlError::refused(format!("{:?} cannot be the name of a group", group.name));
+        let unfit = || ControlError::refused(format!("{:?} is not a valid group name", group.name));
         let is_new = id.is_none();
         let id = id.or_else(|| group_id(&group.name)).ok_or_else(unfit)?;
         // An invalid name must not block the update, or people who have left the group would stay in it.

@@ -19,8 +19,8 @@ impl LdapSyncCounters {
         };
         let counts = self.0.iter().map(|count| count.load(Ordering::Relaxed));
         let changes = ["created", "enabled", "disabled"].into_iter().zip(counts);
-        let failed = "LDAP servers whose last question has failed";
-        let changed = "Accounts that were changed to follow a directory";
+        let failed = "LDAP servers whose last request failed";
+        let changed = "Accounts that were changed by an LDAP sync";
         vec![
             Metric::gauge("stentor_ldap_servers_down", failed, down as f64),
             Metric::counters("stentor_ldap_changes_total", changed, "change", changes),

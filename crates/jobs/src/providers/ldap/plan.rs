@@ -85,8 +85,9 @@ impl LdapSyncPlan {
             self.changes.clear();
         }
         Err(format!(
-            "the listing would disable {disabled} of {enabled} accounts, and disable_percent_max allows {allowed}; \
-             `stentor ldap sync` shows them with --dry-run, and disables them with --force"
+            "the sync would disable {disabled} of {enabled} accounts, but disable_percent_max \
+             allows {allowed}; run `stentor ldap sync` with --dry-run to list them, or with \
+             --force to disable them"
         ))
     }
 }

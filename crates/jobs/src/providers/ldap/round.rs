@@ -92,7 +92,7 @@ impl<'a> LdapSyncRound<'a> {
         let users = &listing.users;
         self.report.server = Some(listing.server);
 
-        self.report_progress(format!("comparing {} people with the accounts", users.by_name.len()));
+        self.report_progress(format!("comparing directory users ({}) with the accounts", users.by_name.len()));
         let mut plan = self.compare(users).await?;
         self.record_listing(users);
         if options.is_dry_run {
@@ -112,14 +112,14 @@ impl<'a> LdapSyncRound<'a> {
 
         if let Some(groups) = listing.groups {
             let groups = groups
-                .map_err(|why| ControlError::unavailable(format!("the groups stay as they are: {why}")))?;
-            self.report_progress(format!("comparing {} groups", groups.len()));
+                .map_err(|why| ControlError::unavailable(format!("the groups were not changed: {why}")))?;
+            self.report_progress(format!("comparing groups ({})", groups.len()));
             self.set_groups(&groups, users).await?;
         }
         match self.failures {
             0 => Ok(()),
             failures => Err(ControlError::unavailable(format!(
-                "{failures} changes have failed; the next round repeats them"
+                "some changes failed ({failures}); the next sync retries them"
             ))),
         }
     }
@@ -130,7 +130,7 @@ impl<'a> LdapSyncRound<'a> {
         for name in taken.iter() {
             report
                 .problems
-                .add(format!("{name}@{domain}: the account belongs to somebody who had this name before"));
+                .add(format!("{name}@{domain}: the account belongs to a previous user with this name"));
         }
         for status in ldap_users.by_name.values() {
             match status {
@@ -175,7 +175,7 @@ async fn store_and_log_report(
             disabled,
             groups_changed,
             groups_removed,
-            "followed the directory"
+            "synced with the LDAP directory"
         );
     }
     if let Some(first) = problems.first.first()
@@ -185,7 +185,7 @@ async fn store_and_log_report(
             domain,
             count = problems.count,
             first,
-            "left out people or groups; see `stentor ldap status`"
+            "skipped some users or groups; see `stentor ldap status`"
         );
     }
     require_open(context, domain)?;

@@ -27,7 +27,7 @@ impl TransferSummary {
     /// Formats the summary as text. `title` is the heading of the counts.
     pub(super) fn lines(&self, title: &str) -> Vec<String> {
         let MigrationReport { sources, counts, left_out, changed, .. } = &self.report;
-        let mut counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count:>9}  {kind}")).collect();
+        let mut counts: Vec<_> = counts.iter().map(|(kind, count)| count_line(kind, *count)).collect();
         if self.imported_before > 0 {
             counts.push(format!(
                 "{} of these accounts, rooms and nodes were already imported.",
@@ -52,6 +52,26 @@ impl TransferSummary {
         };
         sections.into_iter().filter(|(_, lines)| !lines.is_empty()).flat_map(section).collect()
     }
+}
+
+/// Formats the count of one kind. The kinds are plural, because they are also the keys of the JSON.
+fn count_line(kind: &str, count: u64) -> String {
+    let noun = match kind {
+        _ if count != 1 => kind,
+        "affiliations with nodes" => "affiliation with a node",
+        "blocked addresses" => "blocked address",
+        "items of nodes" => "item of a node",
+        "members and bans of rooms" => "member or ban of a room",
+        "members of groups" => "member of a group",
+        "messages in rooms" => "message in a room",
+        "names of removed accounts" => "name of a removed account",
+        "nodes of services" => "node of a service",
+        "subjects of rooms" => "subject of a room",
+        "subscribers of rooms" => "subscriber of a room",
+        "subscriptions to nodes" => "subscription to a node",
+        _ => kind.strip_suffix('s').unwrap_or(kind),
+    };
+    format!("{count:>9}  {noun}")
 }
 
 fn findings(findings: &BTreeMap<String, MigrationFinding>) -> Vec<String> {

@@ -40,7 +40,7 @@ fn first_token_creates_the_account() {
     assert_contains(&check(&token_for("juliet")).unwrap(), "the first login creates it");
     assert_contains(
         &check(&token_for("romeo")).unwrap_err(),
-        "failed  this is the login of romeo@example.net",
+        "failed  the credentials belong to romeo@example.net",
     );
     assert_eq!(server.accounts(), 0);
     assert_contains(&plain(&server, JULIET, &token_for("romeo")).1, "<not-authorized/></failure>");
@@ -57,7 +57,7 @@ fn first_token_creates_the_account() {
         &bearer("", &token(json!({ "sub": "Juliet", "groups": "g".repeat(11_000) }))),
     );
     assert_contains(&response(&mut client), "<success");
-    wait_for("the reason", || server.log().concat().contains("this is no JWT"));
+    wait_for("the reason", || server.log().concat().contains("this is not a JWT"));
 
     let server = server.kill_and_restart();
     assert_contains(&run(&server, "user list").unwrap(), JULIET);

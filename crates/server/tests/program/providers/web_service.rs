@@ -43,7 +43,7 @@ fn disabled_person_loses_sessions_and_tokens() {
     romeo.sync();
     assert_contains(
         &run(&server, &format!("check login {JULIET}")).unwrap_err(),
-        "failed  the service says no",
+        "failed  the service refused the login",
     );
 
     allow_all_except(&service, &[]);

@@ -18,7 +18,7 @@ fn reload_changes_what_is_sent() {
     let mut juliet = juliet(&server);
     send_messages(&mut juliet, 0..5);
     wait_for("all events", || listed(&server)["backlog_events"] == 5);
-    wait_for("a time-out", || listed(&server)["failure"] == "no answer within 1s");
+    wait_for("a time-out", || listed(&server)["failure"] == "no response within 1s");
     let base = format!("name = 'backend'\nurl = 'http://{}'\nsecret_file = 'secret'", new.address);
     reload(&server, &format!("{base}\nbatch_events_max = 2\ntext = true"));
     assert_eq!(new.wait_for_event("4")["data"].get("body"), None, "the backlog follows the name");
