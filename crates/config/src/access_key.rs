@@ -60,8 +60,10 @@ pub(super) fn key_in_environment() -> Result<S3AccessKey, String> {
     let [id, secret, token] = variables.each_ref().map(|name| env::var(name).ok().map(Zeroizing::new));
     let [id_name, secret_name, _] = &variables;
     let (Some(id), Some(secret)) = (id, secret) else {
-        return Err(format!("credentials_file is not set, and the environment variable {id_name} or {secret_name} is \
-         missing"));
+        return Err(format!(
+            "credentials_file is not set, and the environment variable {id_name} or {secret_name} is \
+         missing"
+        ));
     };
     let key = access_key(&id, &secret, token.as_ref().map(|token| token.as_str()));
     key.ok_or_else(|| format!("{id_name} and {secret_name} are not a valid access key"))

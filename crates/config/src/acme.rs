@@ -104,12 +104,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
         let profiles = config.profiles.iter().map(|profile| &profile.settings);
         if config.hosts.iter().chain(profiles).any(|host: &HostConfig| host.acme) {
             let what = "is not set, but a host or a profile has acme = true";
-            reader.report_at(
-                root,
-                &["acme", "directory"],
-                what,
-                "the URL of a CA's ACME directory",
-            );
+            reader.report_at(root, &["acme", "directory"], what, "the URL of a CA's ACME directory");
         }
         return;
     }
@@ -127,12 +122,7 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
     }
     if root.node(&["tls", "secret_file"]).is_none() {
         let what = "is not set, so the keys of ordered certificates cannot be stored";
-        reader.report_at(
-            root,
-            &["tls", "secret_file"],
-            what,
-            "a file with a key from `stentor cluster key`",
-        );
+        reader.report_at(root, &["tls", "secret_file"], what, "a file with a key from `stentor cluster key`");
     }
 }
 

@@ -188,7 +188,11 @@ impl<'a> FileChecker<'a> {
         };
         for crl in crls {
             let Ok((_, crl)) = CertificateRevocationList::from_der(&crl) else {
-                self.report_invalid(key, path, "contains data that is not a certificate revocation list (RFC 5280 5)");
+                self.report_invalid(
+                    key,
+                    path,
+                    "contains data that is not a certificate revocation list (RFC 5280 5)",
+                );
                 return;
             };
             let file = path.display();
@@ -202,9 +206,7 @@ impl<'a> FileChecker<'a> {
                 }
                 Some(_) => {}
                 // RFC 5280 5.1.2.5 requires this field. Without it, no certificate can be checked against the list.
-                None => {
-                    self.report_invalid(key, path, "has a revocation list without a next update date")
-                }
+                None => self.report_invalid(key, path, "has a revocation list without a next update date"),
             }
         }
     }

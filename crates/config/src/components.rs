@@ -135,7 +135,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             };
             if config.hosts.iter().any(is_taken) {
                 let what = format!("has {domain}, which the server itself serves");
-                let allowed = "domains that this server does not serve itself, such as \"irc.example.org\"".to_owned();
+                let allowed =
+                    "domains that this server does not serve itself, such as \"irc.example.org\"".to_owned();
                 reader.within("components.secrets", |reader| reader.report(&node.location, what, allowed));
             }
         }
@@ -204,7 +205,11 @@ impl ValueRule<ComponentPrivileges> for ComponentRightsRule {
         // 7.4: this right needs the right to read rosters.
         if privileges.presence == PresenceAccess::Contacts && !privileges.roster.allows(IqType::Get) {
             let what = "has presence = \"roster\" without the right to read rosters".to_owned();
-            reader.report(&node.location, what, "presence = \"roster\" together with roster = \"get\" or \"both\"".to_owned());
+            reader.report(
+                &node.location,
+                what,
+                "presence = \"roster\" together with roster = \"get\" or \"both\"".to_owned(),
+            );
             return None;
         }
         Some(privileges)

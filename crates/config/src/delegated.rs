@@ -79,7 +79,10 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             let (what, allowed) = if !seen.insert((config.host_of_component(component), namespace)) {
                 (format!("has {namespace} for two components of a host"), "one component per namespace")
             } else if needs_nodes && !namespaces.iter().any(|other| other == ns::PUBSUB) {
-                (format!("has {namespace} without {}", ns::PUBSUB), "both namespaces, delegated to the same component")
+                (
+                    format!("has {namespace} without {}", ns::PUBSUB),
+                    "both namespaces, delegated to the same component",
+                )
             } else {
                 continue;
             };

@@ -31,6 +31,7 @@ pub mod limits;
 mod limits_section;
 mod listen;
 mod listeners;
+mod load;
 mod log;
 mod login;
 mod misnamed_variables;
@@ -58,7 +59,6 @@ mod web;
 mod webhook;
 
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 pub use acme::AcmeConfig;
 pub use admin::AdminConfig;
@@ -82,6 +82,7 @@ pub use http::HttpConfig;
 pub use limits_section::LimitsConfig;
 pub use listen::{ListenConfig, PublicPort};
 pub use listeners::ListenerInfo;
+pub use load::{ConfigError, LoadedConfig};
 pub use log::{LogConfig, LogFormat};
 pub use misnamed_variables::MISNAMED_PREFIX;
 pub use profile::{DEFAULT_PROFILE, ProfileConfig};
@@ -101,12 +102,8 @@ pub use urls::parse_verbatim_url;
 pub use web::WebConfig;
 pub use webhook::{WebhookConfig, WebhookUrl, read_webhook_secrets};
 
-use crate::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
 use rule::PathRule;
-use setting::{
-    ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, live, restart,
-};
-use tree::ConfigTable;
+use setting::{ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, live, restart};
 
 /// The whole configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -245,121 +242,7 @@ impl ConfigSection for Config {
     const REQUIRED: &'static [&'static str] = &["host"];
 }
 
-/// A configuration that the server can run on.
-#[derive(Clone, Debug)]
-pub struct LoadedConfig {
-    /// The configuration, its paths resolved.
-    pub config: Config,
-    /// Diagnostics that do not prevent a start.
-    pub warnings: ConfigDiagnostics,
-}
-
-/// The error when a configuration cannot be loaded.
-#[derive(Debug, thiserror::Error)]
-pub enum ConfigError {
-    /// The file could not be read.
-    #[error("{}: {source}", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The I/O error.
-        source: std::io::Error,
-    },
-    /// The file or the environment has errors. Warnings are included.
-    #[error("{0}")]
-    Invalid(ConfigDiagnostics),
-}
-
 impl Config {
-    /// Reads the file at `path`, replaces values by those of `environment`, and checks the files that are named, at the
-    /// time `now`.
-    pub fn load(
-        path: &Path,
-        environment: &[(String, String)],
-        now: SystemTime,
-    ) -> Result<LoadedConfig, ConfigError> {
-        let text =
-            read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (mut config, mut diagnostics, root) = read(path, &text, environment);
-        diagnostics.extend(script::load(&mut config, &root));
-        for (index, host) in config.hosts.iter().enumerate() {
-            let node = root.get("host").and_then(|hosts| hosts.item(index));
-            diagnostics.extend(certificate::check(host, &config.tls, &format!("host.{index}"), node, now));
-        }
-        for (index, profile) in
-            config.profiles.iter().enumerate().filter(|(_, profile)| profile.has_one_certificate())
-        {
-            let node = root.get("profile").and_then(|profiles| profiles.item(index));
-            let name = format!("profile.{index}");
-            diagnostics.extend(certificate::check(&profile.settings, &config.tls, &name, node, now));
-        }
-        diagnostics.extend(cluster::check_files(&config, &root, now));
-        diagnostics.extend(webhook::check_files(&config, &root));
-        diagnostics.extend(push_app::check_files(&config, &root));
-        diagnostics.extend(config.web.check_logo(root.get("web")));
-        diagnostics.extend(secrets::check(&config, &root));
-        diagnostics.extend(login::check_files(&config, &root));
-        diagnostics.extend(s3::check_key(&config.s3, root.get("s3")));
-        finish(path, config, diagnostics)
-    }
-
-    /// Like [`Config::load`], and also checks the data folder and probes the S3 bucket. A server that starts or runs
-    /// notices problems with either by itself.
-    ///
-    /// # Errors
-    /// The file cannot be read, or the configuration has errors. An unused section counts as an error.
-    pub fn check(
-        path: &Path,
-        environment: &[(String, String)],
-        now: SystemTime,
-    ) -> Result<LoadedConfig, ConfigError> {
-        let LoadedConfig { config, warnings } = Self::load(path, environment, now)?;
-        let mut diagnostics = warnings.list().to_vec();
-        for diagnostic in
-            diagnostics.iter_mut().filter(|diagnostic| diagnostic.severity == DiagnosticSeverity::Unused)
-        {
-            diagnostic.severity = DiagnosticSeverity::Error;
-        }
-        diagnostics.extend(data::check(&config));
-        diagnostics.extend(s3::probe_bucket(&config.s3));
-        finish(path, config, diagnostics)
-    }
-
-    /// Like [`Config::load`], without checking the certificates.
-    ///
-    /// # Errors
-    /// The file cannot be read, or the configuration has errors.
-    pub fn read(path: &Path, environment: &[(String, String)]) -> Result<LoadedConfig, ConfigError> {
-        let text =
-            read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        Self::parse(path, &text, environment)
-    }
-
-    /// The path of the control socket of the server with the configuration at `path`, as far as it can be read. Also
-    /// returns the diagnostics that make this path uncertain.
-    ///
-    /// # Errors
-    /// The file cannot be read.
-    pub fn control_socket_path(
-        path: &Path,
-        environment: &[(String, String)],
-    ) -> Result<(PathBuf, ConfigDiagnostics), ConfigError> {
-        let text =
-            read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (config, diagnostics, _) = read(path, &text, environment);
-        Ok((config.control.socket, ConfigDiagnostics::new(path, diagnostics)))
-    }
-
-    /// [`Config::load`], with `text` as the content of the file at `path`. It reads no file.
-    pub fn parse(
-        path: &Path,
-        text: &str,
-        environment: &[(String, String)],
-    ) -> Result<LoadedConfig, ConfigError> {
-        let (config, diagnostics, _) = read(path, text, environment);
-        finish(path, config, diagnostics)
-    }
-
     /// Compares the running configuration with a new one: the changes that a reload applies, and those that need a
     /// restart.
     pub fn diff(running: &Self, new: &Self) -> ConfigDiff {
@@ -476,81 +359,5 @@ impl Config {
                 *path = base.join(&path);
             }
         }
-    }
-}
-
-/// Reads the file. Characters that are not UTF-8 become U+FFFD. In comments they do not matter, and elsewhere their
-/// locations are reported.
-fn read_file(path: &Path) -> std::io::Result<String> {
-    let text = stentor_files::read(path, CONFIG_BYTES_MAX)?;
-    Ok(String::from_utf8_lossy(&text.bytes).into_owned())
-}
-
-/// Returns the configuration, its diagnostics, and the tree from which it was read.
-fn read(
-    path: &Path,
-    text: &str,
-    environment: &[(String, String)],
-) -> (Config, Vec<ConfigDiagnostic>, ConfigTable) {
-    let mut reader = ConfigReader::default();
-    let mut root = tree::parse(text, &mut reader.diagnostics);
-    let broken: Vec<SourceLocation> =
-        reader.diagnostics.iter().map(|diagnostic| diagnostic.location.clone()).collect();
-    reader.is_partial = !broken.is_empty();
-    tree::apply_environment(&mut root, environment, &mut reader.diagnostics);
-    misnamed_variables::check(environment, &mut reader.diagnostics);
-    let mut config: Config = reader.read_section(&root, &SourceLocation::Whole);
-    config.add_default_profile();
-    config.resolve(path.parent().unwrap_or(Path::new("")));
-    check_socket(&config, &root, &mut reader);
-    if !reader.is_partial {
-        listeners::adapt_defaults(&mut config, &root, &mut reader);
-        listeners::check_proxied(&config, &root, &mut reader);
-        listen::check(&config, &root, &mut reader);
-        components::check(&config, &root, &mut reader);
-        webhook::check(&config, &root, &mut reader);
-        store::check(&config, &root, &mut reader);
-        s3::check(&config, &root, &mut reader);
-        acme::check(&config, &root, &mut reader);
-        cluster::check(&config, &root, &mut reader);
-    }
-    if reader.is_partial {
-        // Other errors on a broken line are only caused by its repair.
-        let syntax = broken.len();
-        let mut index = 0;
-        reader.diagnostics.retain(|diagnostic| {
-            index += 1;
-            index <= syntax || !broken.iter().any(|location| location.is_on_same_line(&diagnostic.location))
-        });
-    }
-    encoding::check(&root, &mut reader.diagnostics);
-    (config, reader.diagnostics, root)
-}
-
-/// Checks the length of the socket's path. An error is reported where the socket is named, or else where its folder is.
-fn check_socket(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
-    let bytes = config.control.socket.as_os_str().len();
-    if bytes > SOCKET_PATH_BYTES_MAX {
-        let named = root.node(&["control", "socket"]).or_else(|| root.node(&["data"]));
-        let location = named.map_or(SourceLocation::Whole, |node| node.location.clone());
-        let what = format!("is {}, which is {bytes} bytes long", config.control.socket.display());
-        let allowed = format!(
-            "a full path of at most {SOCKET_PATH_BYTES_MAX} bytes, such as \
-             \"/run/stentor/control.sock\""
-        );
-        reader.within("control.socket", |reader| reader.report(&location, what, allowed));
-    }
-}
-
-fn finish(
-    path: &Path,
-    config: Config,
-    diagnostics: Vec<ConfigDiagnostic>,
-) -> Result<LoadedConfig, ConfigError> {
-    let diagnostics = ConfigDiagnostics::new(path, diagnostics);
-    if diagnostics.is_fatal() {
-        Err(ConfigError::Invalid(diagnostics))
-    } else {
-        Ok(LoadedConfig { config, warnings: diagnostics })
     }
 }

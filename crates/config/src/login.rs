@@ -171,7 +171,13 @@ impl HostConfig {
             is_wrong.iter().filter(|(_, is)| *is).filter_map(|(key, _)| Some((key, written.get(key)?)))
         {
             let what = "would admit users who are unknown to login.provider".to_owned();
-            reader.within(key, |reader| reader.report(&node.location, what, "only without login.provider, so remove this line".to_owned()));
+            reader.within(key, |reader| {
+                reader.report(
+                    &node.location,
+                    what,
+                    "only without login.provider, so remove this line".to_owned(),
+                )
+            });
         }
         self.registration = RegistrationPolicy::Off;
     }

@@ -67,7 +67,9 @@ impl ProfileConfig {
                 Some(setting) => setting.field.read(&mut profile.settings, &entry.node, reader),
                 None if entry.key == "name" => match entry.node.text().filter(|name| is_label(name)) {
                     Some(name) => profile.name = name.to_owned(),
-                    None => reader.report(&entry.node.location, "is not a valid name".to_owned(), NAME.to_owned()),
+                    None => {
+                        reader.report(&entry.node.location, "is not a valid name".to_owned(), NAME.to_owned())
+                    }
                 },
                 None => {
                     let keys = ["name"].into_iter().chain(shared().map(|setting| setting.key));

@@ -340,7 +340,8 @@ pub(super) struct LogFilterRule;
 impl ValueRule<String> for LogFilterRule {
     fn allowed(&self) -> String {
         "error, warn, info, debug or trace, with optional per-module levels such as \
-         \"info,stentor_net=debug\"".to_owned()
+         \"info,stentor_net=debug\""
+            .to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {

@@ -167,8 +167,7 @@ struct S3EndpointRule;
 
 impl ValueRule<String> for S3EndpointRule {
     fn allowed(&self) -> String {
-        "https:// or http://, a host and an optional port, such as \"https://s3.example.org\""
-            .to_owned()
+        "https:// or http://, a host and an optional port, such as \"https://s3.example.org\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {

@@ -209,8 +209,7 @@ pub(super) struct PublicUrlRule;
 
 impl ValueRule<String> for PublicUrlRule {
     fn allowed(&self) -> String {
-        "https://, a host, and an optional port and path, such as \"https://chat.example.org\""
-            .to_owned()
+        "https://, a host, and an optional port and path, such as \"https://chat.example.org\"".to_owned()
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {

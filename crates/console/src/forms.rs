@@ -154,9 +154,9 @@ pub(crate) fn require_allowed(
     let metadata = &entry.metadata;
     match request.caller.may_call(metadata) {
         true => Ok(entry),
-        false if metadata.is_local => {
-            Err(ControlError::forbidden("this operation is only available from the command line on the server"))
-        }
+        false if metadata.is_local => Err(ControlError::forbidden(
+            "this operation is only available from the command line on the server",
+        )),
         false => Err(ControlError::forbidden(format!("this operation needs the role {}", metadata.role))),
     }
 }

@@ -180,7 +180,8 @@ pub(crate) async fn read_form(
     }
     // Percent-encoding takes up to three bytes for each byte.
     let bytes = timeout(FORM_TIMEOUT, read_body(body, 3 * bytes_max, caller)).await;
-    let bytes = bytes.map_err(|_| ControlError::bad_request("the request timed out; submit the form again"))??;
+    let bytes =
+        bytes.map_err(|_| ControlError::bad_request("the request timed out; submit the form again"))??;
     FormValues::parse(&bytes.ok_or_else(|| too_large(bytes_max))?, bytes_max)
 }
 

@@ -243,11 +243,8 @@ impl FormInput {
             }
         }
         if self.field.is_list {
-            help += if self.boxes.is_empty() {
-                " One per line."
-            } else {
-                " Tick them, or type one per line."
-            };
+            help +=
+                if self.boxes.is_empty() { " One per line." } else { " Tick them, or type one per line." };
         }
         help
     }

@@ -35,9 +35,9 @@ impl ConsoleLogin {
     ) -> OperationResult<Option<Self>> {
         let Some(secret) = cookie(request, COOKIE) else { return Ok(None) };
         let lookup = context.authenticate_login(secret, client_address(request, context));
-        let caller = timeout(STORE_TIMEOUT, lookup)
-            .await
-            .map_err(|_| ControlError::unavailable("the database is not responding; try again in a moment"))??;
+        let caller = timeout(STORE_TIMEOUT, lookup).await.map_err(|_| {
+            ControlError::unavailable("the database is not responding; try again in a moment")
+        })??;
         Ok(caller.map(|caller| Self { caller, secret: secret.to_owned() }))
     }
 

@@ -57,7 +57,9 @@ pub(crate) async fn handle_request(
     body: Option<web::Payload>,
 ) -> OperationResult<HttpResponse> {
     let CallerIdentity::Account(jid) = &login.caller.identity else {
-        return Err(ControlError::not_found("a second factor (2FA) applies only to password logins; log in with your address and password"));
+        return Err(ControlError::not_found(
+            "a second factor (2FA) applies only to password logins; log in with your address and password",
+        ));
     };
     let account = AccountJid(jid.clone());
     let mut page = ConsolePage::new("", "Second factor");
@@ -136,14 +138,19 @@ async fn add_state(
         let tone = if codes_left == 0 { StatusTone::Warn } else { StatusTone::Good };
         let text =
             format!("Each login needs a code. You have {} left.", count(codes_left as u64, "recovery code"));
-        page.add(NoticeBox { lead: "Two-factor authentication (2FA) is on.".to_owned(), ..NoticeBox::new(tone, text) });
+        page.add(NoticeBox {
+            lead: "Two-factor authentication (2FA) is on.".to_owned(),
+            ..NoticeBox::new(tone, text)
+        });
         page.add(SecondFactorOptions {
             csrf_token,
             supports_recovery_codes: context.supports_recovery_codes(),
         });
         return Ok(());
     }
-    page.intro = "With two-factor authentication (2FA), you log in with your password and a code from your phone.".to_owned();
+    page.intro =
+        "With two-factor authentication (2FA), you log in with your password and a code from your phone."
+            .to_owned();
     if context.config().admin.second_factor_required {
         page.intro += " This server requires it.";
     }

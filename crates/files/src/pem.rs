@@ -55,11 +55,9 @@ impl PemContent {
     fn hint(self) -> String {
         match self {
             Self::Nothing => String::new(),
-            Self::Der => {
-                ": it is binary (DER); convert it to PEM with `openssl` (x509, pkey or crl, with \
+            Self::Der => ": it is binary (DER); convert it to PEM with `openssl` (x509, pkey or crl, with \
                  -inform der)"
-                    .to_owned()
-            }
+                .to_owned(),
             Self::Other(name) => format!(", but a {name}"),
         }
     }

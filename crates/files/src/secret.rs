@@ -21,8 +21,7 @@ pub fn parse_secret_line(text: &[u8]) -> Result<SecretLine, &'static str> {
     let line = filled().find(|line| !is_comment(line)).or_else(|| filled().next());
     let line = line.ok_or("has no password in its first line")?;
     let owned = |line: &[u8]| str::from_utf8(line).ok().map(|line| Zeroizing::new(line.to_owned()));
-    let plain =
-        owned(unquoted(line)).ok_or("has a first line that is not UTF-8: save the file as UTF-8")?;
+    let plain = owned(unquoted(line)).ok_or("has a first line that is not UTF-8: save the file as UTF-8")?;
     let is_reading = |first: &&[u8]| first.trim_ascii() == line && *first != plain.as_bytes();
     Ok(SecretLine { verbatim: lines().next().filter(is_reading).and_then(owned), plain })
 }

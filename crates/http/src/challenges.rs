@@ -52,9 +52,11 @@ impl PlainHttpServer {
 async fn challenge(source: web::Data<dyn AcmeChallengeSource>, token: web::Path<String>) -> HttpResponse {
     match with_timeout(source.key_authorization(&token)).await {
         Ok(Some(authorization)) => uncached_response(StatusCode::OK, TEXT, authorization),
-        Ok(None) => {
-            uncached_response(StatusCode::NOT_FOUND, TEXT, "no pending certificate order has this challenge\n".to_owned())
-        }
+        Ok(None) => uncached_response(
+            StatusCode::NOT_FOUND,
+            TEXT,
+            "no pending certificate order has this challenge\n".to_owned(),
+        ),
         Err(reason) => uncached_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
     }
 }

@@ -53,8 +53,9 @@ impl PlainHttpServer {
                 tracing::error!(%error, "the HTTP server failed");
             }
         })?;
-        let handle =
-            handle_receiver.recv().map_err(|_| io::Error::other("the HTTP server's thread exited during startup"))?;
+        let handle = handle_receiver
+            .recv()
+            .map_err(|_| io::Error::other("the HTTP server's thread exited during startup"))?;
         Ok(Self { handle })
     }
 

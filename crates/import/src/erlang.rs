@@ -110,7 +110,9 @@ impl<R: Read> ErlangParser<R> {
             (Some(b'<'), Some(b'<')) => self.parse_binary(),
             (Some(b'<' | b'#'), _) => {
                 self.0.take_while(256, |byte| byte != b'>')?;
-                self.0.expect(b">", "a process id or a reference is not terminated").map(|()| ErlangTerm::Other)
+                self.0
+                    .expect(b">", "a process id or a reference is not terminated")
+                    .map(|()| ErlangTerm::Other)
             }
             (Some(b'"'), _) => self.parse_string().map(ErlangTerm::Bytes),
             (Some(b'\''), _) => {
@@ -214,7 +216,8 @@ impl<R: Read> ErlangParser<R> {
                 self.0.take()?;
                 let digits = self.0.take_while(6, |byte| byte.is_ascii_hexdigit())?;
                 let character = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-                let character = character.ok_or_else(|| self.0.syntax_error("an escape sequence is not a valid character"))?;
+                let character = character
+                    .ok_or_else(|| self.0.syntax_error("an escape sequence is not a valid character"))?;
                 bytes.extend(character.encode_utf8(&mut [0; 4]).bytes());
                 return self.0.expect(b"}", "an escape sequence is not terminated");
             }

@@ -179,6 +179,7 @@ impl<R: Read> ParserInput<R> {
     /// Takes up to `max` digits as the value of a byte.
     pub(crate) fn byte_in_digits(&mut self, max: usize, radix: u32) -> SyntaxResult<u8> {
         let digits = self.take_while(max, |byte| char::from(byte).is_digit(radix))?;
-        u8::from_str_radix(&digits, radix).map_err(|_| self.syntax_error("an escape sequence is not a valid byte"))
+        u8::from_str_radix(&digits, radix)
+            .map_err(|_| self.syntax_error("an escape sequence is not a valid byte"))
     }
 }

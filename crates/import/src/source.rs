@@ -236,8 +236,10 @@ fn read_database(
     } else if let Some(server) = refused {
         Err(MigrationError::unreadable(
             database.display_name(),
-            format!("this is the database of {server}, which cannot be read. Export XEP-0227 from that \
-             server, and import the export"),
+            format!(
+                "this is the database of {server}, which cannot be read. Export XEP-0227 from that \
+             server, and import the export"
+            ),
         ))
     } else if has("users") && has("rosterusers") {
         ejabberd::read_database(database, &tables, options.domain.as_deref(), collector)

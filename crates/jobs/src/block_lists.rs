@@ -107,9 +107,11 @@ impl BlockListFetcher<'_> {
             return Err(ControlError::timed_out(format!("{} does not respond", source.service)));
         };
         match response.error() {
-            Some(error) => {
-                Err(ControlError::refused(format!("{} responded with {}", source.service, error.condition.name())))
-            }
+            Some(error) => Err(ControlError::refused(format!(
+                "{} responded with {}",
+                source.service,
+                error.condition.name()
+            ))),
             None => Ok(response.payload()),
         }
     }
@@ -128,9 +130,9 @@ impl BlockListFetcher<'_> {
                 .close();
             let set = after.iter().fold(set, |set, after| set.open("after", ns::RESULT_SETS).text(after));
             let page = self.send_request(source, IqType::Get, |_| set.build()).await?;
-            let page = page
-                .filter(|page| page.namespace() == ns::DISCO_ITEMS)
-                .ok_or_else(|| ControlError::refused(format!("{} responded without items", source.service)))?;
+            let page = page.filter(|page| page.namespace() == ns::DISCO_ITEMS).ok_or_else(|| {
+                ControlError::refused(format!("{} responded without items", source.service))
+            })?;
             let before = entries.len();
             entries.extend(
                 page.children().filter_map(|item| item.attribute("name")).map(HostRules::block_list_entry),
@@ -222,7 +224,9 @@ impl BlockListFetcher<'_> {
 }
 
 fn too_many_entries_error() -> ControlError {
-    ControlError::refused(format!("all block lists together can have at most {BLOCK_LIST_ENTRIES_MAX} entries"))
+    ControlError::refused(format!(
+        "all block lists together can have at most {BLOCK_LIST_ENTRIES_MAX} entries"
+    ))
 }
 
 impl Job for BlockListFetcher<'_> {

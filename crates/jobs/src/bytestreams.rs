@@ -170,13 +170,16 @@ impl BytestreamProxy {
         let transfer_hash =
             TransferHash::try_from(hash.as_bytes()).map_err(|_| StanzaCondition::InternalServerError)?;
         let per_holder_max = self.settings.transfers_per_account_max as usize;
-        let permit = self.accounts.try_acquire(from.bare().to_owned(), per_holder_max, TRANSFERS_MAX).ok_or_else(|| {
-            let text = format!(
-                "Too many concurrent transfers: the limit is {per_holder_max} per account and \
+        let permit = self
+            .accounts
+            .try_acquire(from.bare().to_owned(), per_holder_max, TRANSFERS_MAX)
+            .ok_or_else(|| {
+                let text = format!(
+                    "Too many concurrent transfers: the limit is {per_holder_max} per account and \
                  {TRANSFERS_MAX} in total. Try again later."
-            );
-            StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
-        })?;
+                );
+                StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
+            })?;
         let pair = {
             let mut all = self.pending.lock();
             match all.get(&transfer_hash).map_or(0, Vec::len) {

@@ -52,8 +52,7 @@ impl JobContext {
         if self.hosts().get(domain).is_some() {
             return Ok(());
         }
-        let message =
-            format!("{domain} is not served here; `stentor domain list` shows the served domains");
+        let message = format!("{domain} is not served here; `stentor domain list` shows the served domains");
         Err(ControlError::not_found(message))
     }
 

@@ -92,7 +92,10 @@ pub async fn request_from_all_members<T: DeserializeOwned>(
         let named = others().zip(responses).map(|((_, other), response)| {
             let name = &other.info.name;
             let response = response.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-            Ok((name.clone(), response.filter(is_acceptable).ok_or_else(|| format!("the cluster member {name}"))?))
+            Ok((
+                name.clone(),
+                response.filter(is_acceptable).ok_or_else(|| format!("the cluster member {name}"))?,
+            ))
         });
         named.collect::<Result<_, String>>()
     };
@@ -164,7 +167,11 @@ pub async fn loaded(
     let mut users: BTreeSet<_> = runtime_handle.loaded_users(after, limit).await.into_iter().collect();
     for (name, response) in runtime_handle.request_all_members(request.encode()).await {
         let remote = response.and_then(|response| serde_json::from_slice::<Vec<String>>(&response).ok());
-        let silent = || format!("the cluster member {name} does not respond; try again once it responds or has left the cluster");
+        let silent = || {
+            format!(
+                "the cluster member {name} does not respond; try again once it responds or has left the cluster"
+            )
+        };
         let remote = remote.ok_or_else(|| ControlError::unavailable(silent()))?;
         users.extend(remote.iter().filter_map(|user| BareJid::parse(user).ok()));
     }

@@ -16,7 +16,10 @@ pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
     let known = value.filter(|value| value.get("v").is_some_and(|version| version == VERSION));
     let decoded = known.and_then(|value| serde_json::from_value(value).ok());
     if decoded.is_none() {
-        tracing::error!(record = name, "an administration record is damaged, or was written by a newer version of Stentor");
+        tracing::error!(
+            record = name,
+            "an administration record is damaged, or was written by a newer version of Stentor"
+        );
     }
     decoded
 }

@@ -75,8 +75,9 @@ impl JobContext {
         };
         let shows_text = is_account || condition == Some(StanzaCondition::NotAcceptable);
         let text = if shows_text { refusal.and_then(|refusal| refusal.text) } else { None };
-        let default_text =
-            || format!("{address} refused the request: {}", condition.map_or("nothing", StanzaCondition::name));
+        let default_text = || {
+            format!("{address} refused the request: {}", condition.map_or("nothing", StanzaCondition::name))
+        };
         Err(ControlError::new(kind, text.unwrap_or_else(default_text)))
     }
 }

@@ -72,17 +72,17 @@ impl HttpLoginProvider {
                 HttpLoginProtocol::Json => format!("Bearer {}", *secret),
                 HttpLoginProtocol::MongooseIm => format!("Basic {}", STANDARD.encode(&*secret)),
             };
-            let invalid = |_| format!("{} has a character that is not allowed in an HTTP header", path.display());
+            let invalid =
+                |_| format!("{} has a character that is not allowed in an HTTP header", path.display());
             let mut value = HeaderValue::try_from(text).map_err(invalid)?;
             value.set_sensitive(true);
             Ok::<_, String>(value)
         };
         let url = url.clone().ok_or("login.http.url is not set")?;
         if *protocol == HttpLoginProtocol::MongooseIm && url.contains('?') {
-            return Err(
-                "login.http.url has a query, but MongooseIM's method names are appended to the \
-                 URL: remove the query".to_owned()
-            );
+            return Err("login.http.url has a query, but MongooseIM's method names are appended to the \
+                 URL: remove the query"
+                .to_owned());
         }
         Ok(Self {
             authorization: secret_file.as_ref().map(authorization).transpose()?,
@@ -171,12 +171,16 @@ impl HttpLoginProvider {
         let request = request.body(body.to_string()).map_err(|error| self.unavailable(error))?;
         let (status, body) = self.call(request, login_trace).await?;
         if status != StatusCode::OK {
-            return Err(self.unavailable(format_args!("the status is {status}, but the service must respond with 200 to allow or refuse a login")));
+            return Err(self.unavailable(format_args!(
+                "the status is {status}, but the service must respond with 200 to allow or refuse a login"
+            )));
         }
         // The parser's error could quote the response, which could contain the password.
         serde_json::from_slice(&body).map_err(|_| {
-            self.unavailable("the response is not a JSON object with \"allow\": true or false, and optional \
-             strings for \"name\" and \"reason\"")
+            self.unavailable(
+                "the response is not a JSON object with \"allow\": true or false, and optional \
+             strings for \"name\" and \"reason\"",
+            )
         })
     }
 

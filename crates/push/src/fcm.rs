@@ -42,7 +42,8 @@ impl FcmClient {
     pub(crate) fn new(file: &[u8], url: Option<&str>) -> Result<Self, String> {
         let account: FcmServiceAccount = serde_json::from_slice(file).map_err(|_| {
             "is not a service account key: expected JSON with project_id, client_email, token_uri \
-             and private_key".to_owned()
+             and private_key"
+                .to_owned()
         })?;
         let origin = url.unwrap_or(URL);
         Ok(Self {

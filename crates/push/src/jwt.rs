@@ -25,7 +25,8 @@ impl JwtSigner {
         );
         key.map(Self::Es256).map_err(|_| {
             "has no P-256 key in PKCS #8 format; create one with `openssl genpkey -algorithm EC \
-             -pkeyopt ec_paramgen_curve:P-256`".to_owned()
+             -pkeyopt ec_paramgen_curve:P-256`"
+                .to_owned()
         })
     }
 

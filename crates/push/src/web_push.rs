@@ -49,8 +49,9 @@ impl WebPushClient {
             device,
             serialize_within_limit(notification, |shortened| data(shortened).into()).into_bytes(),
         );
-        let body =
-            body.map_err(|_| PushCallResult::new(PushVerdict::DeviceRejected, "p256dh or auth is not a valid key"))?;
+        let body = body.map_err(|_| {
+            PushCallResult::new(PushVerdict::DeviceRejected, "p256dh or auth is not a valid key")
+        })?;
         let headers = [
             ("authorization", &*format!("vapid t={proof}, k={}", self.public_key)),
             ("content-encoding", "aes128gcm"),

@@ -57,7 +57,8 @@ impl RunningCall {
         work: impl FnOnce(&mut HookCall) -> std::result::Result<T, String>,
     ) -> Result<T> {
         let mut call = self.call.try_borrow_mut().map_err(Error::runtime)?;
-        let call = call.as_mut().ok_or_else(|| Error::runtime("this function can only be called inside a hook"))?;
+        let call =
+            call.as_mut().ok_or_else(|| Error::runtime("this function can only be called inside a hook"))?;
         work(call).map_err(|why| Error::RuntimeError(truncate_text(why)))
     }
 }
@@ -174,12 +175,12 @@ impl LuauInterpreter {
             None if !events.is_empty() && !hooks.contains(&ScriptHook::Event) => {
                 script_error("the list `events` needs a function named `event`".to_owned())
             }
-            None if namespaces.is_empty() == hooks.contains(&ScriptHook::Request) => {
-                script_error("the function `request` and the list `namespaces` must be defined together".to_owned())
-            }
-            None if namespaces.iter().any(|namespace| is_internal(namespace)) => {
-                script_error("`namespaces` contains a namespace that is reserved for the server; remove it".to_owned())
-            }
+            None if namespaces.is_empty() == hooks.contains(&ScriptHook::Request) => script_error(
+                "the function `request` and the list `namespaces` must be defined together".to_owned(),
+            ),
+            None if namespaces.iter().any(|namespace| is_internal(namespace)) => script_error(
+                "`namespaces` contains a namespace that is reserved for the server; remove it".to_owned(),
+            ),
             None => Ok(ScriptManifest { hooks, events, namespaces }),
         }
     }

@@ -190,10 +190,7 @@ fn convert_value(value: &Value, depth: usize, size: &mut ValueSize) -> Result<Js
         Value::String(text) => (*text.to_str()?).into(),
         Value::Table(table) => convert_table(table, depth, size)?,
         other => {
-            return Err(Error::runtime(format!(
-                "this {} cannot be stored or sent",
-                other.type_name()
-            )));
+            return Err(Error::runtime(format!("this {} cannot be stored or sent", other.type_name())));
         }
     })
 }

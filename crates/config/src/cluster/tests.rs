@@ -129,7 +129,10 @@ fn database_url_must_not_contain_a_password() {
     check("postgresql://a@localhost/stentor?password=secret", Some("has a password in it"));
     check("host=localhost password=secret", Some("does not begin with postgresql://"));
     check("mysql://a@b/c", Some("does not begin with postgresql://"));
-    check("postgresql://localhost/stentor", Some("is \"postgresql://localhost/stentor\": the user is missing"));
+    check(
+        "postgresql://localhost/stentor",
+        Some("is \"postgresql://localhost/stentor\": the user is missing"),
+    );
     check("postgresql://a@:5432/x", Some("is \"postgresql://a@:5432/x\": the host is missing"));
     check("postgresql://a@b:0/x", Some("is \"postgresql://a@b:0/x\": the port is not a number"));
     check("postgresql://a@b", Some("is \"postgresql://a@b\": the database name is missing"));
@@ -256,7 +259,12 @@ fn mongodb_has_its_own_url_and_limit() {
         ("postgres", "postgres://a@b/d?sslmode=verify-ca", "", "authority is not set"),
         ("postgres", "postgres://a@b/d?sslmode=require", "tls = 'off'", "contradicts"),
         ("postgres", "postgres://a@b/d?sslmode=disable", "tls = 'verify'", "contradicts"),
-        ("mongodb", "mongodb://a@b/d", "tls = 'authority'\nauthority = 'a.crt'", "cannot skip host name verification"),
+        (
+            "mongodb",
+            "mongodb://a@b/d",
+            "tls = 'authority'\nauthority = 'a.crt'",
+            "cannot skip host name verification",
+        ),
         ("mongodb", "mongodb://a:secret@b/d", "", "has a password in it"),
         ("mongodb", "mongodb+srv://a@b/d", "", "does not begin with postgresql:// or mongodb://"),
         ("mongodb", "postgresql://a@b/d", "", "does not match the engine \"mongodb\""),

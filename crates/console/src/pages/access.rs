@@ -115,7 +115,8 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
     let last = if has_more { entries.last() } else { None };
     table.pages = request.paging_links(last.map(|last| last.id.to_string()).as_deref());
     let mut page = ConsolePage::new(AUDIT, "Audit log");
-    page.intro = "Changes and lookups by administrators, and accounts that users have deleted, newest first.".to_owned();
+    page.intro = "Changes and lookups by administrators, and accounts that users have deleted, newest first."
+        .to_owned();
     page.set_actions([Some(PageLink::new("Export CSV", export))]);
     page.add(FilterForm {
         fields: filters.map(|(name, label)| (name, label, request.parameter(name).to_owned())).into(),

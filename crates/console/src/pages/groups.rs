@@ -29,8 +29,10 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         "" => "There are no groups here.".to_owned(),
         _ => format!("No id begins with “{prefix}”."),
     };
-    let mut table =
-        TableCard { is_result: true, ..TableCard::new("", &["Group", "Members", "Room", "Managed by"], empty) };
+    let mut table = TableCard {
+        is_result: true,
+        ..TableCard::new("", &["Group", "Members", "Room", "Managed by"], empty)
+    };
     for entry in &entries {
         let group =
             TableCell::link(&entry.name, address(GROUPS, &[("show", &entry.group)])).with_note(&entry.group);
@@ -94,7 +96,10 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
         ));
     }
     if pending > 0 {
-        page.add(NoticeBox::new(StatusTone::Plain, "The last change is still being applied to the accounts."));
+        page.add(NoticeBox::new(
+            StatusTone::Plain,
+            "The last change is still being applied to the accounts.",
+        ));
     }
     let properties = [
         ("Members", TableCell::text(number(entry.size as u64))),
@@ -113,8 +118,10 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
     for member in &shown {
         let mut account = accounts::link(&member.jid);
         if member.missing > 0 {
-            account =
-                account.with_note(format!("The contact list is full. Group members missing from it: {}.", member.missing));
+            account = account.with_note(format!(
+                "The contact list is full. Group members missing from it: {}.",
+                member.missing
+            ));
         }
         let remove = action("Remove", &groups::Remove::METADATA, &[("members", &member.jid)]);
         table.add(vec![account, TableCell::text(member.name.clone().unwrap_or_default())], [remove]);

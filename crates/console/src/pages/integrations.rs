@@ -41,7 +41,12 @@ pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<Cons
             [],
         );
     }
-    Ok(page(COMPONENTS, "Components", "Bridges and other external programs that serve their own domain.", table))
+    Ok(page(
+        COMPONENTS,
+        "Components",
+        "Bridges and other external programs that serve their own domain.",
+        table,
+    ))
 }
 
 pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<ConsolePage> {

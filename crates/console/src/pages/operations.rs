@@ -27,7 +27,8 @@ pub(super) fn list(request: &ConsoleRequest) -> ConsolePage {
         }
     }
     groups.sort_by(|(one, _), (other, _)| one.cmp(other));
-    let intro = "All operations that your role allows, including those without a page of their own.".to_owned();
+    let intro =
+        "All operations that your role allows, including those without a page of their own.".to_owned();
     let mut page = ConsolePage { intro, ..ConsolePage::new(OPERATIONS_PATH, "All operations") };
     page.add(LinkGroups { groups });
     page

@@ -28,8 +28,11 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         request.action("Check a server", &s2s::Check::METADATA, &[]).map(PageLink::main),
         request.action("Block a server", &s2s_blocks::Block::METADATA, &[]),
     ]);
-    let mut unreachable =
-        TableCard::new("Unreachable", &["Server", "Reason"], "No connection attempt has failed in the last hour.");
+    let mut unreachable = TableCard::new(
+        "Unreachable",
+        &["Server", "Reason"],
+        "No connection attempt has failed in the last hour.",
+    );
     for server in &overview.unreachable {
         let retry = request.action("Try now", &s2s::Connect::METADATA, &[("domain", &server.domain)]);
         unreachable.add(vec![link(&server.domain), TableCell::text(sentence(&server.reason))], [retry]);

@@ -12,14 +12,20 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let list = request.call(&process::Settings { all }).await?;
     let mut table = TableCard::new("", &["Setting", "Value"], "");
     for SettingEntry { name, value, is_waiting } in list.entries {
-        let note = if is_waiting { "The configuration file has a different value, which takes effect after a restart." } else { "" };
+        let note = if is_waiting {
+            "The configuration file has a different value, which takes effect after a restart."
+        } else {
+            ""
+        };
         table.add(vec![TableCell::code(name), TableCell::text(value).with_note(note)], []);
     }
     table
         .pages
         .extend((!all).then(|| PageLink::new("Also show the defaults", request.url_with(&[("all", "yes")]))));
     let mut page = ConsolePage::new(SETTINGS, "Settings");
-    page.intro = "The settings that are in effect. To change them, edit the server's configuration file and reload.".to_owned();
+    page.intro =
+        "The settings that are in effect. To change them, edit the server's configuration file and reload."
+            .to_owned();
     page.add(table);
     Ok(page)
 }

@@ -95,7 +95,10 @@ async fn put(
     let Some(slot) =
         upload_query.and_then(|upload_query| upload_manager.verify_ticket(&upload_query.slot, &name))
     else {
-        return reject(StatusCode::FORBIDDEN, "This upload slot is invalid or has expired. Request a new slot.");
+        return reject(
+            StatusCode::FORBIDDEN,
+            "This upload slot is invalid or has expired. Request a new slot.",
+        );
     };
     // XEP-0363 7: "MUST reject the file upload if the Content-Length does not match the size of the slot request".
     let length =

@@ -18,6 +18,7 @@ async fn page(request: HttpRequest) -> HttpResponse {
             .force_close()
             .finish();
     }
-    let text = "This is the WebSocket endpoint (RFC 7395) for XMPP clients. To chat in a browser, open /chat.\n";
+    let text =
+        "This is the WebSocket endpoint (RFC 7395) for XMPP clients. To chat in a browser, open /chat.\n";
     cors_response(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)
 }

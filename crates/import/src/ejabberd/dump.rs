@@ -70,8 +70,12 @@ pub(crate) fn read_dump(path: &Path, collector: &ImportCollector<'_>) -> Result 
     let mut next =
         || erlang_parser.next_term().map_err(|error| MigrationError::unreadable(path.display(), error));
     let header = next()?.filter(|header| header.at(0).is_atom("tables"));
-    let header =
-        header.ok_or_else(|| MigrationError::unreadable(path.display(), "this is not an ejabberd dump; create one with `ejabberdctl dump FILE`"))?;
+    let header = header.ok_or_else(|| {
+        MigrationError::unreadable(
+            path.display(),
+            "this is not an ejabberd dump; create one with `ejabberdctl dump FILE`",
+        )
+    })?;
     let fields = |table: &ErlangTerm| (text(table.at(0)), values(table.at(1).get("attributes")));
     let tables: BTreeMap<String, Vec<String>> = header.at(1).parts().iter().map(fields).collect();
     let mut groups = SharedGroups::default();

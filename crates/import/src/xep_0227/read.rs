@@ -136,7 +136,9 @@ impl PieReader<'_> {
                 );
             }
             (ParentElement::Top, ..) => {
-                return Err(document.unreadable("this is not a XEP-0227 export: its root element is not server-data"));
+                return Err(
+                    document.unreadable("this is not a XEP-0227 export: its root element is not server-data")
+                );
             }
             (ParentElement::Server, "host", _) => {
                 (ParentElement::Host, TransferOwner::Host(attribute("jid")))

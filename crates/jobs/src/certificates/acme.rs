@@ -143,8 +143,7 @@ async fn challenges(order: &mut Order) -> Result<Vec<String>, AcmeError> {
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         if authorization.status == AuthorizationStatus::Pending {
             let challenge = authorization.challenge(ChallengeType::Http01);
-            let challenge =
-                challenge.ok_or_else(|| "the CA offers no HTTP-01 challenge".to_owned())?;
+            let challenge = challenge.ok_or_else(|| "the CA offers no HTTP-01 challenge".to_owned())?;
             challenges.push(line(challenge.key_authorization().as_str()));
         }
     }

@@ -59,8 +59,9 @@ impl Keystore {
             None => Err(ControlError::not_found(format!("no certificate is stored for {name}"))),
         })
         .await?;
-        let ordered =
-            self.ordered_names(&name).map(|_| format!("{name} has acme = true, so a new certificate will be ordered"));
+        let ordered = self
+            .ordered_names(&name)
+            .map(|_| format!("{name} has acme = true, so a new certificate will be ordered"));
         Ok(ordered.into_iter().chain(self.notify_members().await).collect())
     }
 
@@ -72,8 +73,9 @@ impl Keystore {
         self.update(|table| {
             let why = "the domain must be open and have acme = true, and directory under [acme] must have \
              been set when the server started";
-            self.ordered_names(&name)
-                .ok_or_else(|| ControlError::refused(format!("cannot order a certificate for {name}: {why}")))?;
+            self.ordered_names(&name).ok_or_else(|| {
+                ControlError::refused(format!("cannot order a certificate for {name}: {why}"))
+            })?;
             let mut record = table.get(&name).cloned().unwrap_or_default();
             let order = &mut record.order;
             order.is_asked = true;

@@ -67,7 +67,10 @@ async fn domain_alerts(context: &JobContext) -> ControlResult<Vec<HealthAlert>> 
         alerts.push(AlertSubject::Certificate.urgent(text));
     }
     if !failing.is_empty() {
-        let text = format!("The certificate cannot be renewed or read: {}. Run `stentor certificate list` for details.", summarize_names(&failing));
+        let text = format!(
+            "The certificate cannot be renewed or read: {}. Run `stentor certificate list` for details.",
+            summarize_names(&failing)
+        );
         alerts.push(AlertSubject::Certificate.warning(text));
     }
     alerts.extend(self_signed_alert(self_signed));

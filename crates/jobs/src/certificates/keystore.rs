@@ -264,9 +264,13 @@ impl Keystore {
         let obstacle = |id: &str| {
             members.iter().find_map(|(name, ids)| match ids {
                 Some(ids) if ids.iter().any(|theirs| theirs == id) => None,
-                Some(_) => Some(format!("the cluster member {name} lacks the secret {id} in its tls.secret_file")),
+                Some(_) => {
+                    Some(format!("the cluster member {name} lacks the secret {id} in its tls.secret_file"))
+                }
                 None if table.keys_per_secret.contains_key(id) => None,
-                None => Some(format!("the cluster member {name} does not respond, and may lack the secret {id}")),
+                None => {
+                    Some(format!("the cluster member {name} does not respond, and may lack the secret {id}"))
+                }
             })
         };
         if let Some(id) = settings.secrets.ids().find(|id| obstacle(id).is_none()) {

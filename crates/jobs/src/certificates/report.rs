@@ -86,7 +86,9 @@ impl Keystore {
         let name = normalize_name(name)?;
         self.catch_up().await?;
         if self.administration.hosts().domains.host(&name).is_none() && self.table().get(&name).is_none() {
-            return Err(ControlError::not_found(format!("there is no domain {name}; see `stentor domain list`")));
+            return Err(ControlError::not_found(format!(
+                "there is no domain {name}; see `stentor domain list`"
+            )));
         }
         Ok(self.with_served_certificate(self.describe(&name)))
     }
@@ -148,8 +150,12 @@ impl Keystore {
         };
         let order_error = if next.is_some() { record.order.error.clone() } else { None };
         let unusable = if is_usable { None } else { record.key.as_ref() };
-        let unusable = unusable
-            .map(|key| format!("this server cannot decrypt the stored key, which needs the secret {} in tls.secret_file", key.by));
+        let unusable = unusable.map(|key| {
+            format!(
+                "this server cannot decrypt the stored key, which needs the secret {} in tls.secret_file",
+                key.by
+            )
+        });
         CertificateEntry {
             domain: name.to_owned(),
             source: source.to_owned(),

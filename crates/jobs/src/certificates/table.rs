@@ -47,7 +47,10 @@ impl KeystoreEntry {
         let decrypt = || {
             let certified_key = self.record.certified_key(name, secrets);
             if certified_key.is_none() {
-                tracing::error!(domain = name, "the stored key of a certificate is damaged; add or renew the certificate");
+                tracing::error!(
+                    domain = name,
+                    "the stored key of a certificate is damaged; add or renew the certificate"
+                );
             }
             certified_key.map(Arc::new)
         };
@@ -205,7 +208,10 @@ fn decode(stored: &stentor_engine::StoredRecord) -> ControlResult<Option<Keystor
             Ok(None)
         }
         Err(DecodeError::NewerVersion) => {
-            let message = format!("the record {} was written by a newer version of Stentor; upgrade this server", stored.key);
+            let message = format!(
+                "the record {} was written by a newer version of Stentor; upgrade this server",
+                stored.key
+            );
             Err(ControlError::internal(message))
         }
     }

@@ -49,9 +49,10 @@ impl CatalogSync {
         if let Some((name, profile)) =
             sync_states.iter().find_map(|(name, state)| Some((name, state.missing_profile.as_ref()?)))
         {
-            let message =
-                format!("the cluster member {name} lacks the profile {profile}; new domains open once you \
-                 add the profile there and reload");
+            let message = format!(
+                "the cluster member {name} lacks the profile {profile}; new domains open once you \
+                 add the profile there and reload"
+            );
             return Err(ControlError::unavailable(message));
         }
         self.advance(domains, DomainState::Adding, DomainState::Open).await
@@ -176,7 +177,8 @@ impl CatalogSync {
             return Ok(());
         }
         // A program of level 1 does not read the salt, so it could only join with the previous hosts.
-        let allowed = self.administration.level().require(FormatLevel::V2, "changing them in a running cluster");
+        let allowed =
+            self.administration.level().require(FormatLevel::V2, "changing them in a running cluster");
         allowed.map_err(ControlError::conflict)?;
         let sync_states = self.sync_members().await?;
         let others: Vec<_> = sync_states
@@ -185,7 +187,10 @@ impl CatalogSync {
             .map(|(name, _)| &**name)
             .collect();
         if !others.is_empty() {
-            return Err(ControlError::conflict(format!("reload {} with the same hosts, profiles, webhooks and scripts", others.join(", "))));
+            return Err(ControlError::conflict(format!(
+                "reload {} with the same hosts, profiles, webhooks and scripts",
+                others.join(", ")
+            )));
         }
         let unannounced = self.announce_guard();
         let change = CatalogChange::new(Vec::new(), Some(known.digest ^ member.settings_digest));
@@ -243,9 +248,10 @@ fn taken(name: &str, by: &VirtualHost) -> String {
 
 fn not_stored_error(hosts: &Hosts, domain: &str) -> ControlError {
     if hosts.get(domain).is_some() {
-        let message =
-            format!("{domain} is a [[host]] in the configuration file: change it there, and run `stentor \
-             reload`");
+        let message = format!(
+            "{domain} is a [[host]] in the configuration file: change it there, and run `stentor \
+             reload`"
+        );
         return ControlError::refused(message);
     }
     ControlError::not_found(format!("there is no domain {domain}; see `stentor domain list`"))

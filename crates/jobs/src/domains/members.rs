@@ -98,6 +98,8 @@ impl CatalogSync {
             times,
         );
         let then = "the change continues automatically once it responds or has left the cluster";
-        responses.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not respond; {then}")))
+        responses
+            .await
+            .map_err(|silent| ControlError::timed_out(format!("{silent} does not respond; {then}")))
     }
 }

@@ -121,11 +121,15 @@ impl JobContext {
         let created = group_record
             .map_or(self.has_group_identities().then_some(u64::MAX), |group_record| group_record.created);
         let room = self.room_of_group(group);
-        let room = room.ok_or_else(|| ControlError::refused(format!("{} has no room service; set rooms = true for it", group.domain())))?;
+        let room = room.ok_or_else(|| {
+            ControlError::refused(format!("{} has no room service; set rooms = true for it", group.domain()))
+        })?;
         if is_room_free(&self.read(EntityKey::Room(room.clone()), room_queries()).await?, created) {
             return Ok(());
         }
-        Err(ControlError::conflict(format!("the room {room} already exists, and does not belong to the group")))
+        Err(ControlError::conflict(format!(
+            "the room {room} already exists, and does not belong to the group"
+        )))
     }
 
     /// These accounts as members of a group, in order. `None` for one that does not exist.

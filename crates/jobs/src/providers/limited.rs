@@ -109,7 +109,9 @@ impl LimitedProvider {
 
     async fn with_limits<T>(&self, call: impl Future<Output = T>) -> Result<T, ProviderUnavailableError> {
         let full = |_| {
-            ProviderUnavailableError(format!("{PROVIDER_REQUESTS_MAX} logins are already waiting for the provider"))
+            ProviderUnavailableError(format!(
+                "{PROVIDER_REQUESTS_MAX} logins are already waiting for the provider"
+            ))
         };
         let _queue_permit = self.queue_permits.try_acquire().map_err(full)?;
         let response = tokio::time::timeout(self.timeout, async {

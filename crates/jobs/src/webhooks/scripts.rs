@@ -86,9 +86,8 @@ impl ScriptServiceClient {
         match response.status() {
             status if !status.is_success() => Err(format!("the response has the status {}", status.as_u16())),
             _ if response.body().is_empty() => Ok(Value::Null),
-            _ => {
-                serde_json::from_slice(response.body()).map_err(|why| format!("the response is not valid JSON: {why}"))
-            }
+            _ => serde_json::from_slice(response.body())
+                .map_err(|why| format!("the response is not valid JSON: {why}")),
         }
     }
 }

@@ -138,7 +138,10 @@ pub(super) fn read_secret_file(path: &Path) -> Result<Vec<JwtKey>, String> {
 fn checked(path: &Path, keys: Result<Vec<JwtKey>, String>) -> Result<Vec<JwtKey>, String> {
     let keys = keys.map_err(|why| format!("{} {why}", path.display()))?;
     if keys.iter().any(JwtKey::is_too_short) {
-        return Err(format!("{} has a secret of less than {SECRET_BYTES_MIN} bytes; use a longer secret", path.display()));
+        return Err(format!(
+            "{} has a secret of less than {SECRET_BYTES_MIN} bytes; use a longer secret",
+            path.display()
+        ));
     }
     Ok(keys)
 }

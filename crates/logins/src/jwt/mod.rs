@@ -154,7 +154,9 @@ impl JwtProvider {
         login_trace: &mut LoginTrace,
     ) -> Result<ProviderIdentity, ProviderLoginError> {
         let header = decode_header(login.secret).map_err(|_| {
-            ProviderLoginError::Denied("this is not a JWT, or its signature algorithm is not supported".to_owned())
+            ProviderLoginError::Denied(
+                "this is not a JWT, or its signature algorithm is not supported".to_owned(),
+            )
         })?;
         let key = header.kid.as_deref().map(|id| format!(" and the key {}", quoted(id))).unwrap_or_default();
         login_trace.record(format_args!("the token specifies the algorithm {:?}{key}", header.alg));
@@ -208,7 +210,8 @@ impl JwtProvider {
         let is_logout =
             header.typ.as_ref().is_some_and(|typ| typ.to_ascii_lowercase().ends_with("logout+jwt"));
         if is_logout || claims.get("events").is_some_and(Value::is_object) {
-            return Err("the token is an event token, such as a logout token, and cannot be used to log in".to_owned());
+            return Err("the token is an event token, such as a logout token, and cannot be used to log in"
+                .to_owned());
         }
         // OpenID Connect Core 5.1 has such claims for `email` and `phone_number`.
         if has_claim(claims, &format!("{user_claim}_verified"), "false") {
@@ -289,7 +292,10 @@ fn explain(error: &ErrorKind, claims: &Value, issuer: Option<&str>, audience: Op
     };
     match (error, audience) {
         (ErrorKind::ExpiredSignature, _) => format!("the token expired {} seconds ago", seconds("exp")),
-        (ErrorKind::ImmatureSignature, _) => format!("the token is not valid for another {} seconds; check the clocks of this server and the issuer", seconds("nbf")),
+        (ErrorKind::ImmatureSignature, _) => format!(
+            "the token is not valid for another {} seconds; check the clocks of this server and the issuer",
+            seconds("nbf")
+        ),
         (ErrorKind::InvalidIssuer, _) => {
             format!("the token's iss is {}, not {:?}", shown("iss"), issuer.unwrap_or_default())
         }

@@ -112,7 +112,8 @@ async fn forged_and_malformed_tokens_are_refused() {
 async fn token_for_a_profile_must_name_its_domain() {
     let shared = |secret_file| JwtSettings { secret_file, is_shared: true, ..JwtSettings::default() };
     let jwt = with_file(SECRET, shared).unwrap();
-    for (sub, expected) in [("juliet", "no: the token would be valid"), ("juliet@a.example", "yes: juliet.")] {
+    for (sub, expected) in [("juliet", "no: the token would be valid"), ("juliet@a.example", "yes: juliet.")]
+    {
         check(
             &jwt,
             &by_secret(SECRET, &json!({ "alg": "HS256" }), &json!({ "sub": sub, "aud": null })),
@@ -131,8 +132,12 @@ async fn public_key_is_never_a_secret() {
         let jwt = with_file(key, |key_file| JwtSettings { key_file, ..JwtSettings::default() }).unwrap();
         check(&jwt, sample("RS256"), "yes: juliet.").await;
         check(&jwt, sample("PS256"), by_pss).await;
-        check(&jwt, &by_secret(key, &json!({ "alg": "HS256" }), &json!({ "aud": null })), "no: no key matches")
-            .await;
+        check(
+            &jwt,
+            &by_secret(key, &json!({ "alg": "HS256" }), &json!({ "aud": null })),
+            "no: no key matches",
+        )
+        .await;
     }
     for (text, expected) in [(sample("pem"), "set it as key_file"), ("short", "less than 32 bytes")] {
         let refused = with_file(text, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap_err();
@@ -170,8 +175,12 @@ async fn published_keys_rotate_and_survive_an_outage() {
         &json!({ "keys": [{ "kty": "new kind" }, new_key("enc"), old_key, secret_key] }).to_string(),
     );
     check(&jwt, &by_old, "yes").await;
-    check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256", "kid": "old" }), &json!({})), "no: no key matches")
-        .await;
+    check(
+        &jwt,
+        &by_secret(SECRET, &json!({ "alg": "HS256", "kid": "old" }), &json!({})),
+        "no: no key matches",
+    )
+    .await;
     assert_eq!(service.requests().len(), 1);
     futures_util::future::join_all((0..50).map(|_| check(&jwt, &by_new, "no: no key matches"))).await;
     assert!(service.requests().len() <= 3, "those who wait share a request");

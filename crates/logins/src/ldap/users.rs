@@ -83,9 +83,7 @@ impl LdapUsers {
                 Ok(user) if is_disabled => self.insert(&user, LdapUserStatus::Disabled),
                 Ok(user) => self.insert(&user, enabled(schema, entry, &user)),
                 Err(_) if is_disabled => {}
-                Err(_) => {
-                    self.invalid.push(format!("{}: {name:?} is not a valid account name", entry.dn))
-                }
+                Err(_) => self.invalid.push(format!("{}: {name:?} is not a valid account name", entry.dn)),
             }
         }
     }

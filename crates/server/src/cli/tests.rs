@@ -224,9 +224,7 @@ fn certificates_are_checked() {
     check(
         &|at| copy(&other("example.net.key"), &at.join("example.org.key")),
         0,
-        Err(&[
-            "host.0.key: certificates/example.org.crt and certificates/example.org.key do not match",
-        ]),
+        Err(&["host.0.key: certificates/example.org.crt and certificates/example.org.key do not match"]),
     );
     check(
         &|at| {
@@ -392,7 +390,9 @@ fn cluster_files_are_checked() {
     }
     check(
         &|at| private(&at.join("gossip.keys"), "nonsense"),
-        &["cluster.gossip_keys: cluster/gossip.keys has an invalid key in line 1; create a key with `stentor cluster key`"],
+        &[
+            "cluster.gossip_keys: cluster/gossip.keys has an invalid key in line 1; create a key with `stentor cluster key`",
+        ],
     );
     check(
         &|at| {

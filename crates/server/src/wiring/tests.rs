@@ -236,7 +236,8 @@ fn unreadable_file_is_reported_with_its_cause() {
         };
         assert!(diagnostics.len() == 1 && diagnostics[0].contains(expected), "{name}: {diagnostics:#?}");
     };
-    let domain = "stentor.toml:7:10: host.0.domain: has a character that is not valid UTF-8; allowed: UTF-8 text";
+    let domain =
+        "stentor.toml:7:10: host.0.domain: has a character that is not valid UTF-8; allowed: UTF-8 text";
     check("stentor.toml", latin_1, domain);
     check("password", latin_1, "password has a first line that is not UTF-8");
     check("password", |_| Vec::new(), "password has no password in its first line");

@@ -279,8 +279,7 @@ fn ca_rate_limit_survives_a_restart() {
 
     let server = server.kill_and_restart();
     assert_eq!(["a.example", "b.example"].map(|domain| entry(&server, domain)), before);
-    let warning =
-        format!("the CA accepts no orders before {}", before[0]["next_order"].as_str().unwrap());
+    let warning = format!("the CA accepts no orders before {}", before[0]["next_order"].as_str().unwrap());
     assert_eq!(server.run_json(&["certificate", "renew", "a.example"]), json!({ "warnings": [warning] }));
     assert_eq!(values(server.http.unwrap())["stentor_certificate_orders_failing"], 1.0);
     stop(server);

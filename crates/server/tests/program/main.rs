@@ -114,9 +114,11 @@ fn server_starts_reloads_and_stops() {
         let code = if arguments == ["reload"] { 1 } else { 0 };
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{arguments:?}: {stderr}");
-        for expected in
-            ["stentor.toml:1:1: oops: is not a known setting", "using the running server at ", "data/control.sock"]
-        {
+        for expected in [
+            "stentor.toml:1:1: oops: is not a known setting",
+            "using the running server at ",
+            "data/control.sock",
+        ] {
             assert!(stderr.contains(expected), "{arguments:?}: {stderr}");
         }
     }

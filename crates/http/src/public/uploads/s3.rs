@@ -32,8 +32,10 @@ pub enum BucketError {
         why: String,
     },
     /// The server did not carry out the request.
-    #[error("the S3 server {endpoint} refuses access to the bucket {bucket:?}: {why}; check the access \
-     key and its permissions")]
+    #[error(
+        "the S3 server {endpoint} refuses access to the bucket {bucket:?}: {why}; check the access \
+     key and its permissions"
+    )]
     Rejected {
         /// The server's address.
         endpoint: String,

@@ -116,18 +116,32 @@ impl UploadError {
     pub(in crate::public) fn status_and_text(&self) -> (StatusCode, &'static str) {
         match self {
             Self::NotFound => (StatusCode::NOT_FOUND, "This file does not exist, or was deleted."),
-            Self::AlreadyExists => (StatusCode::CONFLICT, "This file was already uploaded. Request a new slot to upload it again."),
-            Self::Full => (StatusCode::INSUFFICIENT_STORAGE, "The server has no space for this file. Contact the server's administrator."),
-            Self::SlotRevoked => (StatusCode::FORBIDDEN, "This upload slot is no longer valid. Request a new slot."),
-            Self::AccountRemoved => (StatusCode::FORBIDDEN, "The account that requested this upload slot was deleted."),
+            Self::AlreadyExists => (
+                StatusCode::CONFLICT,
+                "This file was already uploaded. Request a new slot to upload it again.",
+            ),
+            Self::Full => (
+                StatusCode::INSUFFICIENT_STORAGE,
+                "The server has no space for this file. Contact the server's administrator.",
+            ),
+            Self::SlotRevoked => {
+                (StatusCode::FORBIDDEN, "This upload slot is no longer valid. Request a new slot.")
+            }
+            Self::AccountRemoved => {
+                (StatusCode::FORBIDDEN, "The account that requested this upload slot was deleted.")
+            }
             Self::Interrupted => (StatusCode::BAD_REQUEST, "The upload was interrupted. Try again."),
-            Self::Disk(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The server cannot access its file storage. Contact the server's administrator."),
+            Self::Disk(_) => (
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "The server cannot access its file storage. Contact the server's administrator.",
+            ),
             Self::Bucket(BucketError::Unavailable { .. }) => {
                 (StatusCode::SERVICE_UNAVAILABLE, "The file storage is not available. Try again later.")
             }
-            Self::Bucket(BucketError::Rejected { .. } | BucketError::WrongRegion { .. }) => {
-                (StatusCode::BAD_GATEWAY, "The file storage refused the request. Contact the server's administrator.")
-            }
+            Self::Bucket(BucketError::Rejected { .. } | BucketError::WrongRegion { .. }) => (
+                StatusCode::BAD_GATEWAY,
+                "The file storage refused the request. Contact the server's administrator.",
+            ),
         }
     }
 }

@@ -135,6 +135,9 @@ impl LdapSyncRound<'_> {
         if self.failures < WALK_FAILURES_MAX {
             return Ok(());
         }
-        Err(ControlError::unavailable(format!("gave up after too many failed changes ({}): {error}", self.failures)))
+        Err(ControlError::unavailable(format!(
+            "gave up after too many failed changes ({}): {error}",
+            self.failures
+        )))
     }
 }

@@ -34,6 +34,7 @@ async fn alerts(context: &JobContext) -> ControlResult<Vec<HealthAlert>> {
     if failing.is_empty() {
         return Ok(Vec::new());
     }
-    let text = format!("The last LDAP sync failed: {}. See `stentor ldap status`.", summarize_names(&failing));
+    let text =
+        format!("The last LDAP sync failed: {}. See `stentor ldap status`.", summarize_names(&failing));
     Ok(vec![AlertSubject::Directory.warning(text)])
 }

@@ -92,7 +92,10 @@ impl<'a> LdapSyncRound<'a> {
         let users = &listing.users;
         self.report.server = Some(listing.server);
 
-        self.report_progress(format!("comparing directory users ({}) with the accounts", users.by_name.len()));
+        self.report_progress(format!(
+            "comparing directory users ({}) with the accounts",
+            users.by_name.len()
+        ));
         let mut plan = self.compare(users).await?;
         self.record_listing(users);
         if options.is_dry_run {

@@ -83,7 +83,10 @@ fn timeout_gets_the_configured_verdict() {
     juliet.send(&(chat(ROMEO, "hang 2") + &chat(ROMEO, "bye") + "</stream:stream>"));
     drop(juliet);
     assert_eq!(bodies(&romeo.read_until("<body>bye<")), ["hang 2", "bye"]);
-    assert_contains(listed(&server)["failure"].as_str().unwrap(), "the service moderation: no response within");
+    assert_contains(
+        listed(&server)["failure"].as_str().unwrap(),
+        "the service moderation: no response within",
+    );
 }
 
 #[test]
