@@ -17,8 +17,8 @@ const CLIENTS: u32 = 300;
 const GROUP: u32 = 11;
 /// One client in this number stays away when it loses its connection.
 const AWAY: u32 = 7;
-/// The first bytes of a message in the store.
-const ENTRY: &[u8] = b"<log:entry ";
+/// The text of each message of the load. Compression leaves it as it is, because nothing in it repeats.
+const MESSAGE_TEXT: &[u8] = b"on it goes";
 
 /// The name of a fault, and the function that causes it on the member with this index.
 type FaultCase = (&'static str, fn(&mut TestCluster, usize) -> Result);
@@ -261,11 +261,11 @@ fn writes_of_one_arrive_late(cluster: &mut TestCluster, index: usize) -> Result 
     let mut load = chat(cluster)?;
     let messages_kept = |cluster: &TestCluster| {
         let kept = cluster.database_proxy(at(index)).held();
-        kept.windows(ENTRY.len()).filter(|bytes| *bytes == ENTRY).count()
+        kept.windows(MESSAGE_TEXT.len()).filter(|bytes| *bytes == MESSAGE_TEXT).count()
     };
     // Holds back everything from the next message on. Write sets without messages must pass, because later ones would
     // wait for their results.
-    cluster.database_proxy(at(index)).hold_from(ENTRY);
+    cluster.database_proxy(at(index)).hold_from(MESSAGE_TEXT);
     cluster.wait_until("messages are on their way", |cluster| Ok(messages_kept(cluster) > 0))?;
     wait_for_takeover(cluster, index)?;
     let messages = messages_kept(cluster);

@@ -121,7 +121,7 @@ pub struct LogAppend {
     /// The contact by which the entry can be found ([`StoreQuery::LogBetween`]). It has at most
     /// [`CONTACT_BYTES_MAX`](crate::limits::CONTACT_BYTES_MAX) bytes, and no NUL.
     pub contact: Option<Box<str>>,
-    /// Versioned XML.
+    /// Versioned XML or JSON, in UTF-8.
     pub value: Bytes,
 }
 

@@ -2,6 +2,7 @@
 //! password hashes and the secret, so the file must be private.
 
 use crate::backend::{StoreError, StoreReader};
+use crate::compression::decompress_row;
 use crate::export_format::{EndLine, ExportLine, StoreSecret, VERSIONS};
 use crate::export_throttle::ThrottledWriter;
 use crate::store::Store;
@@ -68,7 +69,8 @@ pub fn export(
         rows += 1;
         Ok(write_line(&mut out, &ExportLine::from(row))?)
     };
-    reader.rows(&mut |row| {
+    reader.rows(&mut |mut row| {
+        decompress_row(&mut row);
         failed = write(row).err();
         failed.is_none()
     })?;

@@ -40,6 +40,9 @@
 //!
 //! `ordered/layout.rs` describes the layout of rows. An [`export`](Store::export) does not depend on it.
 //!
+//! From format level 4 on, [`Store`] and [`restore()`] compress the entries that have a stanza (`compression/`). Queries
+//! and exports return them as they were written. A [`StoreBackend`] and a [`StoreReader`] see the compressed bytes.
+//!
 //! # Guarantees
 //!
 //! One conformance suite tests every engine.
@@ -50,12 +53,13 @@
 //! - Damage in fjall's files loses only the rows of the damaged block (`ordered/salvage.rs`).
 //! - The cost of an operation never depends on what else is stored. Each list of owners is a range of index entries
 //!   (`IndexEntry`), which change in the owner's commit (`docs/decisions/0024-marks-of-owners.md`).
-//! - An erased log is hidden at once, and deleted in batches. So SQL reads a log only through `log_of()`.
+//! - An erased log is hidden at once, and deleted in batches. So SQL reads a log through `log_of()`, or applies its floor.
 //!
 //! The stores and backups of each release are kept as test data in `crates/store/tests/golden/`.
 
 mod backend;
 mod check;
+mod compression;
 mod directory;
 mod export;
 mod export_format;
@@ -88,6 +92,7 @@ pub use backend::{
     BatchLimits, LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader,
     reject_orphans,
 };
+pub use compression::fuzz_entry;
 pub use directory::StoreDirectoryError;
 pub use export::{ExportSummary, StoreExportError, export};
 pub use export_format::StoreSecret;

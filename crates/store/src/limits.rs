@@ -6,6 +6,9 @@ pub const KEY_BYTES_MAX: usize = 16 * 1024;
 /// The size of a value in bytes. A stanza can have 16 MiB (`limits.stanza_bytes_max`), and its log entry is a little
 /// larger.
 pub const VALUE_BYTES_MAX: usize = 17 * 1024 * 1024;
+/// The longest log entry that is compressed, in bytes. Longer ones are rare, and would hold up an arbiter. It also bounds
+/// what a damaged value can expand to. Stored entries rely on it, so it must never be lowered.
+pub const COMPRESSED_ENTRY_BYTES_MAX: usize = 64 * 1024;
 /// The highest id of a log entry. Engines with signed numbers must be able to store it, and the next one.
 pub const LOG_ID_MAX: u64 = (1 << 63) - 2;
 /// Write sets that wait for the writer. The limit is some seconds of full load, so refusals are rare.

@@ -5,6 +5,7 @@
 //! throughput. After a burst, all readers but one of each kind close their connections.
 
 use crate::backend::StoreReader;
+use crate::compression::decompress_results;
 use crate::limits::{
     IDLE_CONNECTION_TIMEOUT, LOOKUP_BATCH_INTERVAL, LOOKUP_BATCH_MAX, LOOKUP_BATCH_THRESHOLD,
     LOOKUP_ENTRIES_MAX, PACED_INTERVAL_PER_CORE, QUERIES_WAITING_MAX, READERS_BY_CORES, SEARCH_BATCH_MAX,
@@ -213,13 +214,27 @@ fn run_queries(reader: &dyn StoreReader, batch: Vec<QueryRequest>) {
     };
     catch_panic(|| match requests.iter().flat_map(|(_, queries)| queries).any(targets_other_owner) {
         true => query_by_owner(reader, &requests, &mut done),
-        false => reader.query_all(&requests, &mut done),
+        false => query_decompressed(reader, &requests, &mut done),
     });
     for ((_, queries), reply) in requests.iter().zip(replies) {
         if let Some(reply) = reply {
             catch_panic(|| reply(vec![QueryResult::Failed("the engine panicked".to_owned()); queries.len()]));
         }
     }
+}
+
+/// Runs requests that are each about one owner, and decompresses the entries in their results.
+fn query_decompressed(
+    reader: &dyn StoreReader,
+    requests: &[(EntityKey, Vec<StoreQuery>)],
+    on_result: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
+) {
+    reader.query_all(requests, &mut |at, mut results| {
+        if let Some((owner, _)) = requests.get(at) {
+            decompress_results(owner, &mut results);
+        }
+        on_result(at, results);
+    });
 }
 
 fn targets_other_owner(query: &StoreQuery) -> bool {
@@ -244,7 +259,7 @@ fn query_by_owner(
         counts.push(parts.len() - before);
     }
     let mut results = vec![Vec::new(); parts.len()];
-    reader.query_all(&parts, &mut |at, query_result| {
+    query_decompressed(reader, &parts, &mut |at, query_result| {
         if let Some(result) = results.get_mut(at) {
             *result = query_result;
         }

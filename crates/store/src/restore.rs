@@ -1,6 +1,7 @@
 //! Restore: creates a store from an export. The two can have different engines.
 
 use crate::backend::{StoreBackend, StoreError};
+use crate::compression;
 use crate::directory::{StoreDirectory, StoreDirectoryError};
 use crate::export_format::{EndLine, ExportLine, StoreSecret, VERSION_MAX, VERSIONS};
 use crate::format::FormatLevelError;
@@ -12,6 +13,7 @@ use sha2::{Digest, Sha256};
 use std::fs;
 use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
+use stentor_engine::FormatLevel;
 
 /// The result of an import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,7 +138,7 @@ fn import_draft(
         .format()
         .set_level(level)?;
     let mut backend = open_backend(&StoreConfig { directory: draft.to_owned(), ..config.clone() })?;
-    let summary = restore_lanes::write(&mut *backend, |batches| read_rows(&mut reader, batches))?;
+    let summary = restore_lanes::write(&mut *backend, |batches| read_rows(&mut reader, level, batches))?;
     drop(backend);
     fs::rename(draft, &config.directory)?;
     stentor_files::sync_name(&config.directory)?;
@@ -158,13 +160,15 @@ pub fn restore(backend: &mut dyn StoreBackend, from: impl BufRead) -> Result<Res
         return Err(RestoreError::HasRows);
     }
     let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
-    backend.reader().format().set_level(reader.level()?)?;
-    restore_lanes::write(backend, |batches| read_rows(&mut reader, batches))
+    let level = reader.level()?;
+    backend.reader().format().set_level(level)?;
+    restore_lanes::write(backend, |batches| read_rows(&mut reader, level, batches))
 }
 
-/// Reads the lines after the first one.
+/// Reads the lines after the first one, for a store of this level.
 fn read_rows(
     reader: &mut ExportLineReader<impl BufRead>,
+    level: FormatLevel,
     batches: &mut RestoreBatcher,
 ) -> Result<RestoreSummary, RestoreError> {
     let mut secret = None;
@@ -184,7 +188,10 @@ fn read_rows(
             secret = Some(StoreSecret::decode(&given.base64).ok_or_else(invalid)?);
             continue;
         }
-        let row = OwnedRow::try_from(line).map_err(|reason| reader.line_error(reason.to_owned()))?;
+        let mut row = OwnedRow::try_from(line).map_err(|reason| reader.line_error(reason.to_owned()))?;
+        if level >= compression::LEVEL {
+            compression::compress_row(&mut row);
+        }
         batches.push(row)?;
         rows += 1;
     }
@@ -202,7 +209,7 @@ struct ExportLineReader<R> {
 
 impl<R: BufRead> ExportLineReader<R> {
     /// Reads the first line, which names the format level.
-    fn level(&mut self) -> Result<stentor_engine::FormatLevel, RestoreError> {
+    fn level(&mut self) -> Result<FormatLevel, RestoreError> {
         match self.next_line() {
             Ok(Some((ExportLine::StentorExport(version @ 1..=VERSION_MAX), _))) => {
                 Ok(VERSIONS.level(version))

@@ -10,7 +10,7 @@ use tokio_postgres::{Error, Transaction};
 /// Each entry migrates the tables from the version before. Versions are counted from 1.
 ///
 /// From version 8 on, an entry runs while members work, so it must be quick. It only adds, and may be repeated: a restore
-/// gives new tables the version of its backup.
+/// gives new tables the version of its backup. [`revert`] puts back the one index that an entry removes.
 const MIGRATIONS: &[&str] = &[
     include_str!("sql/0001.sql"),
     include_str!("sql/0002.sql"),
@@ -124,6 +124,17 @@ pub(super) async fn apply(transaction: &Transaction<'_>, found: i32, wanted: i32
         transaction.batch_execute(sql).await?;
         transaction.execute("UPDATE schema_version SET version = $1", &[&version]).await?;
         tracing::info!(version, "migrated the database's tables to a new version");
+    }
+    Ok(())
+}
+
+/// Prepares empty tables for the earlier version `wanted`. Its programs know only the index `log_by_contact`.
+pub(super) async fn revert(transaction: &Transaction<'_>, found: i32, wanted: i32) -> Result<(), Error> {
+    let with_chat_index = version_of(FormatLevel::V4);
+    if wanted < with_chat_index && found >= with_chat_index {
+        let sql = "DROP INDEX IF EXISTS log_by_chat; \
+                   CREATE INDEX IF NOT EXISTS log_by_contact ON log (owner, contact, id) WHERE contact IS NOT NULL";
+        transaction.batch_execute(sql).await?;
     }
     Ok(())
 }

@@ -47,6 +47,34 @@ use ReadColumn::{After, Before, End, First, Ix, Limit, Name, Owner};
 
 const ENTRY: &str = "NULL::bytea, NULL::bytea, id, value";
 
+/// The entries with a contact, in this order of their ids. There is a branch for each of the two indexes that a log may
+/// have (`sql/0010.sql`), and only one of them runs.
+///
+/// Two chats can have the same hash, so the second branch also compares the names. `IS TRUE` keeps the planner from
+/// using the primary key for that, which would read the owner's other chats too. `log_of` would allow it, so the
+/// branch applies the floor of an erased log itself.
+macro_rules! entries_with_contact {
+    ($order:literal) => {
+        concat!(
+            "((SELECT id, value FROM log_of(q.owner) \
+               WHERE (SELECT to_regclass('log_by_contact')) IS NOT NULL \
+                   AND contact = q.name AND id > q.after AND id < q.before \
+               ORDER BY id ",
+            $order,
+            " LIMIT q.most) UNION ALL (\
+               SELECT id, value FROM log \
+               WHERE (SELECT to_regclass('log_by_contact')) IS NULL AND contact IS NOT NULL \
+                   AND hashtextextended(encode(owner || contact, 'hex'), 0) \
+                       = hashtextextended(encode(q.owner || q.name, 'hex'), 0) \
+                   AND (owner = q.owner AND contact = q.name) IS TRUE AND id > q.after AND id < q.before \
+                   AND id >= coalesce((SELECT below FROM erasures WHERE owner = q.owner), 0) \
+               ORDER BY id ",
+            $order,
+            " LIMIT q.most)) AS entries"
+        )
+    };
+}
+
 /// For each kind: the columns of its reads `q`, those of its rows, and where the rows of one read are. All rows
 /// have a key, a long key, a number and a value.
 const PARTS: [(&[ReadColumn], &str, &str); 8] = [
@@ -72,18 +100,8 @@ const PARTS: [(&[ReadColumn], &str, &str); 8] = [
         ENTRY,
         "log_of(q.owner) WHERE id > q.after AND id < q.before ORDER BY id DESC LIMIT q.most",
     ),
-    (
-        &[Ix, Owner, Limit, Name, After, Before],
-        ENTRY,
-        "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
-         ORDER BY contact, id LIMIT q.most",
-    ),
-    (
-        &[Ix, Owner, Limit, Name, After, Before],
-        ENTRY,
-        "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
-         ORDER BY contact DESC, id DESC LIMIT q.most",
-    ),
+    (&[Ix, Owner, Limit, Name, After, Before], ENTRY, entries_with_contact!("ASC")),
+    (&[Ix, Owner, Limit, Name, After, Before], ENTRY, entries_with_contact!("DESC")),
     // A record has the ranges of open entries, in the format of `stentor_engine::UnsettledRanges`.
     (
         &[Ix, Owner, Limit],

@@ -7,7 +7,7 @@ use stentor_engine::{
     Collection, CommitError, EntityKey, Epoch, LOG, LogAppend, LogId, LogRow, OPEN_RECORD, Precondition,
     QueryResult, StoreQuery, StoreWrite, StoredRecord, UnsettledRanges, WriteBatch, WriteSet,
 };
-use stentor_store::{MemoryBackend, StorageEngine, StoreBackend, StoreConfig, open_backend};
+use stentor_store::{MemoryBackend, StorageEngine, Store, StoreBackend, StoreConfig, open_backend};
 use stentor_xmpp::BareJid;
 use tempfile::TempDir;
 
@@ -70,6 +70,16 @@ impl EngineFixture {
 
     pub(crate) fn backend(&mut self) -> &mut dyn StoreBackend {
         &mut **self.backend.as_mut().unwrap()
+    }
+
+    /// Runs `run` with the threads of a store on this engine. Afterwards, all that it wrote is committed.
+    pub(crate) fn with_store<R>(&mut self, run: impl FnOnce(&Store) -> R) -> R {
+        let store = Store::from_backend(self.backend.take().unwrap()).unwrap();
+        let result = run(&store);
+        store.close();
+        drop(store);
+        self.reopen();
+        result
     }
 
     /// Commits one batch. Returns the owners whose writes were refused.

@@ -6,6 +6,8 @@
     reason = "tests: a panic is a failure"
 )]
 
+mod chat_index;
+mod compression;
 mod conformance;
 mod databases;
 mod directory;

@@ -1,0 +1,89 @@
+//! The format of a compressed entry. It never changes: another format needs another first byte.
+//!
+//! An entry is [`START`], its time, some text, and [`END`]. It is stored as:
+//!
+//! 1. The byte [`FORMAT`].
+//! 2. The time of the entry's id less the entry's own time, modulo 2^64, as a varint. That is nearly always zero.
+//! 3. The data of the text's [placeholders], after its length as a varint.
+//! 4. The length of the text with its placeholders, as a varint.
+//! 5. That text as an LZ4 block, with the [`DICTIONARY`].
+
+use super::dictionary::DICTIONARY;
+use super::{placeholders, varint};
+use crate::limits::COMPRESSED_ENTRY_BYTES_MAX;
+use lz4_flex::block;
+use std::io::Write;
+use stentor_engine::LogId;
+
+/// No UTF-8 has this byte, so no other value of a log begins with it.
+const FORMAT: u8 = 0xf8;
+/// The start of each entry with a stanza. Its time follows, in decimal digits.
+pub(super) const START: &[u8] = b"<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='";
+/// The end of each entry with a stanza.
+pub(super) const END: &[u8] = b"</log:entry>";
+/// The most bytes of the first byte and the three varints.
+const HEADER_BYTES_MAX: usize = 17;
+
+/// Compresses an entry of this owner. `None` if the value is to be stored as it is: it is no entry with a stanza, is
+/// too long, or would not get shorter.
+pub(super) fn compress(owner: &str, id: LogId, entry: &[u8]) -> Option<Vec<u8>> {
+    if entry.len() > COMPRESSED_ENTRY_BYTES_MAX {
+        return None;
+    }
+    let content = entry.strip_prefix(START)?.strip_suffix(END)?;
+    let (time, text) = split_time(content)?;
+    let (text, data) = placeholders::insert(owner, text)?;
+
+    let block_bytes_max = block::get_maximum_output_size(text.len());
+    let mut out = Vec::with_capacity(HEADER_BYTES_MAX + data.len() + block_bytes_max);
+    out.push(FORMAT);
+    varint::write(time_of(id).wrapping_sub(time), &mut out);
+    varint::write_bytes(&data, &mut out);
+    varint::write(text.len() as u64, &mut out);
+
+    let block_start = out.len();
+    out.resize(block_start + block_bytes_max, 0);
+    let block_bytes = block::compress_into_with_dict(&text, out.get_mut(block_start..)?, DICTIONARY).ok()?;
+    out.truncate(block_start + block_bytes);
+    (out.len() < entry.len()).then_some(out)
+}
+
+/// Returns exactly the entry that [`compress`] got, if the owner and the id are the same. `None` if the value is not
+/// compressed, or is damaged. The result never has more than [`COMPRESSED_ENTRY_BYTES_MAX`] bytes.
+pub(super) fn decompress(owner: &str, id: LogId, stored: &[u8]) -> Option<Vec<u8>> {
+    let mut input = stored.strip_prefix(&[FORMAT])?;
+    let time = time_of(id).wrapping_sub(varint::read(&mut input)?);
+    let data = varint::read_bytes(&mut input)?;
+    let text_bytes = usize::try_from(varint::read(&mut input)?).ok()?;
+    if text_bytes > COMPRESSED_ENTRY_BYTES_MAX {
+        return None;
+    }
+    let mut text = vec![0; text_bytes];
+    if block::decompress_into_with_dict(input, &mut text, DICTIONARY).ok()? != text_bytes {
+        return None;
+    }
+
+    // The estimate has room for the time, the end, and a few addresses.
+    let mut entry = Vec::with_capacity(START.len() + text.len() + 2 * data.len() + 3 * owner.len() + 32);
+    entry.extend_from_slice(START);
+    write!(entry, "{time}").ok()?;
+    placeholders::expand(owner, &text, data, &mut entry)?;
+    entry.extend_from_slice(END);
+    (entry.len() <= COMPRESSED_ENTRY_BYTES_MAX).then_some(entry)
+}
+
+/// The millisecond of an id.
+fn time_of(id: LogId) -> u64 {
+    id.0 >> LogId::SERIAL_BITS
+}
+
+/// Splits off the number at the start. `None` if writing the number would not give the same digits.
+fn split_time(content: &[u8]) -> Option<(u64, &[u8])> {
+    let length = content.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let (digits, rest) = content.split_at_checked(length)?;
+    if digits.starts_with(b"0") {
+        return None;
+    }
+    let time = str::from_utf8(digits).ok()?.parse().ok()?;
+    Some((time, rest))
+}
