@@ -13,6 +13,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from xml.etree.ElementTree import Element
 
 from generator import CLIENTS, STANDARD_SUBJECTS, Session, generate
 from player import Play, Tree, add, name_of, written
@@ -39,6 +40,15 @@ def play_pipelined(play: Play) -> None:
         play.settle(turn)
 
 
+def leave_out_errors(page: Element, errors: int) -> None:
+    """Describes a page of an archive as if its errors had not been archived."""
+    count = page.find("{*}count")
+    if count is not None and count.text:
+        count.text = str(int(count.text) - errors)
+        if count.text == "0":
+            page[:] = [count]
+
+
 def record(play: Play, results: Tree) -> None:
     """Adds the responses and the messages that have arrived."""
     archived_errors: collections.Counter[str | None] = collections.Counter()
@@ -46,8 +56,8 @@ def record(play: Play, results: Tree) -> None:
         if name_of(stanza) != "message" and stanza.get("type") not in ("result", "error"):
             continue
         page_entry = stanza.find("{urn:xmpp:mam:2}result")
-        if (count := stanza.find("{urn:xmpp:mam:2}fin/{*}set/{*}count")) is not None:
-            count.text = str(int(count.text or "") - archived_errors[stanza.get("id")])
+        if (page := stanza.find("{urn:xmpp:mam:2}fin/{*}set")) is not None:
+            leave_out_errors(page, archived_errors[stanza.get("id")])
         tree = play.tree(stanza)
         if stanza.get("type") in ("result", "error"):
             # Whether an error is archived depends on the account's settings when it arrives.

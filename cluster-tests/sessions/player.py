@@ -2,10 +2,12 @@
 
 import itertools
 import re
+import socket
+import ssl
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any, ClassVar, TypeAlias
 from xml.etree.ElementTree import Element
 
 from generator import CLIENTS, DISCO, MUC, PUBSUB, Session, Step
@@ -44,6 +46,24 @@ def name_of(element: Element) -> str:
     return element.tag.rpartition("}")[2]
 
 
+class ResumingClient(Client):
+    """Resumes a session of TLS 1.2. A full handshake, or one of TLS 1.3, costs OpenSSL several times as much."""
+
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    # By the server's port.
+    sessions: ClassVar[dict[int, ssl.SSLSession | None]] = {}
+
+    def start_tls(self, plain: socket.socket, server: Any) -> ssl.SSLSocket:
+        session = self.sessions.get(server.tls_port)
+        secured = self.context.wrap_socket(plain, server_hostname=server.domain, session=session)
+        if not secured.session_reused:
+            self.sessions[server.tls_port] = secured.session
+        return secured
+
+
 class Play:
     """One session on one server, with accounts, a room and a node of its own. Clients log in at `members`."""
 
@@ -61,9 +81,10 @@ class Play:
         self.is_synchronous = members[0].name == "Prosody"
         self.is_peer = members[0].name != "Stentor"
         self.clients = {}
+        client_kind = Client if self.is_peer else ResumingClient
         for index, client in enumerate(CLIENTS):
             word, resource = client.split("/")
-            self.clients[client] = Client(members[(number + index) % len(members)], accounts[word], resource)
+            self.clients[client] = client_kind(members[(number + index) % len(members)], accounts[word], resource)
             self.clients[client].connection.settimeout(PEER_TIMEOUT_SECONDS if self.is_peer else TIMEOUT_SECONDS)
 
     def write(self, client: str, xml: str) -> None:

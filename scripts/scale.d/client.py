@@ -89,13 +89,16 @@ class Client(Stream):
 
     def __init__(self, server: Any, name: str, resource: str = "phone") -> None:
         plain = socket.create_connection(("127.0.0.1", server.tls_port), WAIT_SECONDS)
-        super().__init__(tls_context().wrap_socket(plain, server_hostname=server.domain))
+        super().__init__(self.start_tls(plain, server))
         self.open("jabber:client", server.domain)
         self.read()
         self.authenticate(name)
         self.open("jabber:client", server.domain)
         self.read()
         self.result("type='set'", f"<bind {BIND}><resource>{resource}</resource></bind>")
+
+    def start_tls(self, plain: socket.socket, server: Any) -> ssl.SSLSocket:
+        return tls_context().wrap_socket(plain, server_hostname=server.domain)
 
     def authenticate(self, name: str) -> None:
         first = f"n={name},r={secrets.token_hex()}"
