@@ -5,6 +5,8 @@ use stentor_xmpp::{FullJid, Stanza, ns};
 
 /// The presence is about its recipient.
 pub(crate) const SELF_PRESENCE: u16 = 110;
+/// The join has created the room.
+pub(crate) const CREATED: u16 = 201;
 /// The occupant has another nickname than it asked for (7.2.2). The parser adds it to a request, if it is the cause.
 pub(crate) const NICKNAME_ASSIGNED: u16 = 210;
 /// The occupant has changed the nickname (7.6).

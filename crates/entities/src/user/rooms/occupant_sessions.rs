@@ -345,6 +345,9 @@ impl User {
                 resource.set_room_cursor(room, Some(position));
                 resource.set_awaits_history(room, has_history);
                 if id == current && !is_leaving {
+                    if status::codes(stanza).contains(&status::CREATED) {
+                        resource.in_flight.on_room_created(from.to_bare());
+                    }
                     resource.set_pending_join(room, None);
                     is_moved = resource.set_occupant_jid(room, Some(from));
                     self.rooms.sync_requests.forget(resource.jid.as_str(), room);

@@ -16,7 +16,7 @@ use footprint::{Access, Footprint, Scope};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{IqType, Jid, PresenceType, Stanza, StanzaKind, ns};
+use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
 
 /// Milliseconds after which nothing waits for a stanza any more. A request or its response can be lost with a member of
 /// the cluster. A takeover is finished sooner.
@@ -32,10 +32,13 @@ pub(crate) struct InFlightStanzas {
     parked: Option<Footprint>,
     /// The stanzas that have just timed out, each with a new deadline. Until then, their scopes are not tracked.
     timed_out: Vec<InFlightStanza>,
+    /// The last room that the client has created, until it accepts a configuration or leaves.
+    locked_room: Option<BareJid>,
 }
 
 impl ConstEmpty for InFlightStanzas {
-    const EMPTY: &'static Self = &Self { stanzas: VecDeque::new(), parked: None, timed_out: Vec::new() };
+    const EMPTY: &'static Self =
+        &Self { stanzas: VecDeque::new(), parked: None, timed_out: Vec::new(), locked_room: None };
 }
 
 #[derive(Debug)]
@@ -86,7 +89,23 @@ impl InFlightStanzas {
     }
 
     fn is_empty(&self) -> bool {
-        self.stanzas.is_empty() && self.timed_out.is_empty()
+        self.stanzas.is_empty() && self.timed_out.is_empty() && self.locked_room.is_none()
+    }
+
+    /// Records that the client has created a room. Its first message there would unlock the room, and so list it.
+    pub(crate) fn on_room_created(&mut self, room: BareJid) {
+        self.locked_room = Some(room);
+    }
+
+    /// True if the stanza configures or leaves the locked room, or accepts its defaults by a message.
+    fn ends_room_lock(&self, stanza: &Stanza) -> bool {
+        let Some((room, to)) = self.locked_room.as_ref().zip(stanza.to()) else { return false };
+        to.bare() == room.as_str()
+            && match stanza.kind() {
+                StanzaKind::Message => to.is_bare() && stanza.message_type() == MessageType::Groupchat,
+                StanzaKind::Iq => stanza.iq_type() == IqType::Set && stanza.has_child("query", ns::MUC_OWNER),
+                StanzaKind::Presence => stanza.presence_type() == PresenceType::Unavailable,
+            }
     }
 
     fn blocks(&self, later: &Footprint) -> bool {
@@ -122,7 +141,7 @@ impl User {
     /// Handles the next stanza of the resource at `index`, or parks it behind one that it depends on.
     pub(super) fn handle_in_order(&mut self, now: Now, index: usize, stanza: Stanza, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        if stanza.kind() == StanzaKind::Message && resource.in_flight.stanzas.is_empty() {
+        if stanza.kind() == StanzaKind::Message && resource.in_flight.is_empty() {
             return self.on_client_stanza(now, index, stanza, effects);
         }
         match Footprint::of(&stanza, &self.key, &self.hosts) {
@@ -186,6 +205,10 @@ impl User {
             let contact = contact.to_jid();
             return self.track_presence(now, index, &contact, footprint, effects);
         }
+        let ends_room_lock = resource.in_flight.ends_room_lock(stanza);
+        if ends_room_lock {
+            resource.in_flight.locked_room = None;
+        }
         // A room that this join creates has not recorded the unconfirmed message. It would report a gap before the next.
         let follows_unconfirmed_message = footprint.access == Access::Join
             && matches!(&footprint.scope, Scope::Entity(room) if self.delivery.last_unconfirmed(room).is_some());
@@ -205,6 +228,9 @@ impl User {
             }
             _ if footprint.scope == Scope::Unrelated => {}
             (StanzaKind::Presence, Some(to)) => self.track_presence(now, index, to, footprint, effects),
+            (StanzaKind::Message, Some(to)) if ends_room_lock => {
+                self.track_presence(now, index, to, footprint, effects)
+            }
             (StanzaKind::Iq, to) => resource.in_flight.push(InFlightStanza {
                 footprint,
                 recipient: to.cloned().unwrap_or_else(|| self.jid.to_jid()),
@@ -215,6 +241,7 @@ impl User {
         }
     }
 
+    /// Records presence, or another stanza that has no response.
     fn track_presence(
         &mut self,
         now: Now,

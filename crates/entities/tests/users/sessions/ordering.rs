@@ -269,3 +269,13 @@ fn refused_nickname_does_not_drop_the_messages_before_a_leave() {
     scenario.sends_together(ANN, &[enter("bob"), groupchat("<body>bye</body>"), leave]);
     scenario.assert_received(ANN, &["…<conflict…", "…<body>bye</body>…", "<presence …type='unavailable'…"]);
 }
+
+#[test]
+fn room_list_follows_the_message_that_unlocks_a_room() {
+    let mut scenario = Scenario::online(&[ANN]);
+    scenario.sends(ANN, &enter("ann"));
+    scenario.advance_time(12);
+    scenario.sends_together(ANN, &[groupchat("<body>open</body>"), disco("items", "rooms.a.example", "")]);
+    let received = scenario.take(ANN);
+    assert!(received.iter().any(|stanza| stanza.contains("#items'><item jid='tea@")), "{received:?}");
+}
