@@ -36,6 +36,15 @@ class Postgres:
         """Its first process; those that serve connections are its children."""
         return int((self.folder / "data" / "postmaster.pid").read_text().split()[0])
 
+    def stentor_store(self, folder):
+        """The section of Stentor's configuration for this database. Its password file goes into `folder`."""
+        address = urlsplit(self.url)
+        password = folder / "password"
+        password.write_text(f"{address.password}\n")
+        password.chmod(0o600)
+        return (f'\n[store]\nengine = "postgres"\npassword_file = "{password}"\ntls = "off"\n'
+                f'url = "postgresql://{address.username}@{address.hostname}:{address.port}{address.path}"\n')
+
     def stop(self):
         self.process.stdin.close()
         self.process.wait(60)
@@ -204,12 +213,7 @@ class StentorCluster(Server):
         super().__init__(folder, certificate, key, options)
         folder.chmod(0o755)
         self.postgres = Postgres(folder.with_name(f"{folder.name}-postgres"))
-        address = urlsplit(self.postgres.url)
-        password = folder / "password"
-        password.write_text(f"{address.password}\n")
-        password.chmod(0o600)
-        store = (f'\n[store]\nengine = "postgres"\npassword_file = "{password}"\ntls = "off"\n'
-                 f'url = "postgresql://{address.username}@{address.hostname}:{address.port}{address.path}"\n')
+        store = self.postgres.stentor_store(folder)
         names, trust = "abc"[:MEMBERS], folder / "trust"
         command = [options.stentor, "cluster", "init", str(trust)]
         subprocess.run(command + [word for name in names for word in ("--member", name)],

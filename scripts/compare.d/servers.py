@@ -132,9 +132,13 @@ class Server:
                 env=environment, start_new_session=True, **identity,
             )
 
+    def awaited_ports(self):
+        """The server has started when all of these accept connections."""
+        return [self.port, self.web_port] if self.websocket else [self.port]
+
     def wait_until_ready(self):
         deadline = time.monotonic() + START_SECONDS
-        ports = [self.port, self.web_port] if self.websocket else [self.port]
+        ports = self.awaited_ports()
         while ports and time.monotonic() < deadline and self.process.poll() is None:
             with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", ports[0]), 1):
                 ports.pop(0)

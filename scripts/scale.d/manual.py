@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import chart
+import day
 import figures
 import sizing
 
@@ -22,8 +23,8 @@ TITLES = {
     "faults": "lost, duplicated, out of order or refused",
 }
 HEADLINES = ["ordinary", "few", "login", "memory"]
-# Members are sized by the costs of a cluster.
-SIZED = "Stentor, 3 members"
+# The README shows so many rows of the day, for these servers.
+DAY_HEADLINES, DAY_SERVERS = 3, ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
 
 # The figures of each server, by its name.
 Columns = dict[str, dict[str, float]]
@@ -77,10 +78,32 @@ def blocks(results: dict[str, Any], scale: dict[str, Any] | None) -> dict[str, d
             "in memory": comparison("", results["in_memory"], list(TITLES)),
             **({"large deployments": large(scale["rows"])} if scale else {}),
         },
+    }
+
+
+def day_blocks(results: dict[str, Any]) -> dict[str, dict[str, str]]:
+    """The same for the results of `scripts/compare --tables day`."""
+    servers, sizes = results["servers"], results["sizes"]
+    if missing := [name for name in [*DAY_SERVERS, *servers] if "costs" not in servers.get(name, {})]:
+        raise ValueError(f"the day was not measured on: {', '.join(dict.fromkeys(missing))}")
+    sized = next(name for name in sizing.SIZED if name in servers)
+    costs = servers[sized]["costs"]
+    headline = {name: servers[name] for name in DAY_SERVERS}
+    versions = ", ".join(f"{name} {servers[name]['version']}" for name in ("Stentor", "Prosody", "ejabberd"))
+    conditions = (f"Measured on {results['date']} on {results['cores']} cores, with {versions}. {sizes['users']:,} "
+                  f"users with {sizes['history_days']} days of history played a day in {sizes['day_seconds']} seconds.")
+    introduction = ("The cost of a user with two devices, who sends 42 encrypted messages "
+                    "[a day](docs/benchmarks.md#a-day). Prosody and ejabberd use PostgreSQL.")
+    return {
+        "README.md": {
+            "day": f"{textwrap.fill(introduction, 120)}\n\n{day.markdown(headline, 'a day', DAY_HEADLINES)}\n"
+                   "The cost of single operations:\n",
+        },
+        "docs/benchmarks.md": {"day": f"{textwrap.fill(conditions, 120)}\n\n{day.markdown(servers)}"},
         "docs/sizing.md": {
-            "needs": table(sizing.computed(archiving[SIZED])),
+            "needs": table(sizing.computed(costs)),
             "assumptions": table([["assumed", ""], *map(list, sizing.ASSUMED)]),
-            "costs": table(sizing.measured(archiving[SIZED])),
+            "costs": table(sizing.measured(sized, costs)),
         },
     }
 
@@ -98,18 +121,33 @@ def replaced(page: str, name: str, text: str) -> str:
     return page
 
 
-def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
-    """Writes all files or none, and returns their names."""
+def updated(root: Path, pages: dict[str, dict[str, str]]) -> dict[str, str]:
+    """The text of each page, with these blocks in it."""
     files = {}
-    for file, texts in blocks(results, scale).items():
+    for file, texts in pages.items():
         files[file] = (root / file).read_text()
         for name, text in texts.items():
             files[file] = replaced(files[file], name, text)
+    return files
+
+
+def save(root: Path, files: dict[str, str]) -> list[str]:
+    for file, text in files.items():
+        (root / file).write_text(text)
+    return list(files)
+
+
+def write_day(root: Path, results: dict[str, Any]) -> list[str]:
+    """Writes all files or none, and returns their names."""
+    return save(root, updated(root, day_blocks(results)))
+
+
+def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
+    """Writes all files or none, and returns their names."""
+    files = updated(root, blocks(results, scale))
     columns = results["archiving"].items()
     files["docs/benchmarks.svg"] = chart.svg([
         (TITLES[name], [(server, costs[name], show(name, costs[name])) for server, costs in columns])
         for name in HEADLINES
     ])
-    for file, text in files.items():
-        (root / file).write_text(text)
-    return list(files)
+    return save(root, files)

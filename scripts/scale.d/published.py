@@ -28,7 +28,7 @@ ARCHIVING = {
 }
 IN_MEMORY = {"Prosody": ProsodyServices, "ejabberd": EjabberdServices, "Stentor": StentorServices}
 
-# The figures of one server, by name. CPU is in microseconds, delays in milliseconds, memory and disk in bytes.
+# The figures of one server, by name. CPU is in microseconds, delays in milliseconds, memory in bytes.
 Costs = dict[str, float]
 
 
@@ -57,7 +57,7 @@ class Benchmark:
         costs: Costs = {"faults": 0}
         kind = ARCHIVING[name]
         if isinstance(kind, int):
-            server = self.on_postgres(kind, ending, costs)
+            server = self.on_postgres(kind, ending)
         else:
             server = self.bench.server(kind, self.sessions, ending)
         with server.running():
@@ -79,38 +79,28 @@ class Benchmark:
             self.measure(server, costs, "nodes", "nodes", *groups)
         return costs
 
-    def on_postgres(self, members: int, ending: contextlib.ExitStack, costs: Costs) -> Deployment:
-        database = Database(self.bench, ending, {})
-        deployment, empty = Deployment(self.bench, database, members), database.bytes()
-        # So many that the empty tables do not count, and with all three kinds of keys, like real accounts.
-        accounts = 10 * self.sessions
-        deployment.seed("--accounts", accounts, "--messages", 0, "--keys", "sha-1,sha-512", "--quiet")
-        costs["account_disk"] = (database.bytes() - empty) / accounts
+    def on_postgres(self, members: int, ending: contextlib.ExitStack) -> Deployment:
+        deployment = Deployment(self.bench, Database(self.bench, ending, {}), members)
+        deployment.seed("--accounts", self.sessions, "--messages", 0, "--quiet")
         return deployment
 
-    def measure(self, server: Any, costs: Costs, name: str, *arguments: object) -> Report:
+    def measure(self, server: Any, costs: Costs, name: str, *arguments: object) -> None:
         report: Report = server.load(*arguments, "--settle", 0.3, "--patience", 30)
         if wrong := faults(report):
             say(f"wrong in {name}: {wrong}")
         costs["faults"] += sum(wrong.values())
         costs[name] = cpu_per_operation(report)
         costs.update({f"{name}_{rank}": report["latency_milliseconds"][rank] for rank in ("p50", "p99")})
-        return report
 
     def idle(self, server: Any, costs: Costs) -> None:
-        """`session` is all the CPU time of a client that logs in, is seen by its contacts, and leaves."""
         pids = server.pids()
-        has_database = len(pids) > 1
-        own, database = (pids[:-1], pids[-1:]) if has_database else (pids, [])
+        own = pids[:-1] if len(pids) > 1 else pids
         # The first clients pay for loading code.
         server.load("idle", "--clients", CONTACTS + 1, "--seconds", 0, "--settle", 0.3)
         usage.wait_until_quiet(pids, self.seconds)
-        before = usage.cpu(pids), usage.cpu(database)
         empty = sum(map(usage.resident, usage.with_children(own)))
         report = server.load("idle", "--clients", self.sessions, "--seconds", 2.5 * self.seconds)
         costs["faults"] += sum(faults(report).values())
-        costs["session"] = (usage.cpu(pids) - before[0]) / self.sessions * 1e6
-        costs["session_database"] = (usage.cpu(database) - before[1]) / self.sessions * 1e6
         memory = sum(share["resident_bytes_at_end"] for share in report["server"]["each"][:len(own)])
         costs["memory"] = (memory - empty) / self.sessions
 
@@ -118,14 +108,9 @@ class Benchmark:
         ordinary = [*self.chat, "--rate", ORDINARY_RATE]
         # The first messages pay for loading code and preparing statements.
         server.load(*ordinary, "--seconds", self.seconds / 4, "--settle", 0.3)
-        report = self.measure(server, costs, "ordinary", *ordinary, "--seconds", 2 * self.seconds)
+        self.measure(server, costs, "ordinary", *ordinary, "--seconds", 2 * self.seconds)
         self.measure(server, costs, "few", *self.chat, "--window", 2, "--seconds", self.seconds)
-        database = server.database if isinstance(server, Deployment) else None
-        before = database.bytes() if database else 0
-        flat = self.measure(server, costs, "flat", *self.chat, "--seconds", self.seconds)
-        if database:
-            costs["ordinary_database"] = report["server"]["each"][-1]["cpu_microseconds_per_operation"]
-            costs["message_disk"] = (database.bytes() - before) / flat["operations"]
+        self.measure(server, costs, "flat", *self.chat, "--seconds", self.seconds)
 
 
 def machine() -> dict[str, Any]:

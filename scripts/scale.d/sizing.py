@@ -1,15 +1,17 @@
-"""The tables of docs/sizing.md, computed from the costs that scripts/benchmarks has measured."""
+"""The tables of docs/sizing.md, computed from the costs that `scripts/compare --tables day` has measured."""
 
 import math
 
 USERS = [10_000, 1_000_000, 10_000_000]
-# What a user does, and how much is kept in reserve. ASSUMED explains each.
-CONNECTED, MESSAGES, SESSIONS, PEAK, DAYS = 0.3, 40, 20, 3, 30
+# The servers by whose costs a cluster is sized. The first one that was measured counts.
+SIZED = ["Stentor, 3 members", "Stentor on PostgreSQL"]
+# What the workload does not say, and how much is kept in reserve. ASSUMED explains each.
+SESSIONS, PEAK, DAYS = 1.5, 3, 30
 USED, MEMBER_SESSIONS, MEMBERS_MIN, CORES_MIN, BASE_BYTES = 0.5, 100_000, 3, 2, 1e9
+# The memory of a user was measured with so many sessions.
+DEVICES = 2
 ASSUMED = [
-    ("users who are connected in the busiest hour", f"{CONNECTED:.0%}".replace("%", " %")),
-    ("messages that a user sends in a day", f"{MESSAGES}"),
-    ("sessions that a user begins in a day, each with 10 contacts", f"{SESSIONS}"),
+    ("sessions of a user in the busiest hour, including that of a sleeping phone", f"{SESSIONS}"),
     ("the busiest hour, compared with the average", f"{PEAK} times"),
     ("days for which messages are archived", f"{DAYS}"),
     ("the share of cores and memory that is in use, after one member has failed", f"{USED:.0%}".replace("%", " %")),
@@ -24,39 +26,30 @@ def size(count: float) -> str:
     return f"{math.ceil(count / 1e11) / 10:,} TB" if count >= 1e12 else f"{math.ceil(count / 1e9):,} GB"
 
 
-def measured(costs: dict[str, float]) -> list[list[str]]:
-    def cpu(name: str) -> list[str]:
-        return [f"{costs[name] - costs[f'{name}_database']:,.0f} µs", f"{costs[f'{name}_database']:,.0f} µs"]
-
+def measured(server: str, costs: dict[str, float]) -> list[list[str]]:
     return [
-        ["measured", "members", "database"],
-        ["CPU for a message, at 200 a second", *cpu("ordinary")],
-        ["CPU for a session: login, contact list, presence and logout", *cpu("session")],
-        ["memory for a session", f"{costs['memory'] / 1e3:,.0f} kB", ""],
-        ["disk for an account with 10 contacts", "", f"{costs['account_disk']:,.0f} bytes"],
-        ["disk for a message, in the archives of both users", "", f"{costs['message_disk']:,.0f} bytes"],
+        [f"measured: {server}", "members", "database"],
+        ["CPU per user and day", f"{costs['server_cpu']:,.0f} ms", f"{costs['database_cpu']:,.0f} ms"],
+        ["memory per user, with two devices connected", f"{costs['memory'] / 1e3:,.0f} kB", ""],
+        ["disk per user and day", "", f"{costs['disk'] / 1e3:,.0f} kB"],
     ]
 
 
 def needs(users: int, costs: dict[str, float]) -> dict[str, str]:
-    sessions = users * CONNECTED
-    messages, logins = (users * each * PEAK / 86_400 for each in (MESSAGES, SESSIONS))
-    busy = (messages * costs["ordinary"] + logins * costs["session"]) / 1e6
-    database = (messages * costs["ordinary_database"] + logins * costs["session_database"]) / 1e6
+    sessions = users * SESSIONS
+    user_days_per_second = users * PEAK / 86_400
+    server_cores, database_cores = (user_days_per_second * costs[name] / 1e3 for name in ("server_cpu", "database_cpu"))
     members = max(MEMBERS_MIN, math.ceil(sessions / MEMBER_SESSIONS) + 1)
     survivors = members - 1
     return {
         "sessions": f"{sessions:,.0f}",
-        "messages a second": f"{messages:,.0f}",
-        "logins a second": f"{logins:,.0f}",
         "members": f"{members}",
-        "cores of each member": f"{max(CORES_MIN, math.ceil((busy - database) / survivors / USED))}",
-        "memory of each member": size(BASE_BYTES + sessions * costs["memory"] / survivors / USED),
-        "cores of the database": f"{max(CORES_MIN, math.ceil(database / USED))}",
-        # Clients mostly read their accounts, and the messages of the last hour.
-        "memory of the database": size(
-            BASE_BYTES + users * costs["account_disk"] + messages * 3_600 * costs["message_disk"]),
-        "disk of the database": size(users * (costs["account_disk"] + MESSAGES * DAYS * costs["message_disk"])),
+        "cores of each member": f"{max(CORES_MIN, math.ceil(server_cores / survivors / USED))}",
+        "memory of each member": size(BASE_BYTES + sessions * costs["memory"] / DEVICES / survivors / USED),
+        "cores of the database": f"{max(CORES_MIN, math.ceil(database_cores / USED))}",
+        # Clients mostly read what was written in the last hour.
+        "memory of the database": size(BASE_BYTES + user_days_per_second * 3_600 * costs["disk"]),
+        "disk of the database": size(users * DAYS * costs["disk"]),
     }
 
 

@@ -60,7 +60,7 @@ def start(stores: Stores) -> Iterator[Figure]:
     def once(one: Deployment) -> float:
         before = usage.cpu([one.database.pid()])
         with one.running(stores.sizes.rest_seconds):
-            return usage.cpu(one.pids()) - before
+            return float(usage.cpu(one.pids()) - before)
 
     large, small = stores.both(1, lambda one: statistics.median(once(one) for _ in range(stores.sizes.repeat)))
     yield Figure(f"CPU of a start, {stores.accounts()}", large / small, 1.5, 1.5,
@@ -73,7 +73,8 @@ def takeover(stores: Stores) -> Iterator[Figure]:
             killed = time.monotonic()
             three.members[1].kill()
             wait_for("the takeover", three.is_settled)
-            return time.monotonic() - killed + usage.wait_until_quiet(three.pids(), stores.sizes.rest_seconds)
+            serving = time.monotonic() - killed
+            return serving + float(usage.wait_until_quiet(three.pids(), stores.sizes.rest_seconds))
 
     large, small = stores.both(3, once)
     yield Figure(f"time of a takeover, {stores.accounts()}", large / small, 1.5, 1.5,

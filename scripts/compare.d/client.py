@@ -8,13 +8,11 @@ import itertools
 import secrets
 import socket
 import ssl
+import sys
 from collections.abc import Iterator
 from typing import Any, cast
 from xml.etree.ElementTree import Element, XMLPullParser, tostring
 
-from bench import Failed
-
-# isort: split
 from servers import PASSWORD, in_base64
 
 WAIT_SECONDS = 200
@@ -43,7 +41,7 @@ class Stream:
         while True:
             yield from cast(Iterator[tuple[str, Element]], self.parser.read_events())
             if not (data := self.connection.recv(1 << 16)):
-                raise Failed("the server has closed the connection")
+                sys.exit("the server has closed the connection")
             self.parser.feed(data)
             # Newer parsers otherwise hold a stanza back until more bytes come.
             getattr(self.parser, "flush", lambda: None)()
@@ -73,7 +71,7 @@ class Stream:
 
     def result(self, attributes: str, payload: str) -> Element:
         if (answer := self.ask(attributes, payload)).get("type") != "result":
-            raise Failed(f"{payload} was refused: {tostring(answer, 'unicode')}")
+            sys.exit(f"{payload} was refused: {tostring(answer, 'unicode')}")
         return answer
 
     def close(self) -> None:
@@ -110,7 +108,7 @@ class Client(Stream):
         proof = in_base64(bytes(one ^ other for one, other in zip(key, signature, strict=True)))
         self.send(f"<response {SASL}>{in_base64(f'{final},p={proof}'.encode())}</response>")
         if not self.read().tag.endswith("success"):
-            raise Failed(f"{name} cannot log in")
+            sys.exit(f"{name} cannot log in")
 
 
 @functools.cache

@@ -1,0 +1,283 @@
+"""The servers for `stentor-load day`: with archives, rooms, avatars and push, and filled with the same history."""
+
+import contextlib
+import itertools
+import json
+import random
+import subprocess
+import sys
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from client import Client
+from clusters import Postgres, StentorClusterKept, StentorMember
+from durable import EJABBERD_SETTINGS, PROSODY_ROOMS
+from history import History, random_id
+from servers import (
+    DOMAIN,
+    ITERATIONS,
+    SALT,
+    Ejabberd,
+    Prosody,
+    Stentor,
+    contacts,
+    in_base64,
+    stretched,
+)
+
+# isort: split
+from ports import free_port
+
+PUSH_DOMAIN, PUSH_SECRET = f"push.{DOMAIN}", "the-secret-of-the-push-component"
+# The streams of sleeping phones are kept for as long as `stentor-load day` asks.
+RESUME_SECONDS = 3_600
+
+EJABBERD_LISTENER = f"""  -
+    port: @WEB_PORT@
+    ip: "127.0.0.1"
+    module: ejabberd_service
+    hosts:
+      "{PUSH_DOMAIN}":
+        password: "{PUSH_SECRET}"
+"""
+EJABBERD_MODULES = f"""  mod_caps: {{}}
+  mod_mam:
+    default: always
+  mod_muc:
+    host: "rooms.{DOMAIN}"
+    default_room_options:
+      mam: true
+  mod_pubsub:
+    access_createnode: all
+    plugins: ["flat", "pep"]
+  mod_push: {{}}
+  mod_push_keepalive: {{}}
+"""
+PROSODY_SETTINGS = """modules_disabled = {{ "s2s" }}
+storage = {{ archive = "sql"; muc_log = "sql" }}
+sql = {{ driver = "PostgreSQL"; host = "{0.hostname}"; port = {0.port}; database = "postgres";
+        username = "{0.username}"; password = "{0.password}" }}
+default_archive_policy = true
+archive_expires_after = "never"
+smacks_hibernation_time = {1}
+smacks_max_queue_size = 5000
+component_ports = {{ @WEB_PORT@ }}
+"""
+
+
+def psql(postgres: Any, statement: str, rows: Iterable[Iterable[object]] = ()) -> str:
+    """Runs a statement. `rows` are the input of COPY, and must need no escaping."""
+    command = ["psql", "--no-psqlrc", "-qAt", "--set=ON_ERROR_STOP=1", f"--command={statement}", postgres.url]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdin
+        with contextlib.suppress(BrokenPipeError):
+            process.stdin.writelines("\t".join(map(str, row)) + "\n" for row in rows)
+        output = process.communicate()[0]
+    if process.returncode:
+        sys.exit(f"psql failed: {statement}")
+    return output.strip()
+
+
+def replace_in_file(file: Path, old: str, new: str) -> None:
+    text = file.read_text()
+    if old not in text:
+        sys.exit(f"{file.name} lacks {old!r}")
+    file.write_text(text.replace(old, new))
+
+
+class DayServer:
+    """What the servers of this file have in common. Its subclasses are also subclasses of `servers.Server`."""
+
+    folder: Path
+    port: int
+    tls_port: int
+    web_port: int
+    postgres: Any = None
+    history = History(0, 0)
+
+    def push_options(self) -> list[str]:
+        """None of these servers listens for the web, so the component has that port."""
+        address = f"127.0.0.1:{self.web_port}"
+        return ["--push-domain", PUSH_DOMAIN, "--push-connect", address, "--push-secret", PUSH_SECRET]
+
+    def awaited_ports(self) -> list[int]:
+        return [self.port, self.tls_port, self.web_port]
+
+    def finish_start(self) -> None:
+        """Called once the server accepts connections."""
+
+    def pids(self) -> list[int]:
+        """Those of the server, and last that of its database."""
+        pids: list[int] = super().pids()  # type: ignore[misc]
+        database = [self.postgres.pid()] if pids and self.postgres else []
+        return list(dict.fromkeys(pids + database))
+
+    def disk_bytes(self) -> int:
+        """The size of the database, without its write-ahead log."""
+        return int(psql(self.postgres, "SELECT pg_database_size(current_database())"))
+
+    def settle_database(self) -> None:
+        """Does the maintenance that is due after filling, which would otherwise fall into the measurement."""
+        if self.postgres:
+            psql(self.postgres, "VACUUM ANALYZE")
+            psql(self.postgres, "CHECKPOINT")
+
+    def end(self) -> None:
+        if self.postgres:
+            self.postgres.stop()
+
+
+class ProsodyDay(DayServer, Prosody):
+    """Its archives are in PostgreSQL. With files, it would read a user's whole archive for each query."""
+
+    packages = ["prosody", "prosody-modules", "lua-dbi-postgresql"]
+    modules = '"mam"; "pep"; "cloud_notify";'
+    components = f'{PROSODY_ROOMS}Component "{PUSH_DOMAIN}"\ncomponent_secret = "{PUSH_SECRET}"\n'
+
+    def configure(self) -> None:
+        self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
+        self.settings = PROSODY_SETTINGS.format(urlsplit(self.postgres.url), RESUME_SECONDS)
+        super().configure()
+
+    def add_accounts(self, count: int) -> None:
+        super().add_accounts(count)
+        # Prosody creates its tables for the first query.
+        with self.running():
+            client = Client(self, "load0")
+            client.result("type='set'", "<query xmlns='urn:xmpp:mam:2'/>")
+            client.close()
+        rng = random.Random(0)
+        rows = (
+            (DOMAIN, entry.owner, "archive", random_id(rng), entry.milliseconds // 1000, f"{entry.peer}@{DOMAIN}",
+             "xml", entry.stanza())
+            for entry in itertools.chain.from_iterable(self.history.meshes())
+        )
+        columns = 'host, "user", store, key, "when", "with", type, value'
+        psql(self.postgres, f"COPY prosodyarchive ({columns}) FROM STDIN", rows)
+
+    def disk_bytes(self) -> int:
+        return super().disk_bytes() + folder_bytes(self.folder)
+
+
+class EjabberdDay(DayServer, Ejabberd):
+    """All its data is in PostgreSQL."""
+
+    packages = ["ejabberd", "erlang-p1-pgsql"]
+    modules, listeners = EJABBERD_MODULES, EJABBERD_LISTENER
+
+    def configure(self) -> None:
+        self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
+        psql(self.postgres, r"\i /usr/share/ejabberd/sql/pg.sql")
+        self.settings = EJABBERD_SETTINGS.format(urlsplit(self.postgres.url))
+        super().configure()
+        file = self.folder / "ejabberd.yml"
+        replace_in_file(file, "auth_method: internal", "auth_method: sql")
+        replace_in_file(file, "mod_stream_mgmt: {}", f"mod_stream_mgmt:\n    max_resume_timeout: {RESUME_SECONDS}")
+
+    def add_accounts(self, count: int) -> None:
+        stored_key, *others = (in_base64(key) for key in (*stretched(), SALT.encode()))
+        users = ((f"load{number}", f"sha256:{stored_key}", *others, ITERATIONS) for number in range(count))
+        psql(self.postgres, "COPY users (username, password, serverkey, salt, iterationcount) FROM STDIN", users)
+        rosters = ((f"load{number}", jid, "", "B", "N", "", "N", "", "item")
+                   for number in range(count) for jid in contacts(number, count, DOMAIN))
+        columns = "username, jid, nick, subscription, ask, askmessage, server, subscribe, type"
+        psql(self.postgres, f"COPY rosterusers ({columns}) FROM STDIN", rosters)
+        psql(self.postgres, "COPY archive (username, timestamp, peer, bare_peer, xml, txt, kind, nick) FROM STDIN",
+             self.archive_rows())
+
+    def archive_rows(self) -> Iterator[tuple[object, ...]]:
+        for entry in itertools.chain.from_iterable(self.history.meshes()):
+            peer = f"{entry.peer}@{DOMAIN}"
+            text = entry.children.partition("<body>")[2].partition("</body>")[0]
+            full_peer = peer if entry.is_outgoing else f"{peer}/phone"
+            stanza = entry.stanza("jabber:client")
+            yield entry.owner, entry.milliseconds * 1000, full_peer, peer, stanza, text, "chat", ""
+
+
+class StentorDay(DayServer, Stentor):
+    """With the embedded store."""
+
+    keep = archive = "true"
+    # The sections that the configuration has besides.
+    more = ""
+
+    def configure(self) -> None:
+        self.http_port = free_port()
+        secret = self.folder / "push.secret"
+        secret.write_text(f"{PUSH_SECRET}\n")
+        secret.chmod(0o600)
+        self.more += (f'\n[components]\nlisten = ["127.0.0.1:{self.web_port}"]\n'
+                      f'secrets = {{ "{PUSH_DOMAIN}" = "{secret}" }}\n'
+                      f'\n[http]\nlisten = ["127.0.0.1:{self.http_port}"]\n')
+        super().configure()
+
+    def control(self, *arguments: object) -> None:
+        """Runs a command of `stentor` against the running server."""
+        words = list(map(str, arguments))
+        command = [self.options.stentor, "--config", str(self.folder / "stentor.toml"), *words]
+        result = subprocess.run(command, capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL)
+        if result.returncode:
+            sys.exit(f"stentor {' '.join(words)}: {result.stderr}")
+
+    def finish_start(self) -> None:
+        # A restored store has the format level of its backup. A new store would have the highest one.
+        self.control("cluster", "upgrade", "finish")
+
+    def rows(self, count: int, credentials: str, contact: str) -> Iterator[str]:
+        yield from super().rows(count, credentials, contact)
+        for mesh in self.history.meshes():
+            mesh.sort(key=lambda entry: entry.owner)
+            for name, entries in itertools.groupby(mesh, lambda entry: entry.owner):
+                owner = f'"kind":"u","owner":"{name}@{DOMAIN}"'
+                for entry in entries:
+                    last = entry.milliseconds << 10
+                    way = "way='out'" if entry.is_outgoing else "way='in' to='any'"
+                    value = (f"<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' "
+                             f"at='{entry.milliseconds}' {way} archive='1'>{entry.stanza()}</log:entry>")
+                    yield f'{{"entry":{{{owner},"id":{last},"contact":"{entry.peer}@{DOMAIN}","value":"{value}"}}}}\n'
+                yield self.record(name, "log", "open", json.dumps({"v": 1, "runs": [[last + 1, 2**63 - 1]]}))
+                yield self.record(name, "log", "quiet", '{"v":1}')
+                yield f'{{"tail":{{{owner},"id":{last}}}}}\n'
+
+    def disk_bytes(self) -> int:
+        return super().disk_bytes() if self.postgres else folder_bytes(self.folder / "data")
+
+
+class StentorPostgresDay(StentorDay):
+    name = "Stentor on PostgreSQL"
+
+    def configure(self) -> None:
+        self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
+        self.more = self.postgres.stentor_store(self.folder)
+        super().configure()
+
+
+class StentorDayMember(StentorDay, StentorMember):
+    """A member of `StentorClusterDay`."""
+
+
+class StentorClusterDay(DayServer, StentorClusterKept):
+    name = "Stentor, 3 members"
+    member_kind = StentorDayMember
+    members: list[Any]
+
+    def add_accounts(self, count: int) -> None:
+        self.members[0].history = self.history
+        super().add_accounts(count)
+
+    def push_options(self) -> list[str]:
+        return list(self.members[0].push_options())
+
+    def finish_start(self) -> None:
+        self.members[0].finish_start()
+
+
+def folder_bytes(folder: Path) -> int:
+    """The allocated size. Files that a server removes meanwhile do not count."""
+    total = 0
+    for path in folder.rglob("*"):
+        with contextlib.suppress(FileNotFoundError):
+            total += path.stat().st_blocks * 512
+    return total
