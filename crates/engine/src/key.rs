@@ -71,10 +71,8 @@ impl Slot {
     /// The slot of a key, by its [`EntityKey::parts`]. It is computed by FNV-1a. The function must never change, since
     /// every member needs the same result.
     pub fn from_key_parts(kind: u8, text: &str) -> Self {
-        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-        for byte in [kind].iter().chain(text.as_bytes()) {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        }
+        let add = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+        let hash = text.bytes().fold(add(0xcbf2_9ce4_8422_2325, kind), add);
         Self((hash >> 32) as u16 % Self::COUNT)
     }
 
