@@ -59,6 +59,13 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         }
     }
 
+    /// The listener's state, if it was ever changed. Unlike dereferencing, this builds no default state, so it is for
+    /// checks that run at every event.
+    #[inline]
+    pub(crate) fn existing_state(&self) -> Option<&L> {
+        self.user.listeners.get()
+    }
+
     pub(crate) fn jid(&self) -> &BareJid {
         &self.user.jid
     }

@@ -80,7 +80,8 @@ impl PepView<'_> {
 
     /// Notifies nodes of changed contacts.
     pub(crate) fn notify_nodes(&mut self) {
-        if self.followed.readers.as_ref().is_none_or(|readers| readers.changed.is_empty()) {
+        let readers = self.existing_state().and_then(|pep| pep.followed.readers.as_ref());
+        if readers.is_none_or(|readers| readers.changed.is_empty()) {
             return;
         }
         let readers = self.followed.readers.get_or_insert_default();

@@ -66,7 +66,7 @@ impl AccountListener for PushListener {
         let at = account.now.unix;
         match fact {
             AccountFact::ClientsRemoved(predicate) => account.remove_registrations(predicate),
-            _ if account.clients.is_empty() => {}
+            _ if account.existing_state().is_none_or(|push| push.clients.is_empty()) => {}
             AccountFact::Stored(id, entry) => {
                 let mut message = entry.stanza.clone();
                 add_stanza_id(&mut message, account.jid(), &account.ids().encode(id));

@@ -36,7 +36,7 @@ impl AccountListener for TraceListener {
     fn on_fact(account: &mut AccountTraceView<'_>, fact: AccountFact<'_>) {
         if let AccountFact::Dropped { stanza, peer, is_sent, script } = fact {
             account.record_drop(stanza, peer, is_sent, script);
-        } else if !account.watches.is_empty() {
+        } else if account.existing_state().is_some_and(|trace| !trace.watches.is_empty()) {
             account.record_fact(fact);
         }
     }

@@ -100,10 +100,11 @@ impl User {
         if let Some(OccupantSignal::Message { after, id }) = signal
             && resource.advance_room_cursor(room, after, id.unwrap_or(after))
         {
-            let is_join_history = id.is_none() || resource.awaits_history(room);
+            // `awaits_history` allocates, so it is not called for a live message.
+            let is_caught_up = id.is_some() && is_room_history(stanza) && !resource.awaits_history(room);
             self.receive_unwrapped(now, without_signals(stanza), effects);
-            if !is_join_history {
-                self.wake_if_delayed(now, stanza, effects);
+            if is_caught_up {
+                self.report_as_live(now, stanza, effects);
             }
             return FilterStep::CONSUMED;
         }
@@ -187,12 +188,10 @@ impl User {
     }
 
     /// A room's history wakes nobody. But a message that arrives by catching up is new, although the room marks it so.
-    fn wake_if_delayed(&mut self, now: Now, message: &Stanza, effects: &mut Effects) {
-        if is_room_history(message) {
-            let mut live = without_signals(message);
-            live.remove(|child| child.is("delay", ns::DELAY));
-            self.report_transient(now, &live, effects);
-        }
+    fn report_as_live(&mut self, now: Now, message: &Stanza, effects: &mut Effects) {
+        let mut live = without_signals(message);
+        live.remove(|child| child.is("delay", ns::DELAY));
+        self.report_transient(now, &live, effects);
     }
 
     /// Handles a room's message for a client that has no occupant session in the room, or does not exist.
