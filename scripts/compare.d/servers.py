@@ -309,6 +309,14 @@ class StentorKept(Stentor):
     is_compared = False
 
 
+class StentorThreads(Stentor):
+    """With the threads that it has on eight cores. Most messages and logins then pass from one thread to another."""
+
+    name = "Stentor, 7 threads"
+    more = "[runtime]\nthreads = 7\n"
+    is_compared = False
+
+
 def stretched():
     """What SCRAM-SHA-256 (RFC 5802 3) keeps of the password: the stored key and the server's. One salt serves all accounts, for
     stretching takes its time."""

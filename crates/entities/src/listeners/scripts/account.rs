@@ -83,7 +83,9 @@ impl AccountListener for AccountScripts {
                     });
                 }
             }
-            AccountFact::EventEnd { .. } if account.existing_state().is_some_and(|scripts| scripts.runner.needs_alarm()) => {
+            AccountFact::EventEnd { .. }
+                if account.existing_state().is_some_and(|scripts| scripts.runner.needs_alarm()) =>
+            {
                 let (runner, writer) = account.runner_and_writer();
                 runner.set_alarm(writer);
             }

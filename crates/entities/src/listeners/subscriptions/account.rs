@@ -58,7 +58,11 @@ impl AccountListener for AccountMucSub {
             AccountFact::ClientAwake(_) | AccountFact::PresenceSent(_) if !account.all.is_empty() => {
                 account.is_due = true
             }
-            AccountFact::EventEnd { is_reattaching: false } if account.existing_state().is_some_and(|state| state.is_due) => account.deliver_all(),
+            AccountFact::EventEnd { is_reattaching: false }
+                if account.existing_state().is_some_and(|state| state.is_due) =>
+            {
+                account.deliver_all()
+            }
             AccountFact::PresenceReceived(presence) if !account.all.is_empty() => {
                 account.sync_with_session(presence)
             }
