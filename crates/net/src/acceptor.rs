@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
-use stentor_runtime::{LogThrottle, Runtime};
+use stentor_runtime::{ConnectionPlacement, LogThrottle, Runtime};
 use tokio::net::{TcpListener, TcpStream};
 
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
@@ -103,10 +103,11 @@ impl<'l> ConnectionAcceptor<'l> {
         tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
     }
 
-    /// Moves the connection of `address` to the arbiter with the fewest connections, and calls `serve` there.
+    /// Moves the connection of `address` to the arbiter that `placement` chooses, and calls `serve` there.
     pub(crate) fn dispatch(
         &self,
         runtime: &Runtime,
+        placement: ConnectionPlacement,
         socket: TcpStream,
         address: IpAddr,
         serve: impl FnOnce(TcpStream, Arc<AtomicUsize>) + Send + 'static,
@@ -115,7 +116,7 @@ impl<'l> ConnectionAcceptor<'l> {
         // it.
         let Ok(socket) = socket.into_std() else { return };
         let unexpected_header_log = Arc::clone(&self.unexpected_header_log);
-        runtime.spawn_least_loaded(move |load| {
+        runtime.spawn_connection(placement, move |load| {
             let _ = socket.set_nodelay(true);
             let socket = match TcpStream::from_std(socket) {
                 Ok(socket) => socket,

@@ -11,7 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
-use stentor_runtime::{LogThrottle, Runtime};
+use stentor_runtime::{ConnectionPlacement, LogThrottle, Runtime};
 use tokio::net::{TcpListener, TcpStream};
 
 /// When TLS begins.
@@ -103,11 +103,12 @@ impl PortListener {
         ConnectionAcceptor::new(&self.socket, &self.balancers)
     }
 
-    /// Accepts connections until the future is dropped. Each is served on the arbiter with the fewest connections. If
+    /// Accepts connections until the future is dropped. Each is served on the arbiter that `placement` chooses. If
     /// `admit` returns `None`, the connection is refused, and `whose` names the kind of connection in the log.
     pub(crate) async fn serve(
         &self,
         runtime: &Runtime,
+        placement: ConnectionPlacement,
         admit: impl Fn(IpAddr, Instant) -> Option<(ConnectionGuard, PreAuthGuard)>,
         whose: &str,
         serve: impl Fn(TcpStream, IpAddr, (ConnectionGuard, PreAuthGuard), Arc<AtomicUsize>)
@@ -132,8 +133,9 @@ impl PortListener {
                 continue;
             };
             let serve = serve.clone();
-            acceptor
-                .dispatch(runtime, socket, address, move |socket, load| serve(socket, address, guard, load));
+            acceptor.dispatch(runtime, placement, socket, address, move |socket, load| {
+                serve(socket, address, guard, load)
+            });
         }
     }
 
@@ -145,6 +147,6 @@ impl PortListener {
             Session::start(socket, address, tls_mode, guards, Arc::clone(&shared), load);
         };
         let admit = |address, now| services.addresses.admit_or_wait(address, now);
-        self.serve(runtime, admit, "a client", start).await;
+        self.serve(runtime, ConnectionPlacement::Grouped, admit, "a client", start).await;
     }
 }

@@ -19,6 +19,9 @@ pub const BACKLOG_BYTES_PER_UNIT: usize = 4 * 1024;
 pub const BACKLOG_ITEM_WEIGHT_MAX: usize = 128;
 /// Messages of an arbiter to other members, after which it checks whether they keep up.
 pub const LINK_CHECK_INTERVAL: usize = 256;
+/// How many more connections than the least loaded arbiter another one may have, and still get the next client. The
+/// login of that client waits a few milliseconds at most for the others.
+pub const GROUPED_CONNECTIONS_MAX: usize = 8;
 /// The pause before a login queries the store again, if the store's queue was full.
 pub const STORE_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long another member may take to respond to a request to the member itself. It only has to read its memory.

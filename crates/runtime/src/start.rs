@@ -5,6 +5,7 @@ use crate::limits::{COMMAND_TIMEOUT, hashing_max};
 use crate::member_requests::MemberResponder;
 use crate::members::MemberTransport;
 use crate::metrics::{ArbiterMetrics, LatencyMetric, RuntimeCounter};
+use crate::placement::ConnectionPlacement;
 use crate::preload::{self, PreloadQueue};
 use crate::request_relay::RequestRelay;
 use crate::requester::{ResponseSender, RuntimeRequests};
@@ -16,7 +17,7 @@ use crate::settings::LiveSettings;
 use actix::{Actor, Arbiter, ArbiterHandle};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use stentor_cluster::arbiter::{ArbiterReport, ToArbiter, ToMember, arbiter_of};
@@ -291,6 +292,8 @@ pub enum RuntimeStartError {
 /// The arbiters of this process.
 pub struct Runtime {
     shared: Arc<RuntimeShared>,
+    /// The arbiter of the last connection with [`ConnectionPlacement::Grouped`].
+    last_grouped: AtomicUsize,
 }
 
 impl Runtime {
@@ -351,7 +354,7 @@ impl Runtime {
         }
         let ours = Slot::all().filter(|slot| shared.table.owner(*slot).member == Some(member));
         preload::preload(&shared, ours);
-        Ok(Self { shared })
+        Ok(Self { shared, last_grouped: AtomicUsize::new(0) })
     }
 
     /// The common state of all arbiters.
@@ -367,8 +370,21 @@ impl Runtime {
     /// Runs `f` on the arbiter with the least load. The load is the number of live [`Arc`]s of the arbiter's counter.
     /// `f` gets one, which it must keep as long as its work counts as load.
     pub fn spawn_least_loaded(&self, f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static) {
-        let least = self.shared.arbiters.iter().min_by_key(|(_, load)| Arc::strong_count(load));
-        if let Some((arbiter, load)) = least {
+        self.spawn_connection(ConnectionPlacement::LeastLoaded, f);
+    }
+
+    /// Like [`Runtime::spawn_least_loaded`], on the arbiter that `placement` chooses.
+    pub fn spawn_connection(
+        &self,
+        placement: ConnectionPlacement,
+        f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static,
+    ) {
+        let loads = self.shared.arbiters.iter().map(|(_, load)| Arc::strong_count(load));
+        let number = placement.choose(loads, self.last_grouped.load(Ordering::Relaxed));
+        if placement == ConnectionPlacement::Grouped {
+            self.last_grouped.store(number, Ordering::Relaxed);
+        }
+        if let Some((arbiter, load)) = self.shared.arbiters.get(number) {
             let load = Arc::clone(load);
             arbiter.spawn_fn(move || f(load));
         }

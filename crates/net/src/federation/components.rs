@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{EntityKey, ToSession};
-use stentor_runtime::{Runtime, RuntimeHandle, SessionMessage};
+use stentor_runtime::{ConnectionPlacement, Runtime, RuntimeHandle, SessionMessage};
 use stentor_stream::server::{ComponentAction, ComponentCredentialsMap, ComponentStream, PeerStreamProgress};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StreamCondition, StreamError};
 use tokio::net::TcpStream;
@@ -47,7 +47,13 @@ impl ComponentAcceptor {
             });
         };
         listener
-            .serve(runtime, |address, now| self.addresses.admit(address, now), "a component", serve)
+            .serve(
+                runtime,
+                ConnectionPlacement::LeastLoaded,
+                |address, now| self.addresses.admit(address, now),
+                "a component",
+                serve,
+            )
             .await;
     }
 

@@ -43,7 +43,7 @@ use socket2::{SockRef, TcpKeepalive};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use stentor_engine::{PeerCommand, PeerConnectionId};
-use stentor_runtime::{PeerDialer, RemoteDomainHandle, Runtime, RuntimeHandle};
+use stentor_runtime::{ConnectionPlacement, PeerDialer, RemoteDomainHandle, Runtime, RuntimeHandle};
 use stentor_stream::server::ReceivingStreamSettings;
 use stentor_xmpp::BareJid;
 use tokio::net::TcpStream;
@@ -123,7 +123,13 @@ impl FederationManager {
             });
         };
         listener
-            .serve(runtime, |address, now| self.addresses.admit(address, now), "another server", serve)
+            .serve(
+                runtime,
+                ConnectionPlacement::LeastLoaded,
+                |address, now| self.addresses.admit(address, now),
+                "another server",
+                serve,
+            )
             .await;
     }
 }

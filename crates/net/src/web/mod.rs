@@ -26,7 +26,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
-use stentor_runtime::Runtime;
+use stentor_runtime::{ConnectionPlacement, Runtime};
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -92,9 +92,15 @@ impl WebAcceptor {
                 continue;
             };
             let web = Arc::clone(self);
-            acceptor.dispatch(runtime, socket, address, move |socket, load| {
-                actix_rt::spawn(async move { web.receive(socket, address, guard, load).await });
-            });
+            acceptor.dispatch(
+                runtime,
+                ConnectionPlacement::LeastLoaded,
+                socket,
+                address,
+                move |socket, load| {
+                    actix_rt::spawn(async move { web.receive(socket, address, guard, load).await });
+                },
+            );
         }
     }
 
