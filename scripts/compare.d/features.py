@@ -59,7 +59,7 @@ def archives(size):
     work = ["--seconds", size["seconds"], *PATIENCE]
     with_archive = (ProsodyArchive, EjabberdArchived, StentorArchive, StentorMillions)
     return [
-        Row("CPU per chat message, flat out", "us", cpu, "chat", "--clients", 100, *work),
+        Row("CPU per chat message, full load", "us", cpu, "chat", "--clients", 100, *work),
         Row("CPU per page of 50 out of 10,000", "us", cpu, "archive", "--clients", 2, "--first", 200, *work,
             only=with_archive),
         Row(f"resident bytes per idle session ({size['sessions']:,})", "B", per_session, "idle", "--clients",
@@ -85,7 +85,7 @@ def web(size):
 
 
 def rules(size):
-    return [Row("CPU per chat message, flat out", "us", cpu, "chat", "--clients", 100, "--sm", "--seconds", size["seconds"])]
+    return [Row("CPU per chat message, full load", "us", cpu, "chat", "--clients", 100, "--sm", "--seconds", size["seconds"])]
 
 
 def federation(size):

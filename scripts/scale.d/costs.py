@@ -47,7 +47,7 @@ def archived(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterat
     # Without contacts, like ejabberd's accounts.
     alone.seed("--accounts", 100, "--active", 0, "--quiet")
     ours, theirs = cost(alone), cost(bench.server(EjabberdArchived, 100, ending))
-    yield Figure(f"CPU per archived message at {ORDINARY_RATE} a second, against ejabberd, both on PostgreSQL",
+    yield Figure(f"CPU per archived message at {ORDINARY_RATE} per second, against ejabberd, both on PostgreSQL",
                  ours / theirs, 1 / 2.5, 1 / 4, f"{ours:,.0f} us against {theirs:,.0f} us, or 1/{theirs / ours:.1f}")
 
 

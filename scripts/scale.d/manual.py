@@ -11,13 +11,13 @@ import figures
 import sizing
 
 TITLES = {
-    "ordinary": "CPU per chat message, 200 a second",
-    "few": "CPU per chat message, flat out, 4 under way",
-    "flat": "CPU per chat message, flat out, 32 under way",
+    "ordinary": "CPU per chat message, 200 per second",
+    "few": "CPU per chat message, full load, 4 in flight",
+    "flat": "CPU per chat message, full load, 32 in flight",
     "login": "CPU per login",
     "presence": "CPU per presence delivered",
     "memory": "memory per idle client",
-    "web": "CPU per chat message over WebSocket, flat out",
+    "web": "CPU per chat message over WebSocket, full load",
     "rooms": "CPU per delivery in rooms of 20",
     "nodes": "CPU per notification of nodes with 20 subscribers",
     "faults": "lost, duplicated, out of order or refused",
