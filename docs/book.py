@@ -1,7 +1,7 @@
 """A preprocessor for mdBook, which book.toml names.
 
-It moves the pages of the repository's root into the site, and lists the decisions. It fails if a page is missing in
-SUMMARY.md, or if a link leads to a file that the site does not have.
+It moves the pages of the repository's root into the site, and lists the decisions. A link to a source file, which the site
+does not have, becomes the file's path. It fails if a page is missing in SUMMARY.md, or if a link leads nowhere.
 """
 
 import json
@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 DOCS = Path(__file__).resolve().parent
-LINK = re.compile(r"(?<=\]\()(?![a-z]+:)[^)#\s]+")
+LINK = re.compile(r"\[(?P<text>(?:[^\[\]]|\[+[^\[\]]*\]+)*)\]\((?![a-z]+:)(?P<path>[^)#\s]+)(?P<anchor>[^)\s]*)\)")
 
 Chapter = dict[str, Any]
 
@@ -45,11 +45,16 @@ def move(page: Chapter, pages: set[str]) -> None:
     page["path"] = in_site(source)
 
     def moved(link: re.Match[str]) -> str:
-        target = posixpath.normpath(posixpath.join(posixpath.dirname(source), link[0])).removeprefix("../docs/")
-        is_copied = not target.startswith("../") and not target.endswith(".md") and (DOCS / target).is_file()
-        if target not in pages and not is_copied:
-            sys.exit(f"{source}: the site does not have {link[0]}")
-        return posixpath.relpath(in_site(target), posixpath.dirname(page["path"]) or ".")
+        text, anchor = link["text"], link["anchor"]
+        target = posixpath.normpath(posixpath.join(posixpath.dirname(source), link["path"])).removeprefix("../docs/")
+        is_outside = target.startswith("../")
+        is_copied = not is_outside and not target.endswith(".md") and (DOCS / target).is_file()
+        if target in pages or is_copied:
+            return f"[{text}]({posixpath.relpath(in_site(target), posixpath.dirname(page['path']) or '.')}{anchor})"
+        if not is_outside or not (DOCS / target).exists():
+            sys.exit(f"{source}: the site does not have {link['path']}")
+        path = f"`{target.removeprefix('../')}`"
+        return text if text == path else f"{text} ({path})"
 
     page["content"] = LINK.sub(moved, page["content"])
 
