@@ -4,24 +4,33 @@
     chat.py to-absent   Juliet writes while Romeo is away
     chat.py catch-up    Romeo logs in and reads it
     chat.py stay FILE   both stay, and chat on until FILE is removed; neither may lose its connection
+    chat.py invited URL Benvolio follows the invitation of docs/family.md, and finds the group's contacts and room
+    chat.py register    Mercutio signs up from his client, as docs/public.md allows
+    chat.py meeting     the steps of a meeting, on the hosts of docs/jitsi.md
 
 The server is found by DNS, and its certificate must be for the domain and of an authority that the system trusts.
 """
 
 import asyncio
 import os
+import ssl
 import sys
+from urllib.parse import urlencode
+from urllib.request import urlopen
 
-from slixmpp import ClientXMPP
+from slixmpp import JID, ClientXMPP
+from slixmpp.exceptions import PresenceError
 
 DOMAIN = "example.org"
 DEADLINE = 30
 
 
 class Client(ClientXMPP):
-    def __init__(self, name):
-        address = f"{name}@{DOMAIN}"
-        super().__init__(address, f"secret of {address}", sasl_mech="SCRAM-SHA-512")
+    def __init__(self, name, domain=DOMAIN):
+        """Without a name, the client is a guest."""
+        address = f"{name}@{domain}" if name else domain
+        super().__init__(address, f"secret of {address}", sasl_mech="SCRAM-SHA-512" if name else "ANONYMOUS")
+        self.register_plugin("xep_0045")
         # slixmpp 1.8 has only the channel binding of TLS 1.2, and says all the same that it could.
         mechanisms = self["feature_mechanisms"]
         known = mechanisms.sasl_callback
@@ -34,9 +43,9 @@ class Client(ClientXMPP):
     def lost(self, _):
         self.is_lost = True
 
-    async def enter(self):
+    async def enter(self, address=None):
         started = asyncio.ensure_future(self.wait_until("session_start", DEADLINE))
-        self.connect()
+        self.connect(address)
         await started
         self.send_presence()
         return self
@@ -44,6 +53,9 @@ class Client(ClientXMPP):
     async def leave(self):
         self.disconnect()
         await self.disconnected
+
+    async def join(self, room: str, nickname: str) -> None:
+        await self["xep_0045"].join_muc_wait(JID(room), nickname, timeout=DEADLINE)
 
     async def read(self, expected):
         while await asyncio.wait_for(self.bodies.get(), DEADLINE) != expected:
@@ -91,5 +103,75 @@ async def stay(file):
     await romeo.leave()
 
 
-WAYS = {"both": both, "to-absent": to_absent, "catch-up": catch_up, "stay": stay}
+async def invited(link: str) -> None:
+    password = f"secret of benvolio@{DOMAIN}"
+    urlopen(link, urlencode({"username": "benvolio", "password": password, "repeated": password}).encode()).close()
+    benvolio = await Client("benvolio").enter()
+    await benvolio.read(f"Welcome! If you need help, write to juliet@{DOMAIN}.")
+    # The group's members reach a new account a moment after it was created.
+    async with asyncio.timeout(DEADLINE):
+        while not {f"juliet@{DOMAIN}", f"romeo@{DOMAIN}"} <= set(benvolio.client_roster):
+            await benvolio.get_roster()
+        while not await may_join(benvolio, f"family@rooms.{DOMAIN}"):
+            await asyncio.sleep(0.1)
+    await benvolio.leave()
+
+
+async def may_join(client: Client, room: str) -> bool:
+    try:
+        await client.join(room, client.boundjid.user)
+    except PresenceError as error:
+        assert error.condition == "registration-required", error.condition
+        return False
+    return True
+
+
+async def register() -> None:
+    mercutio = Client("mercutio")
+    mercutio.register_plugin("xep_0077", {"force_registration": True})
+
+    async def sign_up(_form: object) -> None:
+        request = mercutio.make_iq_set()
+        request["register"]["username"] = mercutio.boundjid.user
+        request["register"]["password"] = mercutio.password
+        await request.send()
+
+    mercutio.add_event_handler("register", sign_up)
+    # slixmpp would hold back the requests of the registration until a session has started.
+    mercutio._always_send_everything = True
+    await mercutio.enter()
+    await mercutio.leave()
+
+
+async def enter_jitsi_host(name: str | None, domain: str) -> Client:
+    """These hosts are not in DNS, and have self-signed certificates."""
+    client = Client(name, domain)
+    client.ssl_context.check_hostname = False
+    client.ssl_context.verify_mode = ssl.CERT_NONE
+    return await client.enter(("127.0.0.1", 5222))
+
+
+async def meeting() -> None:
+    host = f"meet.{DOMAIN}"
+    room, brewery = f"standup@conference.{host}", f"jvbbrewery@internal.auth.{host}"
+    focus = await enter_jitsi_host("focus", f"auth.{host}")
+    bridge = await enter_jitsi_host("jvb", f"auth.{host}")
+    guest = await enter_jitsi_host(None, host)
+    assert await may_join(focus, brewery) and await may_join(bridge, brewery)
+    assert not await may_join(guest, brewery)
+
+    # A participant first sends a request to jicofo's full JID. jicofo then creates the room.
+    await guest["xep_0030"].get_info(focus.boundjid, timeout=DEADLINE)
+    await focus.join(room, "focus")
+    await guest.join(room, "guest")
+    guest.send_message(mto=room, mbody="Can you hear me?", mtype="groupchat")
+    await focus.read("Can you hear me?")
+    info = await guest["xep_0030"].get_info(room, timeout=DEADLINE)
+    assert {"muc_temporary", "muc_hidden"} <= set(info["disco_info"]["features"]), info
+    for client in (focus, bridge, guest):
+        await client.leave()
+
+
+WAYS = {"both": both, "to-absent": to_absent, "catch-up": catch_up, "stay": stay, "invited": invited, "register": register,
+        "meeting": meeting}
 asyncio.get_event_loop().run_until_complete(WAYS[sys.argv[1]](*sys.argv[2:]))

@@ -139,6 +139,33 @@ bash -ex -c "$(fenced sh cluster.md "Certificates of your own authority")"
 openssl verify -CAfile authority.crt a.crt d.crt
 cd /run/world
 
+follow family.md "2. Create a group"
+follow family.md "3. Invite each person" | tee invited
+chat invited "$(grep -o -m 1 'https://example.org:5443/invite/[^ ]*' invited)"
+
+cp /etc/stentor/stentor.toml before.toml
+echo '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 2 2"><circle cx="1" cy="1" r="1"/></svg>' >"$HERE/logo.svg"
+configure branding.md "Set the name, the logo and the terms"
+follow branding.md "Set the name, the logo and the terms"
+python3 - <<'PYTHON'
+import urllib.request as web
+page = web.urlopen("https://example.org:5443/account/").read().decode()
+for part in ("Verona Chat", "data:image/svg+xml", "https://example.org/terms"):
+    assert part in page, part
+PYTHON
+
+configure public.md "Open registration"
+configure public.md "Publish a contact and limit uploads"
+follow public.md "Apply the settings and appoint moderators"
+chat register
+
+configure jitsi.md "Configure Stentor"
+follow jitsi.md "Configure Stentor"
+follow jitsi.md "Configure the rooms"
+chat meeting
+cp before.toml /etc/stentor/stentor.toml
+systemctl restart stentor
+
 step "An upgrade, with a changed setting"
 printf '[limits]\nidle_seconds = 299\n' >>/etc/stentor/stentor.toml
 systemctl reload stentor
@@ -178,6 +205,19 @@ apt-get purge --yes stentor >/dev/null
 ! getent passwd stentor
 [ -z "$(find / -xdev -name '*stentor*' -not -path "$HERE/*" -not -path '/var/backups/*' -not -path '/proc/*' \
     -not -path '/var/log/*' -not -path '/var/cache/*' -not -path '/run/*' -not -path '/var/lib/ufw/*' | tee left)" ] || { cat left; exit 1; }
+
+follow tarball.md "Extract the archive" first
+follow tarball.md "Run it as a systemd service"
+follow install.md "5. Create accounts"
+follow tarball.md "Extract the archive" first
+follow tarball.md Upgrade
+chat both
+python3 -c 'import urllib.request as web; assert b"start.js" in web.urlopen("https://example.org:5443/chat/").read()'
+follow tarball.md Uninstall
+[ -z "$(find /usr/local /etc/systemd -name '*stentor*' | tee left)" ] || { cat left; exit 1; }
+rm -r /etc/stentor /var/lib/stentor
+userdel stentor
+hash -r
 
 dpkg --extract "$HERE"/first/*.deb "$HERE/image"
 install "$HERE/image/usr/bin/stentor" "$HERE/stentor-container" /usr/bin/

@@ -8,8 +8,22 @@ mkdir -p /run/world && cd /run/world
 fenced() {
     awk -v kind="$1" -v heading="${3-}" '
         /^## / { here = heading == "" || $0 == "## " heading }
-        /^ *```/ { sub(/^ */, ""); inside = $0 == "```" kind && here; next }
+        /^ *```/ { sub(/^ */, ""); inside = $0 ~ "^```" kind "$" && here; next }
         inside' "$HERE/$2"
+}
+
+# configure PAGE HEADING: puts the settings below the heading into the package's configuration. A `toml` block is pasted at
+# the end. An `ini` block has sections that the file already has, so its settings go below the existing headers.
+configure() {
+    local file=/etc/stentor/stentor.toml header line
+    [ -n "$(fenced '(toml|ini)' "$1" "$2")" ] || { echo "$1 has no settings below \"$2\""; exit 1; }
+    fenced toml "$1" "$2" >>$file
+    fenced ini "$1" "$2" | while read -r line; do
+        case $line in
+            "["*) header=$(grep --line-number --line-regexp --fixed-strings --max-count 1 "$line" $file | cut -d: -f1) ;;
+            ?*) sed -i "${header}a $line" $file ;;
+        esac
+    done
 }
 
 # The one thing that a command of the page asks for is a password. The authority is that of this world.
