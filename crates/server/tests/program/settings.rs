@@ -28,6 +28,8 @@ An environment variable can also set each setting, and overrides the file: `STEN
 /// Adds the settings that `example` explains to the page. Settings that are already on the page are left out.
 fn describe(example: &str, page: &mut String, left: &mut Vec<SettingInfo>) {
     let mut section = String::new();
+    // Several sections have a setting of the same name, so a setting's heading ends with its section.
+    let mut heading_suffix = String::new();
     let mut heading = String::new();
     let mut text = Vec::new();
     let mut is_example = false;
@@ -40,6 +42,7 @@ fn describe(example: &str, page: &mut String, left: &mut Vec<SettingInfo>) {
         let line = line.trim_start_matches('#');
         if line.starts_with('[') {
             section = line.trim_matches(['[', ']']).to_owned() + ".";
+            heading_suffix = format!(" in `{line}`");
             heading = format!("\n## `{line}`\n");
             if page.contains(&heading) {
                 heading = format!("\n## `{line}` in cluster.toml\n");
@@ -56,7 +59,7 @@ fn describe(example: &str, page: &mut String, left: &mut Vec<SettingInfo>) {
                 if !text.is_empty() {
                     // An explanation also covers the settings that follow it directly.
                     is_example = text.join(" ").contains("No default");
-                    page.push_str(&format!("\n### `{key}`\n\n{}\n\n", text.join("\n")));
+                    page.push_str(&format!("\n### `{key}`{heading_suffix}\n\n{}\n\n", text.join("\n")));
                 } else if is_first {
                     is_example = false;
                     page.push('\n');
