@@ -1,7 +1,7 @@
 """A preprocessor for mdBook, which book.toml names.
 
-It moves the pages of the repository's root into the site, and lists the decisions. A link to a source file, which the site
-does not have, becomes the file's path. It fails if a page is missing in SUMMARY.md, or if a link leads nowhere.
+It moves the pages of the repository's root into the site, and lists the decisions. A link to a source file, which the
+site does not have, becomes the file's path. It fails if a page is missing in SUMMARY.md, or if a link leads nowhere.
 """
 
 import json
