@@ -4,7 +4,7 @@
     chat.py to-absent   Juliet writes while Romeo is away
     chat.py catch-up    Romeo logs in and reads it
     chat.py stay FILE   both stay, and chat on until FILE is removed; neither may lose its connection
-    chat.py invited URL Benvolio follows the invitation of docs/family.md, and finds the group's contacts and room
+    chat.py invited URL Paris follows the invitation of docs/family.md, and finds the group's contacts and room
     chat.py register    Mercutio signs up from his client, as docs/public.md allows
     chat.py meeting     the steps of a meeting, on the hosts of docs/jitsi.md
 
@@ -104,17 +104,17 @@ async def stay(file):
 
 
 async def invited(link: str) -> None:
-    password = f"secret of benvolio@{DOMAIN}"
-    urlopen(link, urlencode({"username": "benvolio", "password": password, "repeated": password}).encode()).close()
-    benvolio = await Client("benvolio").enter()
-    await benvolio.read(f"Welcome! If you need help, write to juliet@{DOMAIN}.")
+    password = f"secret of paris@{DOMAIN}"
+    urlopen(link, urlencode({"username": "paris", "password": password, "repeated": password}).encode()).close()
+    paris = await Client("paris").enter()
+    await paris.read(f"Welcome! If you need help, write to juliet@{DOMAIN}.")
     # The group's members reach a new account a moment after it was created.
     async with asyncio.timeout(DEADLINE):
-        while not {f"juliet@{DOMAIN}", f"romeo@{DOMAIN}"} <= set(benvolio.client_roster):
-            await benvolio.get_roster()
-        while not await may_join(benvolio, f"family@rooms.{DOMAIN}"):
+        while not {f"juliet@{DOMAIN}", f"romeo@{DOMAIN}"} <= set(paris.client_roster):
+            await paris.get_roster()
+        while not await may_join(paris, f"family@rooms.{DOMAIN}"):
             await asyncio.sleep(0.1)
-    await benvolio.leave()
+    await paris.leave()
 
 
 async def may_join(client: Client, room: str) -> bool:
