@@ -329,3 +329,14 @@ fn driver_collects_notifications_to_an_app_server() {
         "{outputs:?}"
     );
 }
+
+#[test]
+fn renewed_subscription_delivers_nothing_from_the_time_in_between() {
+    let leave = [CREATE_ROOM, subscribe(Bob), Action::Disconnect(Bob.desk()), POST];
+    let gap = [
+        Action::UnsubscribeByApi { account: Bob, room: ROOM },
+        POST,
+        Action::SubscribeByApi { account: Bob, room: ROOM },
+    ];
+    check(&[&leave, &gap, &[POST, Action::Connect(Bob.desk())]]);
+}

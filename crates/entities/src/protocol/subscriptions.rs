@@ -16,6 +16,33 @@ pub(crate) struct RoomSubscription {
     /// True once it has ended. It then stays until the messages of its time are delivered.
     pub is_over: bool,
     pub log: RoomLogRange,
+    /// The parts of `log` during which the account did not subscribe, the oldest first. They need format level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<SubscriptionGap>,
+}
+
+/// The messages between the end of a subscription and the start of the next: those after `after`, up to `last`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct SubscriptionGap {
+    pub after: u64,
+    pub last: u64,
+}
+
+impl RoomSubscription {
+    /// Moves a position in the room's log past the gaps that it has reached.
+    pub(crate) fn skip_gaps(&self, position: u64) -> u64 {
+        self.gaps.iter().fold(position, |at, gap| if gap.after <= at { at.max(gap.last) } else { at })
+    }
+
+    /// The last message before the first gap that this position has not passed.
+    pub(crate) fn next_gap(&self, position: u64) -> Option<u64> {
+        self.gaps.iter().find(|gap| position < gap.last).map(|gap| gap.after)
+    }
+
+    /// The part of the log after the last gap.
+    pub(crate) fn log_after_gaps(&self) -> RoomLogRange {
+        RoomLogRange { start: self.gaps.last().map_or(self.log.start, |gap| gap.last), ..self.log }
+    }
 }
 
 /// The part of a room's log that a subscriber may read. Entries are named by their numbers.

@@ -337,9 +337,8 @@ impl Model {
             return;
         }
         self.participant_mut(room, person).was_subscribed = true;
-        // A subscription can continue where an earlier one has ended.
+        // Messages of an earlier subscription can still be unread. Those from the time in between never arrive.
         if before.was_subscribed {
-            self.grant_log(room, person);
             self.leave_unread_open(person, room);
         }
     }

@@ -60,7 +60,7 @@ impl ConversationView<'_> {
             .subscriptions()
             .get(room_for_chat(chat)?)
             .filter(|subscription| !subscription.is_over)?;
-        Some((BareJid::parse(&subscription.room).ok()?, subscription.log))
+        Some((BareJid::parse(&subscription.room).ok()?, subscription.log_after_gaps()))
     }
 
     /// The name of the chat that a client means by this address.

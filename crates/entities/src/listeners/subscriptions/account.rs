@@ -4,7 +4,7 @@ use super::delivery::SubscriptionPage;
 use super::mucsub::{self, MucSubNode};
 use crate::protocol::subscriptions::{
     DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
-    RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, SubscriptionActor, TransientEventMarker,
+    RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, SubscriptionActor, SubscriptionGap, TransientEventMarker,
 };
 use crate::protocol::{InternalElement, IqPayload};
 use crate::room::RoomMessage;
@@ -15,7 +15,7 @@ use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, ListenerRecoverFn, RoomSubscriptions,
 };
 use std::collections::BTreeSet;
-use stentor_engine::{EntityKey, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery};
+use stentor_engine::{EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
 
@@ -23,6 +23,8 @@ use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, Stan
 const SUBSCRIPTION_PREFIX: &str = "subscription ";
 /// Subscriptions of one account.
 const SUBSCRIPTIONS_MAX: usize = 1_000;
+/// Gaps of one subscription. With a further one, the messages before the oldest are no longer delivered.
+const GAPS_MAX: usize = 100;
 /// Milliseconds until positions that have moved are stored.
 const SAVE_DELAY: u64 = 1_000;
 /// The last entries that can still wake a phone, if their notices were lost.
@@ -271,7 +273,7 @@ impl AccountMucSubView<'_> {
 
     /// Stores a new or changed subscription. One that still has messages to deliver keeps its position.
     fn store_subscription(&mut self, room: BareJid, mut new: RoomSubscription, stanza: &Stanza) {
-        let old = self.all.get(room.as_str()).map(|subscription| subscription.log);
+        let old = self.all.get(room.as_str()).cloned();
         let is_full = old.is_none() && self.all.len() >= SUBSCRIPTIONS_MAX;
         if is_full {
             self.notify_limit(&format!(
@@ -283,15 +285,38 @@ impl AccountMucSubView<'_> {
             self.out.relay(room, message);
             return;
         }
-        if let Some(RoomLogRange { start, position, .. }) = old {
-            new.log.start = start;
-            new.log.position = position;
+        if let Some(old) = old {
+            self.continue_subscription(old, &mut new);
         }
         self.all.insert(room.as_str().into(), new);
         self.record_change(room.as_str());
         self.save(room.as_str());
         self.is_due = true;
         self.show_change(stanza);
+    }
+
+    /// Carries over the undelivered messages of `old`, but not those that the room got after `old` had ended.
+    fn continue_subscription(&mut self, old: RoomSubscription, new: &mut RoomSubscription) {
+        let gap = SubscriptionGap { after: old.log.last, last: new.log.start };
+        new.log.start = old.log.start;
+        new.log.position = old.log.position;
+        new.gaps = old.gaps;
+        if !old.is_over || gap.last <= gap.after {
+            return;
+        }
+        new.gaps.push(gap);
+        if self.hosts().level >= FormatLevel::V4 && new.gaps.len() <= GAPS_MAX {
+            return;
+        }
+        let oldest = new.gaps.remove(0);
+        if new.log.position < oldest.after {
+            self.notify_limit(&format!(
+                "Messages of an earlier subscription to {} were not delivered. Look for them in the room's history.",
+                new.room
+            ));
+        }
+        new.log.start = oldest.last;
+        new.log.position = new.log.position.max(oldest.last);
     }
 
     fn record_change(&mut self, room: &str) {

@@ -66,8 +66,8 @@ impl RoomMucSubView<'_> {
         let log = RoomLogRange { ids: self.ids().for_reader(), nodes, start: last, last, position: last };
         let text = format!("You now get the messages of the room {}.", self.jid());
         let mut message = self.change_notice(user, ("subscribe", &nick), notice, &text);
-        message
-            .push(&RoomSubscription { room: self.jid().to_string(), nick, is_over: false, log }.to_element());
+        let room = self.jid().to_string();
+        message.push(&RoomSubscription { room, nick, is_over: false, log, gaps: Vec::new() }.to_element());
         if let Some(actor) = actor
             && actor.bare() != user.as_str()
         {

@@ -34,7 +34,7 @@ pub(super) struct SubscriberCursor {
     at: u64,
     /// The last message before the client's occupant session, if it is in the room.
     until: Option<u64>,
-    /// The last message before those that the client has received in the room.
+    /// The last message before those that the client has received in the room, or before a gap of the subscription.
     next_skip: Option<u64>,
 }
 
@@ -104,7 +104,8 @@ impl AccountMucSubView<'_> {
     /// The cursor of a client that takes the room's messages. With `is_entering`, its occupant session begins now.
     pub(super) fn cursor(&mut self, index: usize, room: &str, is_entering: bool) -> Option<SubscriberCursor> {
         let client = self.clients().get(index)?;
-        let log = self.all.get(room)?.log;
+        let subscription = self.all.get(room)?;
+        let log = subscription.log;
         let line = |name: &str| {
             let line = client.room_cursors.as_ref()?.get(name)?;
             Some(SubscriberCursor {
@@ -130,11 +131,15 @@ impl AccountMucSubView<'_> {
         {
             received.record(room, until, session);
         }
-        let at = received.skip(room, before.at.max(log.start));
+        let mut at = received.skip(room, before.at.max(log.start));
+        while subscription.skip_gaps(at) > at {
+            at = received.skip(room, subscription.skip_gaps(at));
+        }
         let at = match session {
             Some(session) if until <= Some(at) => session.max(at),
             _ => at,
         };
+        let next_skip = [received.next_start(room), subscription.next_gap(at)].into_iter().flatten().min();
         let cursor = SubscriberCursor { at, until, next_skip: None };
         if received.is_changed {
             self.update_client(index, |properties, _| {
@@ -146,7 +151,7 @@ impl AccountMucSubView<'_> {
             let is_new = received.is_changed || known.is_none_or(|known| known.until != until);
             self.set_cursor(index, room, &log, cursor, is_new);
         }
-        is_served.then_some(SubscriberCursor { next_skip: received.next_start(room), ..cursor })
+        is_served.then_some(SubscriberCursor { next_skip, ..cursor })
     }
 
     /// Sets a client's cursor. The session is only notified if `is_new`, because it reads the position from the

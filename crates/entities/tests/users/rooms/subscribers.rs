@@ -372,6 +372,44 @@ fn ended_subscription_delivers_no_later_message() {
     check(&[], destroy, "");
 }
 
+/// While Bob has no available client, he is kicked and subscribes again twice.
+fn subscribed_with_gaps(level: FormatLevel) -> Scenario {
+    let mut scenario = new_scenario();
+    scenario.hosts_mut().level = level;
+    scenario.reconfigures();
+    scenario.sends(B, "<presence type='unavailable'/>");
+    for text in ["1", "2"] {
+        speaks(&mut scenario, &[text]);
+        administers(&mut scenario, A, "set", "<item nick='bob' role='none'/>");
+        speaks(&mut scenario, &["secret"]);
+        scenario.sends(B, &request("nick='bob'", &["messages"]));
+    }
+    scenario
+}
+
+#[test]
+fn renewed_subscription_skips_the_messages_in_between() {
+    let mut scenario = subscribed_with_gaps(FormatLevel::V4);
+    assert!(!chats(&mut scenario).concat().contains("secret"));
+    speaks(&mut scenario, &["3"]);
+    assert_eq!(chats(&mut scenario), [format!("{R} 3 1")]);
+    scenario.advance_time(30);
+    scenario.restarts();
+    logs_in(&mut scenario, B);
+    scenario.advance_time(2);
+    assert_eq!(texts(&mut scenario, B), "[1] [2] [3]");
+}
+
+#[test]
+fn renewed_subscription_at_level_3_reports_undelivered_messages() {
+    let mut scenario = subscribed_with_gaps(FormatLevel::V3);
+    speaks(&mut scenario, &["3"]);
+    scenario.sends(B, "<presence/>");
+    let got = texts(&mut scenario, B);
+    assert!(got.contains("[3]") && !got.contains("secret"), "{got}");
+    assert!(scenario.limits_reached.concat().contains("were not delivered"));
+}
+
 #[test]
 fn next_holder_of_a_name_inherits_no_subscription() {
     let mut scenario = new_scenario();
