@@ -54,12 +54,19 @@ impl Room {
                 let role = OccupantRole::from_name(role).ok_or(StanzaCondition::BadRequest)?;
                 self.check_can_list_role(self.privileges_of(request.from), role)?;
                 let occupants = self.occupants.iter().filter(|occupant| occupant.role == role);
-                occupants.fold(query, |query, occupant| {
+                let append = |query: ElementBuilder, user: &BareJid, jid: &str, nick: &str| {
                     let item = query.open("item", ns::MUC_ADMIN);
-                    let affiliation = self.affiliations.effective(&occupant.bare_jid()).name();
-                    let jid = occupant.primary_client().map_or("", |client| client.jid.as_str());
+                    let affiliation = self.affiliations.effective(user).name();
                     let item = item.attr("affiliation", affiliation).attr("jid", jid);
-                    item.attr("nick", occupant.nick()).attr("role", role.name()).close()
+                    item.attr("nick", nick).attr("role", role.name()).close()
+                };
+                let query = occupants.fold(query, |query, occupant| {
+                    let jid = occupant.primary_client().map_or("", |client| client.jid.as_str());
+                    append(query, &occupant.bare_jid(), jid, occupant.nick())
+                });
+                let subscribers = self.absent_subscribers().filter(|subscriber| subscriber.role == role);
+                subscribers.fold(query, |query, subscriber| {
+                    append(query, &subscriber.user, subscriber.user.as_str(), subscriber.nick())
                 })
             }
             (None, Some(affiliation)) => {

@@ -68,6 +68,12 @@ impl Room {
         all
     }
 
+    /// The subscribers who are not in the room under the nickname of their subscription.
+    pub(super) fn absent_subscribers(&self) -> impl Iterator<Item = Participant> {
+        let subscribers = self.subscribers().all().keys().filter_map(|user| self.subscriber(user));
+        subscribers.filter(|subscriber| self.occupants.get(subscriber.nick()).is_none())
+    }
+
     /// A subscriber has the role of their own clients in the room, or else the role with which they would enter.
     fn subscriber(&self, user: &BareJid) -> Option<Participant> {
         let nick = &self.subscribers().all().get(user)?.nick;

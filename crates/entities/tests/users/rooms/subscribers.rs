@@ -514,3 +514,21 @@ fn webhook_names_absent_subscribers() {
         scenario.receives("all").iter().map(|event| event["data"]["absent"].to_string()).collect();
     assert_eq!(absent, [r#"["bob@b.example"]"#]);
 }
+
+#[test]
+fn role_lists_name_each_subscriber_once() {
+    fn count(scenario: &mut Scenario, role: &str) -> usize {
+        scenario.clear();
+        administers(scenario, A, "get", &format!("<item role='{role}'/>"));
+        scenario.take(A).concat().matches("nick='bob'").count()
+    }
+    let counts = |scenario: &mut Scenario| ["visitor", "participant", "moderator"].map(|role| count(scenario, role));
+    let mut scenario = subscribed(Scenario::archiving(), &[("moderatedroom", "1")]);
+    assert_eq!(counts(&mut scenario), [1, 0, 0]);
+    administers(&mut scenario, A, "set", "<item nick='bob' role='participant'/>");
+    assert_eq!(counts(&mut scenario), [0, 1, 0]);
+    administers(&mut scenario, A, "set", "<item jid='bob@b.example' affiliation='admin'/>");
+    assert_eq!(counts(&mut scenario), [0, 0, 1]);
+    scenario.sends(B, &join("bob"));
+    assert_eq!(counts(&mut scenario), [0, 0, 1]);
+}
