@@ -247,6 +247,7 @@ impl Room {
     }
 
     pub(crate) fn erase(&mut self, now: Now, effects: &mut Effects) {
+        let people = self.people_with_data();
         effects.write(StoreWrite::Erase);
         self.imported = None;
         self.affiliations = AffiliationTable::default();
@@ -266,6 +267,7 @@ impl Room {
         self.reset_listeners();
         self.hats = LazyBox::default();
         self.voices = VoiceTable::default();
+        self.notify_erased(now, &people, effects);
     }
 
     /// Handles a command of an operator.

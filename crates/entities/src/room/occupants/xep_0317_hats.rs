@@ -83,6 +83,11 @@ impl RoomHats {
         Some(element.build())
     }
 
+    /// The people who have hats.
+    pub(crate) fn wearers(&self) -> impl Iterator<Item = BareJid> {
+        self.worn.keys().filter_map(|user| BareJid::parse(user).ok())
+    }
+
     /// True if a person has hats.
     pub(crate) fn has_hats(&self, user: &BareJid) -> bool {
         self.worn.contains_key(user.as_str())

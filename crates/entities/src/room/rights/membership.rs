@@ -4,6 +4,7 @@ use super::{AffiliationRecord, RoomActor, RoomAffiliation};
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::RoomMembershipNotice;
 use crate::room::{Room, RoomFact};
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
@@ -42,6 +43,23 @@ impl Room {
     /// True if something is stored about this person.
     pub(crate) fn has_data_about(&self, user: &BareJid) -> bool {
         self.affiliations.get(user).is_some() || self.hats.has_hats(user) || self.voices.has_decision(user)
+    }
+
+    /// The people about whom something is stored.
+    pub(crate) fn people_with_data(&self) -> BTreeSet<BareJid> {
+        let affiliated = self.affiliations.by_jid().into_iter();
+        affiliated.chain(self.hats.wearers()).chain(self.voices.people().cloned()).collect()
+    }
+
+    /// Reports to these people's accounts that their data was erased with the room.
+    pub(crate) fn notify_erased(&mut self, now: Now, people: &BTreeSet<BareJid>, effects: &mut Effects) {
+        let is_room_closed = self.hosts.is_closed(self.jid.domain());
+        for user in people {
+            // The accounts of a domain that is being removed are erased too, and must not be written to again.
+            if !(is_room_closed && self.hosts.is_closed(user.domain())) {
+                self.notify_membership(now, user, true, effects);
+            }
+        }
     }
 
     /// Reports to an account of this server whether something is stored about it, if that has changed. `had_data` says

@@ -44,6 +44,11 @@ impl VoiceTable {
         Self { decisions: records.iter().filter_map(read).collect(), requests: BTreeMap::new() }
     }
 
+    /// The people about whom there is a decision.
+    pub(crate) fn people(&self) -> impl Iterator<Item = &BareJid> {
+        self.decisions.keys()
+    }
+
     /// True if there is a decision about this person.
     pub(crate) fn has_decision(&self, user: &BareJid) -> bool {
         self.decisions.contains_key(user)

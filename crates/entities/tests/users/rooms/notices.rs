@@ -3,9 +3,12 @@
 use super::subscribers::{between, logs_in, new_scenario, request, subscribed};
 use super::{A, B, C, R, administers, room, says};
 use crate::Scenario;
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entities::UserLimits;
 use stentor_entities::admin_tasks::AdminCommand;
 use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::accounts::{AccountRooms, ListAccountRooms};
 
 fn affiliates_bob(scenario: &mut Scenario, affiliation: &str) {
     administers(scenario, A, "set", &format!("<item jid='bob@b.example' affiliation='{affiliation}'/>"));
@@ -159,5 +162,30 @@ fn invitation_is_read_when_the_subscription_has_ended() {
             let got = list(&mut scenario);
             assert!(got.contains("all-unread='1'"), "{has_list}: {got}");
         }
+    }
+}
+
+#[test]
+fn accounts_forget_a_room_that_has_ended() {
+    fn counts(scenario: &mut Scenario) -> [usize; 3] {
+        [A, B, C].map(|client| {
+            let reply = scenario.command(client, EntityCommand::Request(ListAccountRooms {}.to_iq()));
+            let CommandReply::Response(response) = reply else { panic!("{reply:?}") };
+            AccountRooms::from_stanza(&response).unwrap().addresses.len()
+        })
+    }
+    for is_temporary in [false, true] {
+        let is_persistent = if is_temporary { "0" } else { "1" };
+        let mut scenario = room(&[("persistentroom", is_persistent), ("moderatedroom", "1")], &[(C, "carol")]);
+        affiliates_bob(&mut scenario, "member");
+        administers(&mut scenario, A, "set", "<item nick='carol' role='participant'/>");
+        assert_eq!(counts(&mut scenario), [1, 1, 1]);
+        if is_temporary {
+            scenario.sends(C, &format!("<presence to='{R}/carol' type='unavailable'/>"));
+            scenario.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
+        } else {
+            destroys(&mut scenario);
+        }
+        assert_eq!(counts(&mut scenario), [0, 0, 0], "{is_temporary}");
     }
 }
