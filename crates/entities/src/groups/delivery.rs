@@ -10,7 +10,7 @@ use crate::protocol::groups::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
 use stentor_xmpp::BareJid;
 
 /// Milliseconds after which an update without a response is sent again.
@@ -94,6 +94,7 @@ impl PendingUpdates {
 pub(super) struct UpdateContext<'a> {
     pub now: Now,
     pub version: u64,
+    pub level: FormatLevel,
     pub host: &'a str,
     /// The domain of the host's rooms.
     pub rooms: Option<&'a str>,
@@ -161,6 +162,13 @@ impl LoadedGroup {
         self.pending.room_sent_at = Some(context.now.monotonic);
         let head = &self.stored.head;
         let user = |local: &String| (local.clone(), head.has_room && self.stored.member(local).is_some());
+        let batch = self.pending.room_members.iter().take(ROOM_BATCH_SIZE);
+        // Imported members, and those with whom the room begins, only get a bookmark.
+        let can_announce = context.level >= FormatLevel::V4 && head.room_since != 0;
+        let is_announced = |local: &&String| {
+            let member = self.stored.member(local);
+            can_announce && member.is_some_and(|member| !member.is_imported && member.changed > head.room_since)
+        };
         let update = GroupRoomUpdate {
             host: context.host.to_owned(),
             version: context.version,
@@ -168,7 +176,8 @@ impl LoadedGroup {
             name: head.name.clone(),
             is_wanted: head.has_room,
             is_imported: head.imported.is_some() && head.room_since == 0,
-            people: self.pending.room_members.iter().take(ROOM_BATCH_SIZE).map(user).collect(),
+            people: batch.clone().map(user).collect(),
+            announced: batch.filter(is_announced).cloned().collect(),
         };
         update.send(EntityKey::Room(room.clone()), effects);
     }

@@ -174,6 +174,9 @@ pub(crate) struct RoomClaim {
     pub since: u64,
     /// The last version that the room has applied.
     pub version: u64,
+    /// True if the room stores who is in the group. It needs format level 4.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub lists_members: bool,
 }
 
 impl RoomClaim {

@@ -59,6 +59,9 @@ pub(crate) struct GroupRoomUpdate {
     pub is_imported: bool,
     /// Localparts, each with true for a member.
     pub people: Vec<(String, bool)>,
+    /// Those of `people` who get a notice if they are new to the group. It needs format level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub announced: Vec<String>,
 }
 
 /// A room has stored a [`GroupRoomUpdate`].

@@ -10,7 +10,7 @@ use crate::user::ListenerRecoverFn;
 use std::any::TypeId;
 use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_transfer::TransferRecord;
-use stentor_xmpp::{Jid, Stanza, StanzaError};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
 
 /// A feature of rooms. A value of the type is its state for one room.
 pub(crate) trait RoomListener: Default + Send + 'static {
@@ -74,6 +74,11 @@ pub(crate) trait RoomListener: Default + Send + 'static {
 
     /// True if it decides who belongs to the room. Then the room needs no owner.
     fn manages_membership(&self) -> bool {
+        false
+    }
+
+    /// True if it would make this person a member again after the loss of their affiliation.
+    fn manages_member(&self, _user: &BareJid) -> bool {
         false
     }
 }
@@ -210,5 +215,11 @@ impl Room {
         let mut is_membership_managed = false;
         each!(L => is_membership_managed |= self.listeners.get().is_some_and(L::manages_membership));
         is_membership_managed
+    }
+
+    pub(super) fn is_member_managed(&self, user: &BareJid) -> bool {
+        let mut is_managed = false;
+        each!(L => is_managed |= self.listeners.get().is_some_and(|listener| L::manages_member(listener, user)));
+        is_managed
     }
 }

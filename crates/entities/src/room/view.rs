@@ -281,13 +281,17 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         room.unlock(self.now, effects);
     }
 
-    /// Makes somebody a member who has no affiliation. Nobody is invited.
-    pub(crate) fn add_member(&mut self, user: &BareJid) -> Result<(), StanzaError> {
+    /// Makes somebody a member who has no affiliation. With `is_announced`, they get a notice, but no invitation.
+    pub(crate) fn add_member(&mut self, user: &BareJid, is_announced: bool) -> Result<(), StanzaError> {
         self.room.affiliations.check_capacity_for(user)?;
         let member = AffiliationRecord::new(RoomAffiliation::Member);
         if self.room.occupants.nicks_of(user).is_empty() {
             self.room.set_affiliation(self.now, user, member, self.out.effects);
             self.room.notify_occupants(user, RoomAffiliation::Member, self.out.effects);
+            if is_announced {
+                let notice = self.room.affiliation_notice(user, RoomAffiliation::Member);
+                self.post([(EntityKey::User(user.clone()), notice)]);
+            }
         } else {
             // A visitor gets voice.
             self.room.change_affiliation(self.now, user, member, None, self.out.effects);

@@ -305,7 +305,9 @@ impl Model {
         let least = if from.max(to) >= Affiliation::Admin { Affiliation::Owner } else { Affiliation::Admin };
         // A room keeps an owner, and nobody can ban themselves.
         let is_open = from == Affiliation::Owner || by.person() == Some(person);
-        self.may_administer(by, room, least) & Verdict::open_if(is_open)
+        let is_in_group = room == Room::Sales && self.group.contains(&person);
+        let removes_group_member = is_in_group && from >= Affiliation::Member && to == Affiliation::None;
+        self.may_administer(by, room, least) & Verdict::open_if(is_open) & !removes_group_member
     }
 
     /// An admin who does not take part may moderate too.

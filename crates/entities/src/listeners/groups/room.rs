@@ -8,25 +8,49 @@ use crate::room::collection::ROOM;
 use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
 use crate::stored;
 use crate::user::ListenerRecoverFn;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use stentor_engine::FormatLevel;
 use stentor_xmpp::{BareJid, Stanza};
 
-/// The claim of a group, if the room belongs to one.
+/// The prefix of the name of each [`ListedMember`].
+const MEMBER_PREFIX: &str = "group member ";
+
+/// A room's state of the group to which it belongs.
 #[derive(Default)]
-pub(crate) struct GroupRoomListener(Option<RoomClaim>);
+pub(crate) struct GroupRoomListener {
+    /// `None` if the room belongs to no group.
+    claim: Option<RoomClaim>,
+    /// The accounts in the group, if [`RoomClaim::lists_members`]. The room can have further members.
+    members: BTreeSet<BareJid>,
+}
+
+/// The record of an account that is in the room's group.
+#[derive(Serialize, Deserialize)]
+struct ListedMember {
+    jid: String,
+}
 
 impl RoomListener for GroupRoomListener {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
-        &[(ROOM_RECORD, |claim, record| claim.0 = stored::decode(record))];
+        &[
+        (ROOM_RECORD, |state, record| state.claim = stored::decode(record)),
+        (MEMBER_PREFIX, |state, record| {
+            let member = stored::decode::<ListedMember>(record);
+            state.members.extend(member.and_then(|member| BareJid::parse(&member.jid).ok()));
+        }),
+    ];
     /// The claim ends only after the group was notified.
     const OUTLIVES_ROOM: bool = true;
 
     fn on_fact(room: &mut RoomView<'_, Self>, fact: RoomFact<'_>) {
         match fact {
+            RoomFact::Loaded | RoomFact::RulesChanged => room.request_member_list(),
             RoomFact::Unaffiliated(user) => room.report_loss(Some(user)),
-            RoomFact::Changed if !room.lifecycle().exists() && room.0.is_some() => {
+            RoomFact::Changed if !room.lifecycle().exists() && room.claim.is_some() => {
                 room.report_loss(None);
-                room.0 = None;
+                room.claim = None;
+                room.members.clear();
             }
             _ => {}
         }
@@ -39,14 +63,33 @@ impl RoomListener for GroupRoomListener {
     }
 
     fn manages_membership(&self) -> bool {
-        self.0.is_some()
+        self.claim.is_some()
+    }
+
+    fn manages_member(&self, user: &BareJid) -> bool {
+        self.members.contains(user)
     }
 }
 
 impl RoomView<'_, GroupRoomListener> {
+    /// Asks the group for all its members, if the room became the group's below format level 4.
+    fn request_member_list(&mut self) {
+        let is_due = self.claim.as_ref().is_some_and(|claim| !claim.lists_members)
+            && self.hosts().level >= FormatLevel::V4
+            && !self.hosts().is_closed(self.jid().domain());
+        if !is_due {
+            return;
+        }
+        let Some(claim) = self.claim.as_mut() else { return };
+        claim.lists_members = true;
+        let record = json(claim);
+        self.out.put(ROOM, ROOM_RECORD, record);
+        self.report_loss(None);
+    }
+
     /// Asks the group to resend whether this person is a member, or to recreate the whole room.
     fn report_loss(&mut self, user: Option<&BareJid>) {
-        let Some(host) = self.0.as_ref().and_then(|claim| BareJid::parse(&claim.host).ok()) else { return };
+        let Some(host) = self.claim.as_ref().and_then(|claim| BareJid::parse(&claim.host).ok()) else { return };
         let local = user.and_then(BareJid::local).map(str::to_owned);
         let is_outside_host = user.is_some_and(|user| local.is_none() || user.domain() != host.domain());
         if is_outside_host || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {
@@ -61,11 +104,11 @@ impl RoomView<'_, GroupRoomListener> {
     /// Applies and confirms an update of the group, unless a later one was applied.
     fn apply_group_update(&mut self, update: GroupRoomUpdate) {
         let Ok(host) = BareJid::parse(&update.host) else { return };
-        if update.is_wanted && self.0.is_none() {
+        if update.is_wanted && self.claim.is_none() {
             self.join_group(&update);
         }
         let mut since = None;
-        if let Some(claim) = self.0.as_mut().filter(|claim| claim.host == update.host) {
+        if let Some(claim) = self.claim.as_mut().filter(|claim| claim.host == update.host) {
             if update.version < claim.version {
                 return;
             }
@@ -77,6 +120,7 @@ impl RoomView<'_, GroupRoomListener> {
             if is_renamed {
                 claim.name.clone_from(&update.name);
             }
+            let lists_members = claim.lists_members;
             let record = json(claim);
             self.out.put(ROOM, ROOM_RECORD, record);
             if is_renamed {
@@ -84,7 +128,11 @@ impl RoomView<'_, GroupRoomListener> {
             }
             for (local, is_member) in &update.people {
                 let Ok(user) = BareJid::new(Some(local), &update.host) else { continue };
-                self.sync_member(&user, *is_member && is_own);
+                let is_member = *is_member && is_own;
+                // A member whose ban was lifted is not new. A notice would let a blocked admin reach that person.
+                let is_announced = update.announced.contains(local) && !self.members.contains(&user);
+                self.set_listed(&user, is_member && lists_members);
+                self.sync_member(&user, is_member, is_announced);
             }
         }
         let id = self.jid().local().unwrap_or_default().to_owned();
@@ -113,15 +161,31 @@ impl RoomView<'_, GroupRoomListener> {
         let host = update.host.clone();
         let name = update.name.clone();
         let version = update.version;
-        self.0 = Some(RoomClaim { v: 1, host, name, since: version, version });
+        let lists_members = self.hosts().level >= FormatLevel::V4;
+        self.claim = Some(RoomClaim { v: 1, host, name, since: version, version, lists_members });
+    }
+
+    /// Stores whether an account is in the group.
+    fn set_listed(&mut self, user: &BareJid, is_listed: bool) {
+        if self.members.contains(user) == is_listed {
+            return;
+        }
+        let name = format!("{MEMBER_PREFIX}{user}");
+        if is_listed {
+            self.members.insert(user.clone());
+            self.out.put(ROOM, name, stored::encode(&ListedMember { jid: user.to_string() }));
+        } else {
+            self.members.remove(user);
+            self.out.delete(ROOM, name);
+        }
     }
 
     /// Adds or removes a member. A person who leaves the group also loses a higher affiliation. A ban stays. Members
     /// get a bookmark, and no invitation.
-    fn sync_member(&mut self, user: &BareJid, is_member: bool) {
+    fn sync_member(&mut self, user: &BareJid, is_member: bool, is_announced: bool) {
         match (is_member, self.affiliations().get(user).map(|record| record.affiliation)) {
             (true, None) => {
-                if let Err(error) = self.add_member(user) {
+                if let Err(error) = self.add_member(user, is_announced) {
                     self.out.limit_reached(error.text.unwrap_or_default());
                 }
             }

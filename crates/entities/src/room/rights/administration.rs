@@ -238,6 +238,7 @@ impl Room {
                     return Err(StanzaCondition::Conflict.into());
                 }
                 check_affiliation_change(actor.affiliation, self.affiliations.effective(&user), affiliation)?;
+                self.check_group_member_remains(&user, affiliation)?;
                 self.affiliations.check_capacity_for(&user)?;
                 // 9.5: without `nick`, the reserved nickname stays. An empty one removes it. 9.1: outcasts have none.
                 let requested_nick = if item.attribute("jid").is_some() { nick } else { None };
@@ -256,6 +257,23 @@ impl Room {
             // 17.4: an item has either a role or an affiliation.
             _ => Err(StanzaCondition::BadRequest.into()),
         }
+    }
+
+    /// Refuses to end the membership of somebody in the room's group, which would restore it at once.
+    pub(super) fn check_group_member_remains(
+        &self,
+        user: &BareJid,
+        to: RoomAffiliation,
+    ) -> Result<(), StanzaError> {
+        let is_removal =
+            to == RoomAffiliation::None && self.affiliations.accepted(user) >= RoomAffiliation::Member;
+        if !is_removal || !self.is_member_managed(user) {
+            return Ok(());
+        }
+        Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(format!(
+            "{user} is in the group of this room, and so stays at least a member. \
+             Remove the account from the group, or ban it from the room."
+        )))
     }
 
     /// 10.4: a room keeps at least one owner, unless it is a group's.

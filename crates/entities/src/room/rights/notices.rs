@@ -19,13 +19,11 @@ impl Room {
         effects: &mut Effects,
     ) {
         self.notify_occupants(user, affiliation, effects);
-        let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
-        let x = x.attr("affiliation", affiliation.name()).close();
-        let x = x.open("status", ns::MUC_USER).attr("code", "101").close().build();
         let is_own_change = actor.is_some_and(|actor| actor.jid.bare() == user.as_str());
         // A stranger who is banned as a precaution is not woken for it.
         if is_own_change || before.max(affiliation) < RoomAffiliation::Member {
-            if let Some((target, notice)) = self.on_behalf_of(actor, self.room_message(&x).with_to(user)) {
+            let notice = self.room_message(&affiliation_element(affiliation)).with_to(user);
+            if let Some((target, notice)) = self.on_behalf_of(actor, notice) {
                 effects.send(target, EntityEvent::Relay(notice));
             }
             return;
@@ -34,14 +32,15 @@ impl Room {
             // 9.5: a person who may enter a members-only room for the first time is invited.
             self.invitation(&self.shown_address(actor), None).with_to(user)
         } else {
-            self.stored_notice(user, &x, Some(&self.affiliation_text(affiliation)))
+            self.affiliation_notice(user, affiliation)
         };
         if let Some((target, notice)) = self.on_behalf_of(actor, notice) {
             self.delivery.post(now, target, notice, effects);
         }
     }
 
-    fn affiliation_text(&self, affiliation: RoomAffiliation) -> String {
+    /// The notice of a new affiliation, for a person who is not in the room.
+    pub(crate) fn affiliation_notice(&self, user: &BareJid, affiliation: RoomAffiliation) -> Stanza {
         let state = match affiliation {
             RoomAffiliation::Owner => "now an owner of",
             RoomAffiliation::Admin => "now an admin of",
@@ -49,7 +48,8 @@ impl Room {
             RoomAffiliation::None => "no longer a member of",
             RoomAffiliation::Outcast => "banned from",
         };
-        format!("You are {state} the room {}.", self.jid)
+        let text = format!("You are {state} the room {}.", self.jid);
+        self.stored_notice(user, &affiliation_element(affiliation), Some(&text))
     }
 
     /// The address of an inviter for the invited person. A room that hides addresses shows the nickname, or itself.
@@ -146,4 +146,11 @@ impl Room {
         let stanza = Stanza::message(MessageType::Normal).with_from(&self.jid).with(x);
         stanza.with(&ElementBuilder::new("no-store", ns::HINTS).build())
     }
+}
+
+/// The element that tells a person their affiliation while they are not in the room (16.1).
+fn affiliation_element(affiliation: RoomAffiliation) -> Element {
+    let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+    let x = x.attr("affiliation", affiliation.name()).close();
+    x.open("status", ns::MUC_USER).attr("code", "101").close().build()
 }

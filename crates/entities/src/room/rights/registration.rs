@@ -44,6 +44,7 @@ impl Room {
             // XEP-0077 3.2: a member loses the affiliation. A higher one stays, without the nickname.
             let left =
                 if affiliation == RoomAffiliation::Member { RoomAffiliation::None } else { affiliation };
+            self.check_group_member_remains(&user, left)?;
             self.affiliate(now, &user, AffiliationRecord::new(left), self.actor(from, None), effects);
             return Ok(IqResponse::Empty);
         }

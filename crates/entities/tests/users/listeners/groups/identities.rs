@@ -34,6 +34,48 @@ fn member_without_affiliation_gets_it_back() {
 }
 
 #[test]
+fn removal_of_a_group_member_from_the_room_is_refused() {
+    let item = "<item jid='bert@a.example' affiliation='none'/>";
+    let requests = [
+        (ANNA, format!("<query xmlns='http://jabber.org/protocol/muc#admin'>{item}</query>")),
+        (BERT, "<query xmlns='jabber:iq:register'><remove/></query>".to_owned()),
+    ];
+    for created_at in [FormatLevel::V3, FormatLevel::V4] {
+        let mut scenario = Scenario::online(&[ANNA, BERT]);
+        scenario.hosts_mut().level = created_at;
+        scenario.reconfigures();
+        sets(&mut scenario, "sales", true, &[ANNA, BERT]);
+        scenario.hosts_mut().level = FormatLevel::V4;
+        scenario.restarts();
+        scenario.come_online(&[ANNA, BERT]);
+        affiliates(&mut scenario, ANNA, "owner");
+        for (client, query) in &requests {
+            let got = exchange(&mut scenario, client, &format!("<iq type='set' id='1' to='{ROOM}'>{query}</iq>"));
+            assert!(got.contains("<not-acceptable") && got.contains("is in the group"), "{got}");
+        }
+    }
+}
+
+#[test]
+fn added_member_gets_a_notice_and_no_invitation() {
+    let notices = |scenario: &mut Scenario, client: &str| {
+        let got = scenario.take(client).concat();
+        assert!(!got.contains("<invite"), "{got}");
+        got.matches("You are now a member").count()
+    };
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
+    sets(&mut scenario, "sales", true, &[ANNA]);
+    for _ in 0..2 {
+        sets(&mut scenario, "sales", true, &[ANNA, BERT]);
+        assert_eq!([ANNA, BERT].map(|client| notices(&mut scenario, client)), [0, 1]);
+        affiliates(&mut scenario, BERT, "outcast");
+        affiliates(&mut scenario, BERT, "none");
+        assert_eq!(notices(&mut scenario, BERT), 0);
+        sets(&mut scenario, "sales", true, &[ANNA]);
+    }
+}
+
+#[test]
 fn destroyed_room_is_recreated_despite_crash() {
     let mut scenario = Scenario::online(&[ANNA, CARL]);
     sets(&mut scenario, "sales", true, &[ANNA]);
