@@ -167,7 +167,8 @@ impl LoadedGroup {
         let can_announce = context.level >= FormatLevel::V4 && head.room_since != 0;
         let is_announced = |local: &&String| {
             let member = self.stored.member(local);
-            can_announce && member.is_some_and(|member| !member.is_imported && member.changed > head.room_since)
+            can_announce
+                && member.is_some_and(|member| !member.is_imported && member.changed > head.room_since)
         };
         let update = GroupRoomUpdate {
             host: context.host.to_owned(),

@@ -32,8 +32,7 @@ struct ListedMember {
 }
 
 impl RoomListener for GroupRoomListener {
-    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
-        &[
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
         (ROOM_RECORD, |state, record| state.claim = stored::decode(record)),
         (MEMBER_PREFIX, |state, record| {
             let member = stored::decode::<ListedMember>(record);
@@ -89,7 +88,9 @@ impl RoomView<'_, GroupRoomListener> {
 
     /// Asks the group to resend whether this person is a member, or to recreate the whole room.
     fn report_loss(&mut self, user: Option<&BareJid>) {
-        let Some(host) = self.claim.as_ref().and_then(|claim| BareJid::parse(&claim.host).ok()) else { return };
+        let Some(host) = self.claim.as_ref().and_then(|claim| BareJid::parse(&claim.host).ok()) else {
+            return;
+        };
         let local = user.and_then(BareJid::local).map(str::to_owned);
         let is_outside_host = user.is_some_and(|user| local.is_none() || user.domain() != host.domain());
         if is_outside_host || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {

@@ -4,7 +4,8 @@ use super::delivery::SubscriptionPage;
 use super::mucsub::{self, MucSubNode};
 use crate::protocol::subscriptions::{
     DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
-    RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, SubscriptionActor, SubscriptionGap, TransientEventMarker,
+    RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, SubscriptionActor, SubscriptionGap,
+    TransientEventMarker,
 };
 use crate::protocol::{InternalElement, IqPayload};
 use crate::room::RoomMessage;
@@ -15,7 +16,9 @@ use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, ListenerRecoverFn, RoomSubscriptions,
 };
 use std::collections::BTreeSet;
-use stentor_engine::{EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery};
+use stentor_engine::{
+    EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery,
+};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
 

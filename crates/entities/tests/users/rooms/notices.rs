@@ -176,7 +176,8 @@ fn accounts_forget_a_room_that_has_ended() {
     }
     for is_temporary in [false, true] {
         let is_persistent = if is_temporary { "0" } else { "1" };
-        let mut scenario = room(&[("persistentroom", is_persistent), ("moderatedroom", "1")], &[(C, "carol")]);
+        let mut scenario =
+            room(&[("persistentroom", is_persistent), ("moderatedroom", "1")], &[(C, "carol")]);
         affiliates_bob(&mut scenario, "member");
         administers(&mut scenario, A, "set", "<item nick='carol' role='participant'/>");
         assert_eq!(counts(&mut scenario), [1, 1, 1]);

@@ -522,7 +522,8 @@ fn role_lists_name_each_subscriber_once() {
         administers(scenario, A, "get", &format!("<item role='{role}'/>"));
         scenario.take(A).concat().matches("nick='bob'").count()
     }
-    let counts = |scenario: &mut Scenario| ["visitor", "participant", "moderator"].map(|role| count(scenario, role));
+    let counts =
+        |scenario: &mut Scenario| ["visitor", "participant", "moderator"].map(|role| count(scenario, role));
     let mut scenario = subscribed(Scenario::archiving(), &[("moderatedroom", "1")]);
     assert_eq!(counts(&mut scenario), [1, 0, 0]);
     administers(&mut scenario, A, "set", "<item nick='bob' role='participant'/>");

@@ -50,7 +50,8 @@ fn removal_of_a_group_member_from_the_room_is_refused() {
         scenario.come_online(&[ANNA, BERT]);
         affiliates(&mut scenario, ANNA, "owner");
         for (client, query) in &requests {
-            let got = exchange(&mut scenario, client, &format!("<iq type='set' id='1' to='{ROOM}'>{query}</iq>"));
+            let got =
+                exchange(&mut scenario, client, &format!("<iq type='set' id='1' to='{ROOM}'>{query}</iq>"));
             assert!(got.contains("<not-acceptable") && got.contains("is in the group"), "{got}");
         }
     }
