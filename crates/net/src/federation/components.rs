@@ -250,7 +250,8 @@ impl ComponentConnection<'_> {
                 }
                 PeerStreamProgress::Action(ComponentAction::Stanza(stanza)) => self.on_stanza(stanza),
                 PeerStreamProgress::Action(ComponentAction::ErrorResponse(response)) => {
-                    response.write_to(&mut self.output)
+                    response.write_to(&mut self.output);
+                    self.inbound.log_malformed();
                 }
                 PeerStreamProgress::Action(ComponentAction::Authenticated(_)) => {}
                 PeerStreamProgress::Action(ComponentAction::Failed(error)) => {

@@ -26,7 +26,7 @@ pub(super) struct InboundStanzas {
     is_counted: bool,
     /// True if the peer has requested an acknowledgement, and the last one did not include all its stanzas.
     is_ack_requested: bool,
-    /// Throttles the log of malformed stanzas for which no error can be returned.
+    /// Throttles the log of malformed stanzas.
     dropped_log: LogThrottle,
 }
 
@@ -69,13 +69,19 @@ impl InboundStanzas {
     pub(super) fn on_malformed(&mut self, response: Option<Box<Stanza>>) {
         if let Some(response) = response {
             self.runtime.send_remote(*response);
-        } else if let Some(more) = self.dropped_log.check(std::time::Instant::now()) {
+        }
+        self.log_malformed();
+        self.incoming.skip();
+    }
+
+    /// Tells the operator of a malformed stanza, since its author may never see the error.
+    pub(super) fn log_malformed(&mut self) {
+        if let Some(more) = self.dropped_log.check(std::time::Instant::now()) {
             tracing::warn!(
                 target: LOG_TARGET, more,
                 "dropped a stanza of another server or a component: its address or form is invalid"
             );
         }
-        self.incoming.skip();
     }
 
     /// The peer starts to count its stanzas here. Earlier stanzas are not counted, even if they are handled later.

@@ -169,3 +169,15 @@ fn address_lists_do_not_multiply_stanzas() {
     let before = romeo.read_until("<body>one</body>");
     assert!(!before.contains("many"), "{before}");
 }
+
+/// The error goes to the sender's domain, and the stream stays open for the domain's other users.
+#[test]
+fn message_from_an_invalid_address_gets_an_error() {
+    let (server, setup, _ca_file) = start(&[]);
+    let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
+    let mut peer = authenticated_stream(&server, &setup, "<bidi xmlns='urn:xmpp:bidi'/>");
+    peer.send(&(message("invalid").replace("juliet@", "Ann Lee@") + &message("valid")));
+    let error = peer.read_until("<jid-malformed");
+    assert!(error.contains("id='invalid'") && error.contains(&format!("to='{DOMAIN}'")), "{error}");
+    assert!(!romeo.read_until("<body>valid</body>").contains("invalid"));
+}

@@ -37,7 +37,7 @@ pub use xep_0114_components::{
 };
 
 use stentor_xml::RawElement;
-use stentor_xmpp::{InvalidStanzaError, Stanza, StreamCondition, prepare_domainpart};
+use stentor_xmpp::{InvalidStanzaError, Jid, Stanza, StreamCondition, prepare_domainpart};
 
 /// The result of `receive`.
 #[derive(Debug)]
@@ -60,27 +60,30 @@ enum PeerOutputState {
 }
 
 /// Reads a stanza of a peer. `is_proved` returns whether a domain is the peer's. If only one user of the peer has an
-/// invalid address, the stanza is dropped. The stream stays open, so that the other users can still send.
+/// invalid address, the error goes to its domain. The stream stays open, so that the other users can still send.
 fn read_stanza(
     element: &RawElement<'_>,
     content_ns: &str,
     is_proved: impl Fn(&str) -> bool,
 ) -> Result<Stanza, InvalidStanzaError> {
     Stanza::from_raw(element, content_ns).map_err(|invalid| match invalid {
-        InvalidStanzaError::Stream(error)
-            if error.condition == StreamCondition::InvalidFrom
-                && domain_of_sender(element).is_some_and(|domain| is_proved(&domain)) =>
-        {
-            InvalidStanzaError::Drop
+        InvalidStanzaError::Stream(error) if error.condition == StreamCondition::InvalidFrom => {
+            let Some(domain) = domain_of_sender(element).filter(|domain| is_proved(domain.as_str())) else {
+                return InvalidStanzaError::Stream(error);
+            };
+            match Stanza::invalid_sender_reply(element, domain) {
+                Some(reply) => InvalidStanzaError::Stanza(Box::new(reply)),
+                None => InvalidStanzaError::Drop,
+            }
         }
         invalid => invalid,
     })
 }
 
 /// The domain of a stanza's sender. The rest of the address may be invalid.
-fn domain_of_sender(stanza: &RawElement<'_>) -> Option<Box<str>> {
+fn domain_of_sender(stanza: &RawElement<'_>) -> Option<Jid> {
     let from = stanza.attribute("from")?;
     let bare = from.split_once('/').map_or(&*from, |(bare, _)| bare);
     let domain = bare.split_once('@').map_or(bare, |(_, domain)| domain);
-    prepare_domainpart(domain).ok().map(|domain| Box::from(&*domain))
+    Jid::parse(&prepare_domainpart(domain).ok()?).ok()
 }

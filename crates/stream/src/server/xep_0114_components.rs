@@ -302,7 +302,9 @@ mod tests {
         check(right, &message("a@people.example"), &["irc.examplepeople.example", "1 sent"]);
         check(right, &message("romeo@example"), &["irc.examplepeople.example", "invalid-from"]);
         let invalid_then_valid = message("a@irc.example/\u{202E}x") + &message("a@irc.example/x");
-        check(right, &invalid_then_valid, &["irc.examplepeople.example", "1 sent"]);
+        check(right, &invalid_then_valid, &["irc.examplepeople.example", "1 answered", "1 sent"]);
+        check(right, &message("Ann Lee@irc.example"), &["irc.examplepeople.example", "1 answered"]);
+        check(right, &message("Ann Lee@example"), &["irc.examplepeople.example", "invalid-from"]);
         check(right, "<message id='1' to='juliet@example'/>", &["irc.examplepeople.example", "invalid-from"]);
         check(
             right,

@@ -75,6 +75,22 @@ impl Stanza {
         }
     }
 
+    /// The `jid-malformed` reply to a stanza whose `from` is an invalid address in `domain`. It is addressed to the
+    /// domain, because it must not repeat the invalid address (RFC 6120 8.3.1). `None` for an error or a result.
+    #[must_use]
+    pub fn invalid_sender_reply(raw: &RawElement<'_>, domain: Jid) -> Option<Self> {
+        let kind = StanzaKind::from_name(raw.name())?;
+        let header = StanzaHeader::read(raw, kind);
+        let stanza = Self {
+            content: header.content,
+            to: header.to.and_then(Result::ok),
+            from: Some(domain),
+            stanza_type: header.stanza_type.unwrap_or(kind.default_type()),
+        };
+        let text = "The address in 'from' has a part that is empty, too long, or has a character that is not allowed.";
+        stanza.error_reply(StanzaError::from(StanzaCondition::JidMalformed).with_text(text))
+    }
+
     /// Parses the output of `to_bytes`. `None` if it is not a stanza.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         Self::parse(std::str::from_utf8(bytes).ok()?).ok()
