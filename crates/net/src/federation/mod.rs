@@ -16,6 +16,7 @@ mod limits;
 mod mailbox;
 mod outgoing;
 mod rates;
+mod refused;
 mod registry;
 mod resolve;
 mod socket;
@@ -78,6 +79,7 @@ pub struct FederationManager {
     connections: S2sRegistry,
     rates: DomainRateLimits,
     unreachable: unreachable::UnreachableDomains,
+    refused: refused::RefusedDomains,
 }
 
 impl FederationManager {
@@ -98,6 +100,7 @@ impl FederationManager {
             connections: S2sRegistry::default(),
             rates: DomainRateLimits::default(),
             unreachable: unreachable::UnreachableDomains::default(),
+            refused: refused::RefusedDomains::default(),
         }
     }
 

@@ -10,7 +10,7 @@ use super::limits::{
 };
 use super::registry::S2sRegistration;
 use std::sync::Arc;
-use stentor_engine::{PeerConnectionId, PeerEvent};
+use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_runtime::{RemoteDomainHandle, RuntimeHandle};
 use stentor_stream::server::{InitiatingAction, PeerRejection, PeerStreamProgress, StreamPurpose};
 use stentor_xmpp::{Stanza, StanzaCounter, StreamError, StreamManagementError};
@@ -62,6 +62,9 @@ pub(super) async fn run(
             error.to_disconnect(false)
         }
     };
+    if matches!(disconnect, PeerDisconnect::PermanentFailure(_)) {
+        federation.refused.record(&to, Instant::now().into_std());
+    }
     federation.remove_link(handle.domain(), link);
     handle.notify(PeerEvent::Disconnected(link, disconnect));
 }

@@ -145,12 +145,12 @@ impl FederationManager {
         }
     }
 
-    /// Replaces the settings. Connections that they forbid end at once. If the rule of a domain has changed, its entity
-    /// tries to connect, so that waiting messages are sent or refused.
+    /// Replaces the settings. Connections that they forbid end at once. If the rule or the server of a domain has changed,
+    /// its entity tries to connect, so that waiting messages are sent or refused.
     pub fn replace_settings(&self, settings: FederationSettings) {
         let settings = Arc::new(settings);
-        let before = self.settings.swap(Arc::clone(&settings));
-        let before = &before.streams.rules;
+        let previous = self.settings.swap(Arc::clone(&settings));
+        let before = &previous.streams.rules;
         let rules = &settings.streams.rules;
         let is_forbidden = |connection: &S2sConnectionInfo| {
             connection.domains.iter().any(|domain| match rules.for_domain(domain) {
@@ -161,6 +161,7 @@ impl FederationManager {
         };
         let mut changed: BTreeSet<Box<str>> =
             before.domains.keys().chain(rules.domains.keys()).cloned().collect();
+        changed.extend(self.refused.list());
         changed.retain(|domain| before.for_domain(domain) != rules.for_domain(domain));
         for (connection, sender) in
             self.connections.entries.lock().values().filter(|(connection, _)| is_forbidden(connection))
@@ -177,6 +178,9 @@ impl FederationManager {
                 let _ = sender.try_send(OutgoingS2sCommand::Close);
             }
         }
+        let routed = previous.targets.keys().chain(settings.targets.keys());
+        let is_rerouted = |domain: &str| previous.targets.get(domain) != settings.targets.get(domain);
+        changed.extend(routed.filter(|domain| is_rerouted(domain)).cloned());
         let changed = changed.iter().filter_map(|domain| BareJid::new(None, domain).ok());
         for domain in changed {
             self.runtime.on_peer_connected(domain);

@@ -181,3 +181,28 @@ fn message_from_an_invalid_address_gets_an_error() {
     assert!(error.contains("id='invalid'") && error.contains(&format!("to='{DOMAIN}'")), "{error}");
     assert!(!romeo.read_until("<body>valid</body>").contains("invalid"));
 }
+
+#[test]
+fn lifted_block_ends_for_subdomains_at_once() {
+    let servers = ("STENTOR__FEDERATION__SERVERS", "{ \"rooms.capulet.example\" = \"127.0.0.1:1\" }");
+    let (server, _, _ca_file) = start(&[servers]);
+    let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
+    let mut is_blocked = || {
+        romeo.send(&format!("<iq type='get' id='p' to='rooms.{DOMAIN}'><ping xmlns='urn:xmpp:ping'/></iq>"));
+        romeo.read_until("</iq>").contains("<policy-violation")
+    };
+    let path = server.folder().join("stentor.toml");
+    let text = std::fs::read_to_string(&path).expect("settings");
+    std::fs::write(&path, text.replace("[federation]\n", &format!("[federation]\nblocked = ['{DOMAIN}']\n")))
+        .expect("written");
+    assert!(server.command(&["reload"]).status.success());
+    assert!(is_blocked());
+    std::fs::write(&path, text).expect("written");
+    assert!(server.command(&["reload"]).status.success());
+    // A request can still get the old error in the moment before the next attempt to connect.
+    let is_lifted = |_| {
+        server.command(&["s2s", "show", &format!("rooms.{DOMAIN}")]);
+        !is_blocked()
+    };
+    assert!((0..100).any(is_lifted));
+}
