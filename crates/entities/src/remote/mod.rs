@@ -320,7 +320,10 @@ impl RemoteDomain {
         let link = self.links.entry(from).or_default();
         let item = link.new_item(stanza, None, now.unix);
         let (refused, why) = match &link.state {
-            RemoteLinkState::Backoff { why, is_permanent: true, .. } => (Some(item), why.clone()),
+            RemoteLinkState::Backoff { why, is_permanent: true, .. } => {
+                let why = outcome::permanent_error(&item.stanza, why, &self.hosts);
+                (Some(item), why)
+            }
             RemoteLinkState::Backoff { why, .. } => {
                 let why = why.clone();
                 (OutageKind::from_link(link, now, is_component).admit(link, item), why)

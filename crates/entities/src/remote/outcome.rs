@@ -4,12 +4,13 @@ use super::RemoteDomain;
 use super::limits::{
     DEFERRED_SENDERS_MAX, REJECTED_MAX, RETRY_BATCH_SIZE, SENDERS_MAX, WAITING_BYTES_MAX, WAITING_MAX,
 };
+use crate::Hosts;
 use crate::delivery::eviction_threshold;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use stentor_engine::{
     Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome, LogId,
 };
-use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 /// The last message that was accepted from each sender, and messages that were refused lately.
 #[derive(Debug, Default)]
@@ -105,6 +106,21 @@ pub(super) fn queue_full_error() -> StanzaError {
     let text =
         format!("The limit is reached: {WAITING_MAX} stanzas or {mebibytes} MiB wait for this domain.");
     StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text)
+}
+
+/// The error for a stanza after a permanent failure of the connection. A room is told that the server cannot be reached,
+/// so that it removes the occupant. It would ignore the `policy-violation` of a block, which usually is about one stanza.
+pub(super) fn permanent_error(stanza: &Stanza, why: &StanzaError, hosts: &Hosts) -> StanzaError {
+    let is_for_occupant = match stanza.kind() {
+        StanzaKind::Presence => true,
+        StanzaKind::Message => stanza.message_type() == MessageType::Groupchat,
+        StanzaKind::Iq => false,
+    };
+    if is_for_occupant && stanza.from().is_some_and(|from| hosts.is_room_service(from.domain())) {
+        StanzaCondition::RemoteServerNotFound.into()
+    } else {
+        why.clone()
+    }
 }
 
 /// The error for a sender whose domain is not served any more.

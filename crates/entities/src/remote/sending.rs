@@ -7,7 +7,7 @@ use super::limits::{
 use super::link::{QueuedStanza, RemoteLink, RemoteLinkState};
 use super::outage::OutageKind;
 use super::peer_connection::{AckPing, PeerConnection};
-use super::{RemoteDomain, component};
+use super::{RemoteDomain, component, outcome};
 use stentor_engine::{
     Effects, ForwardOutcome, Now, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent,
 };
@@ -203,7 +203,11 @@ impl RemoteDomain {
             }
         };
         for queued_stanza in refused {
-            self.reject(queued_stanza, why.clone(), effects);
+            let why = match is_permanent {
+                true => outcome::permanent_error(&queued_stanza.stanza, &why, &self.hosts),
+                false => why.clone(),
+            };
+            self.reject(queued_stanza, why, effects);
         }
     }
 

@@ -84,6 +84,23 @@ fn remote_occupant_stays_through_a_short_outage() {
     assert!(!is_out(&mut scenario));
 }
 
+#[test]
+fn occupant_from_a_blocked_server_is_removed() {
+    for is_message_in_flight in [false, true] {
+        let (mut scenario, link) = room();
+        scenario.sent_to_remote();
+        if is_message_in_flight {
+            scenario.sends(A, &says("1"));
+        }
+        let blocked = PeerDisconnect::PermanentFailure(StanzaCondition::PolicyViolation.into());
+        scenario.peer_event(THERE, PeerEvent::Disconnected(link, blocked));
+        if !is_message_in_flight {
+            scenario.sends(A, &says("1"));
+        }
+        assert!(is_out(&mut scenario), "{is_message_in_flight}");
+    }
+}
+
 /// ejabberd, for example, acknowledges nothing by itself.
 #[test]
 fn ping_response_confirms_room_messages() {
