@@ -412,7 +412,7 @@ fn with_delay_stamp(now: Now, from: &str, queued_stanza: &QueuedStanza) -> Stanz
     if stanza.kind() == StanzaKind::Message
         && queued_stanza.at.saturating_add(DELAY_STAMP_THRESHOLD) <= now.unix
     {
-        crate::stanza::xep_0203_delay::stamp(&mut stanza, served_domain(from), queued_stanza.at);
+        crate::stanza::xep_0203_delay::stamp_in_transit(&mut stanza, served_domain(from), queued_stanza.at);
     }
     stanza
 }

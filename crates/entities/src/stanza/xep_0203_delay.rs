@@ -26,8 +26,40 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<(u64, u64)> {
     Some((down, down + u64::from(nanoseconds % 1_000_000 != 0)))
 }
 
-/// Adds the time since which `domain` has kept the message. It replaces an earlier delay from this domain.
-pub(crate) fn stamp(stanza: &mut Stanza, domain: &str, unix: u64) {
+/// Sets the time of a stanza that `by` replays, such as a room's history. It replaces all other delays, because a
+/// stanza has only one (section 2).
+pub(crate) fn stamp(stanza: &mut Stanza, by: &str, unix: u64) {
+    if stanza.has_child("delay", ns::DELAY) {
+        stanza.remove(|child| child.is("delay", ns::DELAY));
+    }
+    add(stanza, by, unix);
+}
+
+/// Marks a message that `domain` has kept since `unix`, and now passes on. If others have delayed it before, only the
+/// earliest of their delays stays, because the stamp is the time of the original sending (section 2).
+pub(crate) fn stamp_in_transit(stanza: &mut Stanza, domain: &str, unix: u64) {
+    let earliest = stanza
+        .children()
+        .filter(|child| child.is("delay", ns::DELAY))
+        .map(|child| stanza.element(child))
+        .filter(|delay| delay.attribute("from") != Some(domain))
+        .filter_map(|delay| {
+            let time = parse_timestamp(delay.attribute("stamp")?)?;
+            Some((time, delay))
+        })
+        .min_by_key(|(time, _)| *time);
+    match earliest {
+        Some((_, delay)) => {
+            stanza.remove(|child| child.is("delay", ns::DELAY));
+            stanza.push(&delay);
+        }
+        None => stamp(stanza, domain, unix),
+    }
+}
+
+/// Adds the time since which `domain` has kept the message, beside the delays of others. Only for a message that gets
+/// [`stamp_in_transit`] before it leaves the server.
+pub(crate) fn add(stanza: &mut Stanza, domain: &str, unix: u64) {
     strip(stanza, |from| from == domain);
     let delay = ElementBuilder::new("delay", ns::DELAY).attr("from", domain).attr("stamp", timestamp(unix));
     stanza.push(&delay.build());

@@ -533,7 +533,7 @@ impl ReliableDelivery {
             if matches!(target, EntityKey::Domain(_)) && entry.accepted_at + DELAY_STAMP_THRESHOLD <= now.unix
             {
                 // This shows the remote domain, and the recipient, how long the message has waited.
-                crate::stanza::xep_0203_delay::stamp(&mut stanza, self.key.jid().domain(), entry.accepted_at);
+                crate::stanza::xep_0203_delay::add(&mut stanza, self.key.jid().domain(), entry.accepted_at);
             }
             let name = ForwardId { sender: self.key.clone(), id };
             effects.send(target, EntityEvent::Forward(ForwardedStanza { name, previous, stanza }));

@@ -395,7 +395,7 @@ impl User {
             return self.mark_delivered(row.id);
         }
         let mut stanza = self.entry_with_stanza_id(row.id, &entry);
-        xep_0203_delay::stamp(&mut stanza, self.jid.domain(), entry.at);
+        xep_0203_delay::stamp_in_transit(&mut stanza, self.jid.domain(), entry.at);
         self.deliver_entry(index, row.id, stanza.to_bytes(), effects);
     }
 }

@@ -112,3 +112,29 @@ fn remote_non_contacts_can_be_rejected() {
     assert!(is_delivered(&mut scenario, "romeo@there.example/y"), "a contact");
     assert!(is_delivered(&mut scenario, "hall@rooms.there.example/romeo"), "somebody in a room");
 }
+
+/// Asserts that the only message among these stanzas has one delay, with this text.
+fn assert_one_delay(stanzas: &[String], expected: &str) {
+    let message = stanzas.iter().find(|stanza| stanza.contains("<body>")).expect("a message");
+    assert!(message.matches("<delay ").count() == 1 && message.contains(expected), "{message}");
+}
+
+#[test]
+fn message_that_waits_twice_has_only_its_first_delay() {
+    let first = "2020-01-01T00:00:00Z";
+    let content = |stamp: &str| format!("<body>Hi</body><delay xmlns='urn:xmpp:delay' stamp='{stamp}'/>");
+    for (stamp, expected) in [(first, first), ("yesterday", "from='a.example'")] {
+        let mut scenario = Scenario::federated(&[]);
+        scenario.account(ALICE);
+        let content = content(stamp);
+        scenario.arrives(&format!("<message from='romeo@{THERE}/x' to='{ALICE}' type='chat'>{content}</message>"));
+        scenario.connects(A);
+        scenario.sends(A, "<presence/>");
+        assert_one_delay(&scenario.take(A), expected);
+
+        scenario.sends(A, &format!("<message to='romeo@{THERE}' type='chat'>{content}</message>"));
+        scenario.advance_time(12);
+        scenario.reaches(THERE);
+        assert_one_delay(&scenario.sent_to_remote(), expected);
+    }
+}
