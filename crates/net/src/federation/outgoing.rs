@@ -11,9 +11,9 @@ use super::limits::{
 use super::registry::S2sRegistration;
 use std::sync::Arc;
 use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
-use stentor_runtime::{RemoteDomainHandle, RuntimeHandle};
+use stentor_runtime::RemoteDomainHandle;
 use stentor_stream::server::{InitiatingAction, PeerRejection, PeerStreamProgress, StreamPurpose};
-use stentor_xmpp::{Stanza, StanzaCounter, StreamError, StreamManagementError};
+use stentor_xmpp::{IqType, Stanza, StanzaCounter, StanzaKind, StreamCondition, StreamError, StreamManagementError};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -51,7 +51,7 @@ pub(super) async fn run(
                 connection.by_certificate = Some(reached.by_certificate);
             });
             let ended =
-                OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation.runtime)
+                OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation)
                     .run(&mut commands)
                     .await;
             tracing::info!(domain = to, from, reason = %ended, "a connection to another server ended");
@@ -74,6 +74,7 @@ struct OutgoingS2sConnection<'a> {
     entity: &'a RemoteDomainHandle,
     link: PeerConnectionId,
     registration: &'a S2sRegistration,
+    federation: &'a FederationManager,
     is_sm_enabled: bool,
     /// The stanzas sent. `handled` is the number that the peer has acknowledged.
     sent: u64,
@@ -94,19 +95,20 @@ impl<'a> OutgoingS2sConnection<'a> {
         handle: &'a RemoteDomainHandle,
         link: PeerConnectionId,
         registration: &'a S2sRegistration,
-        runtime_handle: &RuntimeHandle,
+        federation: &'a FederationManager,
     ) -> Self {
         let (is_sm_enabled, stanza_bytes_max) = match established.outcome {
             InitiatingAction::Ready { is_sm_enabled, stanza_bytes_max } => (is_sm_enabled, stanza_bytes_max),
             _ => (false, None),
         };
         handle.notify(PeerEvent::Ready { link, is_managed: is_sm_enabled, stanza_bytes_max });
-        let inbound = InboundStanzas::new(runtime_handle);
+        let inbound = InboundStanzas::new(&federation.runtime);
         Self {
             established,
             entity: handle,
             link,
             registration,
+            federation,
             is_sm_enabled,
             sent: 0,
             handled: 0,
@@ -251,7 +253,7 @@ impl<'a> OutgoingS2sConnection<'a> {
                     self.handled += u64::from(more);
                     self.entity.notify(PeerEvent::Handled(self.link, self.handled));
                 }
-                PeerStreamProgress::Action(InitiatingAction::Stanza(stanza)) => self.inbound.push(stanza),
+                PeerStreamProgress::Action(InitiatingAction::Stanza(stanza)) => self.on_stanza(stanza),
                 PeerStreamProgress::Action(InitiatingAction::Answered(response)) => {
                     self.inbound.on_malformed(response)
                 }
@@ -261,6 +263,20 @@ impl<'a> OutgoingS2sConnection<'a> {
                 }
                 PeerStreamProgress::Action(_) => {}
             }
+        }
+    }
+
+    /// Accepts a stanza of the peer, unless our domain has been removed since it opened the stream. Responses still pass,
+    /// because they confirm the last stanzas of the domain.
+    fn on_stanza(&mut self, stanza: Stanza) {
+        let is_result = stanza.kind() == StanzaKind::Iq && stanza.iq_type() == IqType::Result;
+        let is_served =
+            stanza.to().is_some_and(|to| self.federation.settings.load().streams.hosts.contains(to.domain()));
+        if is_served || is_result || stanza.is_error() {
+            self.inbound.push(stanza);
+        } else {
+            let gone = PeerRejection::Unreadable(StreamCondition::HostGone.into());
+            self.established.stream.fail(gone, &mut self.established.output);
         }
     }
 

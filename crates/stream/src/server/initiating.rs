@@ -148,17 +148,19 @@ impl InitiatingStream {
                         *input = &[];
                     }
                 }
-                Err(peer_rejection) => {
-                    if let (PeerRejection::Unreadable(error), PeerOutputState::Header) =
-                        (&peer_rejection, self.shared.sent)
-                    {
-                        append(out, |out| error.write_to(out));
-                    }
-                    self.close(out);
-                    self.shared.actions.push_back(InitiatingAction::Rejected(peer_rejection));
-                }
+                Err(peer_rejection) => self.fail(peer_rejection, out),
             }
         }
+    }
+
+    /// Ends the stream, with a stream error if the peer has sent something unacceptable. [`InitiatingAction::Rejected`]
+    /// is the next action, so that no later stanza is acknowledged in place of a refused one.
+    pub fn fail(&mut self, peer_rejection: PeerRejection, out: &mut Vec<u8>) {
+        if let (PeerRejection::Unreadable(error), PeerOutputState::Header) = (&peer_rejection, self.shared.sent) {
+            append(out, |out| error.write_to(out));
+        }
+        self.close(out);
+        self.shared.actions.push_front(InitiatingAction::Rejected(peer_rejection));
     }
 
     fn on_frame(
