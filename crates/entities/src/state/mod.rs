@@ -9,5 +9,5 @@ pub(crate) mod stored;
 pub(crate) use listener_support::{
     FilterVerdict, ListenerEffects, ListenerStates, READS_MAX, matches_record_name, split_timer_token,
 };
-pub(crate) use parked::{ParkedClient, ParkedStanzas};
+pub(crate) use parked::{ParkedClient, ParkedStanzas, ROOM_HOLD_MAX};
 pub(crate) use pending_queries::PendingQueries;

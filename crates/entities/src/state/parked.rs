@@ -1,11 +1,15 @@
 //! Parked stanzas wait, undecided and unconfirmed, while a listener makes an external request. Later stanzas of the
 //! same sender are queued behind them.
+//!
+//! A local room is not one sender. Its stanzas pass a parked private message, until one is from that message's author.
+//! That one is held, and so are the room's later stanzas, because the room's order must be kept too. So that a slow
+//! listener cannot silence the room, the hold ends after [`ROOM_HOLD_MAX`].
 
 use super::FilterVerdict;
 use crate::Hosts;
 use crate::lazy_box::{ConstEmpty, LazyBox};
 use std::collections::VecDeque;
-use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, SessionKey};
+use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, Now, SessionKey};
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// Stanzas of one other sender that wait behind its first, in addition to as many as its outbox can have. So none of its
@@ -14,6 +18,8 @@ use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, Stanz
 const EXTRA_FOLLOWERS_MAX: usize = 1_024;
 /// Bytes of waiting stanzas, of all senders together. Further ones are declined, and a sender that keeps them retries.
 const FOLLOWERS_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Milliseconds for which the stanzas of local rooms are held behind private messages.
+pub(crate) const ROOM_HOLD_MAX: u64 = 3_000;
 
 /// A client of the account whose stanzas wait.
 #[derive(Clone, Copy, Debug)]
@@ -33,14 +39,21 @@ pub(crate) struct ParkedQueue {
     pub client: Option<ParkedClient>,
     pub events: VecDeque<EntityEvent>,
     bytes: usize,
+    /// True if stanzas of a local room are held here.
+    holds_room: bool,
 }
 
 /// The queues of an entity, one for each sender. Listeners limit their number by limiting their own requests.
 #[derive(Debug, Default)]
-pub(crate) struct ParkedStanzas(Vec<ParkedQueue>);
+pub(crate) struct ParkedStanzas {
+    queues: Vec<ParkedQueue>,
+    /// When the hold of rooms' stanzas ends, on the monotonic clock. It is not part of a queue, because each further
+    /// private message starts a new one.
+    room_hold_until: Option<u64>,
+}
 
 impl ConstEmpty for ParkedStanzas {
-    const EMPTY: &'static Self = &Self(Vec::new());
+    const EMPTY: &'static Self = &Self { queues: Vec::new(), room_hold_until: None };
 }
 
 fn stanza_of(event: &EntityEvent) -> Option<&Stanza> {
@@ -59,7 +72,7 @@ fn is_next_in_stream(later: &EntityEvent, earlier: &EntityEvent) -> bool {
         if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
 }
 
-/// True for a stanza from a local room to its occupants. It must not wait behind a private message of one of them.
+/// True for a stanza from a local room to its occupants.
 fn is_from_local_room(event: &EntityEvent, hosts: &Hosts) -> bool {
     let EntityEvent::Relay(stanza) = event else { return false };
     let is_private = |from: &Jid| {
@@ -90,6 +103,39 @@ impl ParkedQueue {
         last_id.is_some_and(|last_id| forward.name.id <= last_id)
     }
 
+    /// True if a stanza of a local room, from this address, has to wait here.
+    fn must_hold(&self, from: &Jid) -> bool {
+        let is_by_author = |event: &EntityEvent| stanza_of(event).and_then(Stanza::from) == Some(from);
+        self.client.is_none()
+            && self.from.bare() == from.bare()
+            && (self.holds_room || !from.is_bare() && self.events.iter().any(is_by_author))
+    }
+
+    fn is_full(&self, hosts: &Hosts) -> bool {
+        self.events.len() > hosts.limits.outbox_max + EXTRA_FOLLOWERS_MAX || self.bytes > FOLLOWERS_BYTES_MAX
+    }
+
+    fn push(&mut self, event: EntityEvent) {
+        self.bytes += stanza_of(&event).map_or(0, Stanza::size);
+        self.events.push_back(event);
+    }
+
+    /// Moves the held stanzas of a room to `released`. The first event is the one that waits for the listener.
+    fn release_room(&mut self, hosts: &Hosts, released: &mut Vec<Stanza>) {
+        if !std::mem::take(&mut self.holds_room) {
+            return;
+        }
+        let followers = self.events.split_off(1);
+        self.bytes = 0;
+        for event in followers {
+            let is_held = is_from_local_room(&event, hosts);
+            match event {
+                EntityEvent::Relay(stanza) if is_held => released.push(stanza),
+                event => self.push(event),
+            }
+        }
+    }
+
     fn accepts(&self, event: &EntityEvent) -> bool {
         use FromSession::{AckRequest, Detached, EnableManagement, HandledLocally, Inbound};
         match (self.client, event) {
@@ -111,27 +157,28 @@ impl ParkedQueue {
 impl ParkedStanzas {
     /// The number of senders that wait.
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.queues.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.queues.is_empty()
     }
 
     /// Starts a queue with a stanza of somebody else. It counts as relayed, unless [`Self::wrap_last`] follows.
     pub(crate) fn park(&mut self, stanza: &Stanza) {
         let Some(from) = stanza.from() else { return };
-        self.0.push(ParkedQueue {
+        self.queues.push(ParkedQueue {
             from: from.clone(),
             client: None,
             events: [EntityEvent::Relay(stanza.clone())].into(),
             bytes: 0,
+            holds_room: false,
         });
     }
 
     /// Wraps the stanza that has just started a queue in the event by which it was received.
     pub(crate) fn wrap_last(&mut self, wrap: impl FnOnce(Stanza) -> EntityEvent) {
-        if let Some(queue) = self.0.last_mut()
+        if let Some(queue) = self.queues.last_mut()
             && let Some(EntityEvent::Relay(stanza)) = queue.events.pop_front()
         {
             queue.events.push_front(wrap(stanza));
@@ -143,7 +190,7 @@ impl ParkedStanzas {
         let Some(from) = stanza.from().cloned() else { return };
         let inbound = FromSession::Inbound { attachment: client.attachment, first, stanzas: vec![stanza] };
         let events = [EntityEvent::Session(client.session, inbound)].into();
-        self.0.push(ParkedQueue { from, client: Some(client), events, bytes: 0 });
+        self.queues.push(ParkedQueue { from, client: Some(client), events, bytes: 0, holds_room: false });
     }
 
     /// Adds what a client has sent behind the stanza that waits, if one does.
@@ -152,7 +199,7 @@ impl ParkedStanzas {
         attachment: u64,
         events: impl IntoIterator<Item = FromSession>,
     ) {
-        for queue in &mut self.0 {
+        for queue in &mut self.queues {
             if let Some(client) = queue.client.filter(|client| client.attachment == attachment) {
                 queue
                     .events
@@ -169,37 +216,73 @@ impl ParkedStanzas {
         hosts: &Hosts,
         effects: &mut Effects,
     ) -> Option<EntityEvent> {
-        let bytes = self.0.iter().map(|queue| queue.bytes).sum::<usize>();
+        let bytes = self.queues.iter().map(|queue| queue.bytes).sum::<usize>();
         if is_from_local_room(&event, hosts) {
             return Some(event);
         }
-        let Some(queue) = self.0.iter_mut().find(|queue| queue.accepts(&event)) else { return Some(event) };
+        let Some(queue) = self.queues.iter_mut().find(|queue| queue.accepts(&event)) else {
+            return Some(event);
+        };
         if queue.is_retransmission(&event) {
             return None;
         }
-        let followers_max = hosts.limits.outbox_max + EXTRA_FOLLOWERS_MAX;
-        if queue.client.is_none() && (queue.events.len() > followers_max || bytes > FOLLOWERS_BYTES_MAX) {
+        if queue.client.is_none() && (queue.is_full(hosts) || bytes > FOLLOWERS_BYTES_MAX) {
             reject(event, hosts, effects);
         } else {
-            queue.bytes += stanza_of(&event).map_or(0, Stanza::size);
-            queue.events.push_back(event);
+            queue.push(event);
         }
         None
     }
 
+    /// Returns the event, unless it is a local room's stanza that would overtake its author's private message, or an
+    /// earlier stanza of the room.
+    pub(crate) fn pass_or_hold(&mut self, event: EntityEvent, hosts: &Hosts) -> Option<EntityEvent> {
+        if !is_from_local_room(&event, hosts) {
+            return Some(event);
+        }
+        let from = stanza_of(&event).and_then(Stanza::from);
+        let queue = self.queues.iter_mut().find(|queue| from.is_some_and(|from| queue.must_hold(from)));
+        let Some(queue) = queue else { return Some(event) };
+        queue.holds_room = true;
+        queue.push(event);
+        None
+    }
+
+    /// Starts the time of a new hold, or forgets that of a finished one. Returns true if it has started.
+    pub(crate) fn update_room_hold(&mut self, now: Now) -> bool {
+        let is_holding = self.queues.iter().any(|queue| queue.holds_room);
+        let is_new = is_holding && self.room_hold_until.is_none();
+        if is_new {
+            self.room_hold_until = Some(now.monotonic + ROOM_HOLD_MAX);
+        } else if !is_holding {
+            self.room_hold_until = None;
+        }
+        is_new
+    }
+
+    /// Removes and returns the stanzas of rooms that were held too long, or that fill their queue.
+    pub(crate) fn release_overdue(&mut self, now: Now, hosts: &Hosts) -> Vec<Stanza> {
+        let is_overdue = self.room_hold_until.is_some_and(|until| until <= now.monotonic);
+        let mut released = Vec::new();
+        for queue in self.queues.iter_mut().filter(|queue| is_overdue || queue.is_full(hosts)) {
+            queue.release_room(hosts, &mut released);
+        }
+        released
+    }
+
     /// The sender of each queue.
     pub(crate) fn senders(&self) -> Vec<Jid> {
-        self.0.iter().map(|queue| queue.from.clone()).collect()
+        self.queues.iter().map(|queue| queue.from.clone()).collect()
     }
 
     /// Removes and returns the queue of this sender.
     pub(crate) fn release(&mut self, sender: &Jid) -> Option<ParkedQueue> {
-        self.0.extract_if(.., |parked_queue| parked_queue.from == *sender).next()
+        self.queues.extract_if(.., |parked_queue| parked_queue.from == *sender).next()
     }
 
     /// Declines the stanzas of others, since the entity ends. Sessions hand over their own.
     pub(crate) fn reject(&mut self, hosts: &Hosts, effects: &mut Effects) {
-        let queues = self.0.extract_if(.., |queue| queue.client.is_none());
+        let queues = self.queues.extract_if(.., |queue| queue.client.is_none());
         for event in queues.flat_map(|queue| queue.events) {
             reject(event, hosts, effects);
         }
@@ -239,7 +322,7 @@ mod tests {
         };
         let from = Jid::parse("a@far.example").unwrap();
         let events = [delivery("a", 1, 5, None)].into();
-        let parked_queue = ParkedQueue { from, client: None, events, bytes: 0 };
+        let parked_queue = ParkedQueue { from, client: None, events, bytes: 0, holds_room: false };
         assert!(parked_queue.accepts(&delivery("b", 1, 9, Some(5))));
         assert!(
             !parked_queue.accepts(&delivery("b", 2, 9, Some(5)))

@@ -2,9 +2,13 @@
 //! stanza](super::stream_order), and decides them afterwards.
 
 use super::User;
-use crate::state::ParkedClient;
+use super::timer::UserTimer;
+use crate::state::{ParkedClient, ROOM_HOLD_MAX};
 use stentor_engine::{Effects, EntityEvent, FromSession, Now};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
+
+/// Milliseconds by which the timer of a hold is late, so that it never fires before the deadline.
+const TIMER_MARGIN: u64 = 10;
 
 impl User {
     /// Parks the last stanza of this resource, which then counts as not handled.
@@ -40,6 +44,7 @@ impl User {
                 resource.is_leaving = true;
             }
         }
+        let event = self.parked.pass_or_hold(event, &self.hosts)?;
         self.parked.pass_or_park(event, &self.hosts, effects)
     }
 
@@ -52,6 +57,22 @@ impl User {
 
     /// Decides the stanzas that have nothing to wait for any more.
     pub(super) fn unpark(&mut self, now: Now, effects: &mut Effects) {
+        self.unpark_senders(now, effects);
+        let overdue = self.parked.release_overdue(now, &self.hosts);
+        if !overdue.is_empty() {
+            effects.limit_reached(format!(
+                "A room's stanzas wait at most {ROOM_HOLD_MAX} ms for a script to decide a private message, and have overtaken one."
+            ));
+        }
+        for stanza in overdue {
+            self.receive(now, stanza, false, effects);
+        }
+        if self.parked.update_room_hold(now) {
+            UserTimer::RoomHold.set(ROOM_HOLD_MAX + TIMER_MARGIN, effects);
+        }
+    }
+
+    fn unpark_senders(&mut self, now: Now, effects: &mut Effects) {
         for sender in self.parked.senders() {
             if self.waits_for(&sender) || self.waits_for_in_flight(&sender) {
                 continue;

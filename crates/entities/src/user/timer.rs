@@ -21,6 +21,8 @@ pub(crate) enum UserTimer {
     Pace,
     /// Ends the wait for stanzas that got no response.
     Order,
+    /// Ends the wait of a room's stanzas behind a parked private message.
+    RoomHold,
     /// Removes settled entries of received messages from the log.
     SettleReceived,
     /// Removes settled entries of sent messages from the log.
@@ -65,6 +67,7 @@ impl UserTimer {
             Self::Retry => RETRY_TIMER,
             Self::Pace => 20,
             Self::Order => 27,
+            Self::RoomHold => 28,
             Self::SettleReceived => 1,
             Self::Reattach => 2,
             Self::OnlineCleanup => 3,
@@ -88,6 +91,7 @@ impl UserTimer {
             RETRY_TIMER => Self::Retry,
             20 => Self::Pace,
             27 => Self::Order,
+            28 => Self::RoomHold,
             1 => Self::SettleReceived,
             2 => Self::Reattach,
             3 => Self::OnlineCleanup,
@@ -118,6 +122,8 @@ impl User {
             UserTimer::Retry => self.delivery.on_retry_timer(now, effects),
             UserTimer::Pace => self.on_pace_timer(now, effects),
             UserTimer::Order => self.on_order_timer(now, effects),
+            // Parked stanzas are checked after each event.
+            UserTimer::RoomHold => {}
             UserTimer::SettleReceived => self.settle_received(now, effects),
             UserTimer::SettleSent => self.settle_sent(now, effects),
             UserTimer::Reattach => self.on_reattach_timeout(now, effects),

@@ -13,7 +13,9 @@ use std::sync::Arc;
 use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_runtime::RemoteDomainHandle;
 use stentor_stream::server::{InitiatingAction, PeerRejection, PeerStreamProgress, StreamPurpose};
-use stentor_xmpp::{IqType, Stanza, StanzaCounter, StanzaKind, StreamCondition, StreamError, StreamManagementError};
+use stentor_xmpp::{
+    IqType, Stanza, StanzaCounter, StanzaKind, StreamCondition, StreamError, StreamManagementError,
+};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -50,10 +52,9 @@ pub(super) async fn run(
                 connection.address = reached.address;
                 connection.by_certificate = Some(reached.by_certificate);
             });
-            let ended =
-                OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation)
-                    .run(&mut commands)
-                    .await;
+            let ended = OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation)
+                .run(&mut commands)
+                .await;
             tracing::info!(domain = to, from, reason = %ended, "a connection to another server ended");
             ended.to_disconnect(true)
         }

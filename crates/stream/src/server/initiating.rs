@@ -156,7 +156,9 @@ impl InitiatingStream {
     /// Ends the stream, with a stream error if the peer has sent something unacceptable. [`InitiatingAction::Rejected`]
     /// is the next action, so that no later stanza is acknowledged in place of a refused one.
     pub fn fail(&mut self, peer_rejection: PeerRejection, out: &mut Vec<u8>) {
-        if let (PeerRejection::Unreadable(error), PeerOutputState::Header) = (&peer_rejection, self.shared.sent) {
+        if let (PeerRejection::Unreadable(error), PeerOutputState::Header) =
+            (&peer_rejection, self.shared.sent)
+        {
             append(out, |out| error.write_to(out));
         }
         self.close(out);

@@ -126,6 +126,43 @@ fn rooms_messages_and_archive_do_not_wait_for_the_hook() {
     assert_eq!(scenario.service_responds(), 0);
 }
 
+/// Alice and Carol are in Bob's room, and Carol's private message to Bob waits for his hook.
+fn with_waiting_private_message() -> Scenario {
+    let mut scenario = with_script(ScriptHook::Received, calls_service);
+    joins(&mut scenario, ALICE, "alice");
+    joins(&mut scenario, CAROL, "carol");
+    scenario.clear();
+    writes(&mut scenario, CAROL, &format!("{ROOM}/bob"), "chat", "private");
+    scenario
+}
+
+#[test]
+fn groupchat_message_does_not_overtake_its_authors_private_message() {
+    let mut scenario = with_waiting_private_message();
+    writes(&mut scenario, ALICE, ROOM, "groupchat", "one");
+    scenario.assert_received(BOB, &["…<body>one<…"]);
+    writes(&mut scenario, CAROL, ROOM, "groupchat", "two");
+    writes(&mut scenario, ALICE, ROOM, "groupchat", "three");
+    scenario.assert_received(BOB, &[]);
+    scenario.assert_received(ALICE, &["…<body>one<…", "…<body>two<…", "…<body>three<…"]);
+    assert_eq!(scenario.service_responds(), 1);
+    scenario.assert_received(BOB, &["…<body>private<…", "…<body>two<…", "…<body>three<…"]);
+}
+
+#[test]
+fn slow_hook_holds_up_a_room_only_for_a_short_time() {
+    let mut scenario = with_waiting_private_message();
+    writes(&mut scenario, CAROL, ROOM, "groupchat", "one");
+    writes(&mut scenario, ALICE, ROOM, "groupchat", "two");
+    scenario.advance_time(2);
+    scenario.assert_received(BOB, &[]);
+    scenario.advance_time(2);
+    scenario.assert_received(BOB, &["…<body>one<…", "…<body>two<…"]);
+    assert!(scenario.limits_reached.concat().contains("private message"));
+    assert_eq!(scenario.service_responds(), 1);
+    scenario.assert_received(BOB, &["…<body>private<…"]);
+}
+
 #[test]
 fn leaving_a_room_does_not_overtake_messages_that_wait() {
     let mut scenario = with_script(ScriptHook::RoomMessage, calls_service);

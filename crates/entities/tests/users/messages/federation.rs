@@ -127,7 +127,9 @@ fn message_that_waits_twice_has_only_its_first_delay() {
         let mut scenario = Scenario::federated(&[]);
         scenario.account(ALICE);
         let content = content(stamp);
-        scenario.arrives(&format!("<message from='romeo@{THERE}/x' to='{ALICE}' type='chat'>{content}</message>"));
+        scenario.arrives(&format!(
+            "<message from='romeo@{THERE}/x' to='{ALICE}' type='chat'>{content}</message>"
+        ));
         scenario.connects(A);
         scenario.sends(A, "<presence/>");
         assert_one_delay(&scenario.take(A), expected);
