@@ -4,7 +4,7 @@ use crate::tickets::{DAY, TlsTicketSecret};
 use rustls::pki_types::UnixTime;
 use rustls::server::{ClientHello, ProducesTickets, ResolvesServerCert, StoresServerSessions};
 use rustls::sign::CertifiedKey;
-use rustls::{CipherSuite, ServerConfig};
+use rustls::{CipherSuite, ProtocolVersion, ServerConfig};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt;
@@ -82,7 +82,7 @@ pub(crate) struct HandshakeCertificate {
     resolver: SniResolver,
     sessions: Arc<dyn StoresServerSessions>,
     certificate: OnceLock<Arc<CertifiedKey>>,
-    /// Set by the client's hello: true if the client has TLS 1.3.
+    /// Set by the client's hello: true if it has a suite of TLS 1.3. The handshake can still use TLS 1.2.
     has_tls13: OnceLock<bool>,
 }
 
@@ -175,10 +175,26 @@ impl ProducesTickets for HandshakeCertificate {
     }
 
     fn encrypt(&self, session: &[u8]) -> Option<Vec<u8>> {
+        if !is_tls13_session(session) {
+            return None;
+        }
         self.ticket_secret()?.seal(UnixTime::now().as_secs(), self.signature(), session)
     }
 
     fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
-        self.ticket_secret()?.open(UnixTime::now().as_secs(), self.signature(), ticket)
+        let session = self.ticket_secret()?.open(UnixTime::now().as_secs(), self.signature(), ticket)?;
+        is_tls13_session(&session).then_some(session)
     }
+}
+
+/// True if a session, as rustls encodes it, uses TLS 1.3. rustls tells the negotiated version neither to a certificate
+/// resolver nor to a ticket producer. The encoding begins with the optional server name, and the version follows. The
+/// test `only_tls_1_3_resumes_at_another_member` fails if that changes.
+fn is_tls13_session(session: &[u8]) -> bool {
+    let after_name = match session {
+        [0, rest @ ..] => Some(rest),
+        [1, length, rest @ ..] => rest.get(usize::from(*length)..),
+        _ => None,
+    };
+    after_name.is_some_and(|rest| rest.starts_with(&u16::from(ProtocolVersion::TLSv1_3).to_be_bytes()))
 }

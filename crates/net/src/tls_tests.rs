@@ -68,8 +68,8 @@ fn client_with(
     for certificate in known {
         roots.add(certificate.clone()).unwrap();
     }
-    let mut provider = rustls::crypto::ring::default_provider();
-    provider.cipher_suites.retain(|suite| versions.contains(&suite.version()));
+    // The client offers the suites of TLS 1.3 even if it does not offer that version.
+    let provider = rustls::crypto::ring::default_provider();
     let config =
         ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(versions).unwrap();
     let mut config = config.with_root_certificates(roots).with_no_client_auth();
