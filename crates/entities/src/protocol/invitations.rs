@@ -16,8 +16,8 @@ elements! { "urn:stentor:invitations:1";
     ReleaseInvitation = "release" -> () { token: String }
     /// The account exists, so the invitation is used up.
     RedeemInvitation = "use" -> () { token: String }
-    /// Removes the invitations in the name of this account.
-    RevokeInvitations = "revoke" -> () { contact: String }
+    /// Removes the invitations in the name of this account, and those that reserve the localpart `name`.
+    RevokeInvitations = "revoke" -> () { contact: String, name: Option<String> }
     /// An invitation: the localpart that it reserves, the guest's first contact, and groups with spaces between them.
     /// A group is its id. From format level 3, a slash and the version that created it follow.
     InvitationDetails = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }

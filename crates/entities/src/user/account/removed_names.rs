@@ -39,8 +39,8 @@ impl User {
         self.delivery.post(now, EntityKey::User(host), report, effects);
     }
 
-    /// Handles a removal notice at the host: reserves the name, and revokes the invitations in the account's name. A
-    /// notice of the end of a generation only revokes the invitations.
+    /// Handles a removal notice at the host: reserves the name, and revokes the invitations from the account and for its
+    /// name. A notice of the end of a generation only revokes the invitations from the account.
     pub(crate) fn handle_account_removal(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -53,10 +53,12 @@ impl User {
         let Some((name, account)) = account.and_then(|account| Some((account.local()?, account))) else {
             return FilterStep::Continue;
         };
-        if AccountRemovalNotice::is_in(stanza) {
+        let is_removed = AccountRemovalNotice::is_in(stanza);
+        if is_removed {
             effects.put(REMOVED, name, serde_json::json!({ "v": 1, "at": now.unix }).to_string());
         }
-        let request = RevokeInvitations { contact: account.to_string() }.to_command(&self.jid);
+        let name = is_removed.then(|| name.to_owned());
+        let request = RevokeInvitations { contact: account.to_string(), name }.to_command(&self.jid);
         self.dispatch_iq(now, RequestOrigin::Server, IqTarget::Operator, &request, effects);
         FilterStep::CONSUMED
     }

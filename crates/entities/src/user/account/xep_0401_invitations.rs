@@ -69,8 +69,8 @@ fn query_store(request: &IqRequest<'_>, payload: InvitationRequest) -> HandlerRe
             let [token, name] = [token, name].map(|text| text.as_deref().unwrap_or_default());
             vec![StoredInvitation::query(token), reserving(Some(name)), removed_names::query(name)]
         }
-        InvitationRequest::RevokeInvitations(RevokeInvitations { contact }) => {
-            vec![InvitationIndex::Contact(contact).query(BATCH_SIZE)]
+        InvitationRequest::RevokeInvitations(RevokeInvitations { contact, name }) => {
+            revoked_indexes(contact, name.as_deref()).map(|index| index.query(BATCH_SIZE)).collect()
         }
         InvitationRequest::GetInvitation(GetInvitation { token })
         | InvitationRequest::ReleaseInvitation(ReleaseInvitation { token })
@@ -89,6 +89,11 @@ fn query_store(request: &IqRequest<'_>, payload: InvitationRequest) -> HandlerRe
         }
     };
     Ok(HandlerResponse::Query(queries, Box::new(next)))
+}
+
+/// The lists whose invitations a [`RevokeInvitations`] removes.
+fn revoked_indexes<'a>(contact: &'a str, name: Option<&'a str>) -> impl Iterator<Item = InvitationIndex<'a>> {
+    [InvitationIndex::Contact(contact)].into_iter().chain(name.map(InvitationIndex::Name))
 }
 
 fn decide(
@@ -123,8 +128,11 @@ fn decide(
         InvitationRequest::ClaimInvitation(payload) => {
             return claim(user, now, payload, query_result, effects);
         }
-        InvitationRequest::RevokeInvitations(RevokeInvitations { contact }) => {
-            let batch = InvitationIndex::Contact(contact).read(query_result.first());
+        InvitationRequest::RevokeInvitations(RevokeInvitations { contact, name }) => {
+            let batch: Vec<StoredInvitation> = revoked_indexes(contact, name.as_deref())
+                .zip(query_result)
+                .flat_map(|(index, result)| index.read(Some(result)))
+                .collect();
             for invitation in batch.iter() {
                 invitation.remove(effects);
             }

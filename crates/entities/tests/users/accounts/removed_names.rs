@@ -48,3 +48,14 @@ fn removed_name_is_free_after_reservation_period() {
         }
     }
 }
+
+#[test]
+fn earlier_invitation_does_not_recreate_removed_account() {
+    let mut scenario = Scenario::new();
+    assert!(grants(&mut scenario, "make", "token='early' name='alice' ends='9999999999999'"));
+    assert!(grants(&mut scenario, "make", "token='other' name='alice2' ends='9999999999999'"));
+    scenario.account("alice@a.example");
+    assert_eq!(scenario.command("alice@a.example", EntityCommand::RemoveAccount), CommandReply::Done);
+    assert!(!grants(&mut scenario, "claim", "token='early' name='alice'"));
+    assert!(grants(&mut scenario, "claim", "token='other' name='alice2'"));
+}
