@@ -17,6 +17,9 @@ elements! { NS;
     RoomMembershipNotice = "belongs" { is: bool }
     /// From an account to such a room: it was removed.
     RoomUserRemoval = "removed" {}
+    /// In an account's retraction: when an earlier account with its name was removed, in milliseconds since 1970 UTC.
+    /// Older messages are not its own. Format level 4.
+    PredecessorRemoval = "predecessor" { at: u64 }
     /// In a stored message: the message before it.
     PreviousMessageId = "follows" { id: LogId }
     /// In a message that a room sends for somebody: the real address. The account applies its rules about senders to it.

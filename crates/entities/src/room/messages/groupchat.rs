@@ -2,7 +2,7 @@
 
 use crate::domains::closed_error;
 use crate::protocol::InternalElement;
-use crate::protocol::rooms::RoomUserRemoval;
+use crate::protocol::rooms::{PredecessorRemoval, RoomUserRemoval};
 use crate::room::lifecycle::{PrivateMessagePolicy, RoomLifecycle, RoomSubject};
 use crate::room::occupants::stamp;
 use crate::room::rights::OccupantRole;
@@ -92,10 +92,15 @@ impl Room {
         if speaker.role < min_role {
             return Err(StanzaCondition::Forbidden.into());
         }
+        let mut predecessor = None;
         if stanza.has_child("retract", ns::RETRACT) {
             self.check_retractions()?;
+            predecessor = self.check_predecessor(&stanza)?;
         }
-        let Some(stanza) = self.filter_message(now, stanza, effects)? else { return Ok(()) };
+        let Some(mut stanza) = self.filter_message(now, stanza, effects)? else { return Ok(()) };
+        if predecessor.is_some() {
+            PredecessorRemoval::remove_from(&mut stanza);
+        }
         let stanza = self.reflect(&speaker, stanza);
         if matches!(self.lifecycle, RoomLifecycle::Locked) {
             // 10.1.1: the creator has sent a message before configuring the room, as simple clients do. This accepts
@@ -114,7 +119,7 @@ impl Room {
         }
         let id = self.delivery.next_id(now.unix);
         let stanza = self.publish(now, id, &speaker.user, stanza, effects);
-        self.handle_self_retraction(&speaker.user, &stanza, effects);
+        self.handle_self_retraction(&speaker.user, predecessor, &stanza, effects);
         self.emit_fact(now, RoomFact::MessageHandled(&stanza), effects);
         Ok(())
     }

@@ -7,7 +7,9 @@ use super::corrections;
 use super::groupchat::is_subject;
 use crate::archive::aliases;
 use crate::delivery::entry::{EntryDirection, LogEntry};
-use crate::protocol::is_internal;
+use crate::delivery::id_timestamp;
+use crate::protocol::rooms::PredecessorRemoval;
+use crate::protocol::{InternalElement, is_internal};
 use crate::room::requests::RoomRequest;
 use crate::room::rights::OccupantRole;
 use crate::room::{Room, RoomFact, RoomQuery};
@@ -28,8 +30,8 @@ const PENDING_MAX: usize = 256;
 /// The person who retracts a message.
 #[derive(Debug)]
 enum RetractionActor {
-    /// Its author, with the id of the retraction.
-    Author(BareJid, Option<String>),
+    /// Its author. `predecessor` is when an earlier account with the same name was removed.
+    Author { user: BareJid, retraction_id: Option<String>, predecessor: Option<u64> },
     /// A moderator or an operator, with the request.
     Moderator(Stanza, Option<RequestId>),
 }
@@ -114,20 +116,39 @@ impl Room {
             RetractionActor::Moderator(request, None) => {
                 self.hosts.respond(request, result.map(|()| IqResponse::Empty).map_err(Into::into), effects);
             }
-            RetractionActor::Author(..) => {}
+            RetractionActor::Author { .. } => {}
         }
     }
 
+    /// Refuses a retraction of a message from the time of an earlier account with the sender's name. Both have the same
+    /// occupant id, so clients would apply it. Returns when that account was removed, if there was one.
+    pub(super) fn check_predecessor(&self, retraction: &Stanza) -> Result<Option<u64>, StanzaError> {
+        let Some(PredecessorRemoval { at }) = PredecessorRemoval::from_stanza(retraction) else {
+            return Ok(None);
+        };
+        let retract = retraction.child("retract", ns::RETRACT);
+        let id = retract.and_then(|retract| self.ids.decode(retract.attribute("id")?));
+        if id.is_some_and(|id| id_timestamp(id) > at) {
+            return Ok(Some(at));
+        }
+        let text = "You can only retract messages that were written with your present account.";
+        Err(StanzaError::new(StanzaCondition::Forbidden).with_text(text))
+    }
+
     /// Handles a message that may retract an earlier one of the same person.
-    pub(crate) fn handle_self_retraction(&mut self, user: &BareJid, stanza: &Stanza, effects: &mut Effects) {
+    pub(crate) fn handle_self_retraction(
+        &mut self,
+        user: &BareJid,
+        predecessor: Option<u64>,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
         let Some(retract) = stanza.child("retract", ns::RETRACT) else { return };
         let Some(id) = retract.attribute("id") else { return };
+        let retraction_id = stanza.id().map(ToOwned::to_owned);
+        let actor = RetractionActor::Author { user: user.clone(), retraction_id, predecessor };
         // It fails only for an id that no message has.
-        let _ = self.retract_by_id(
-            id,
-            RetractionActor::Author(user.clone(), stanza.id().map(ToOwned::to_owned)),
-            effects,
-        );
+        let _ = self.retract_by_id(id, actor, effects);
     }
 
     /// Retracts the message that clients know by this id. The id of an imported message is looked up first.
@@ -202,7 +223,7 @@ impl Room {
         }
         // XEP-0424 5: people can only retract their own messages.
         let message = message
-            .filter(|message| !matches!(&actor, RetractionActor::Author(user, _) if message.direction != EntryDirection::Groupchat(user.clone())));
+            .filter(|message| !matches!(&actor, RetractionActor::Author { user, .. } if message.direction != EntryDirection::Groupchat(user.clone())));
         let versions = match (&message, query_result) {
             (Some(message), [_]) => {
                 let queries = [query(id)].into_iter().chain(corrections::queries(id, message));
@@ -213,12 +234,14 @@ impl Room {
             _ => Vec::new(),
         };
         match actor {
-            RetractionActor::Author(_, retraction) => {
+            RetractionActor::Author { retraction_id, predecessor, .. } => {
                 if let Some(message) = message {
                     let retracted = ElementBuilder::new("retracted", ns::RETRACT);
                     let retracted = retracted.attr("stamp", timestamp(now.unix));
-                    let retracted = retracted.attr("id", retraction.unwrap_or_default()).build();
-                    for (id, message) in [(id, message)].into_iter().chain(versions) {
+                    let retracted = retracted.attr("id", retraction_id.unwrap_or_default()).build();
+                    // A correction can name a message of an earlier account with the same name.
+                    let own = versions.into_iter().filter(|(id, _)| Some(id_timestamp(*id)) > predecessor);
+                    for (id, message) in [(id, message)].into_iter().chain(own) {
                         self.replace_with_tombstone(now, id, message, &retracted, effects);
                     }
                 }

@@ -4,6 +4,8 @@ use super::strip_forged;
 use crate::RouteTarget;
 use crate::account_status::InactiveAccountError;
 use crate::delivery::{DedupKey, OutgoingMessage};
+use crate::protocol::InternalElement;
+use crate::protocol::rooms::PredecessorRemoval;
 use crate::stanza::response::StanzaResult;
 use crate::stanza::xep_0334_hints;
 use crate::state::FilterVerdict;
@@ -11,8 +13,8 @@ use crate::submission::StanzaSubmission;
 use crate::user::feature::StanzaDirection;
 use crate::user::iq::RequestOrigin;
 use crate::user::{AccountFact, User};
-use stentor_engine::{CommandReply, Effects, EntityEvent, EntityKey, Now};
-use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaError};
+use stentor_engine::{CommandReply, Effects, EntityEvent, EntityKey, FormatLevel, Now};
+use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// Bytes by which a listener's error can be larger than its message.
 const REJECTION_BYTES_MAX: usize = 8 * 1024;
@@ -83,6 +85,7 @@ impl User {
                 self.send_transient_carbons(StanzaDirection::Sent, &stanza, effects);
             }
             self.emit(now, AccountFact::Sent { message: &stanza, id: None, is_archived: false }, effects);
+            self.add_predecessor_removal(&mut stanza, &target);
             effects.send(target, EntityEvent::Relay(stanza));
             return Ok(());
         }
@@ -94,8 +97,10 @@ impl User {
             self.ensure_id_key(now.unix, effects);
         }
         let stream_position = client.and_then(|index| self.resources.get_mut(index)?.mark_logged());
+        let mut outgoing = stanza.clone();
+        let is_changed = self.add_predecessor_removal(&mut outgoing, &target) || is_changed;
         let message = OutgoingMessage {
-            stanza: stanza.clone(),
+            stanza: outgoing,
             stream_position,
             dedup_key,
             is_archived: decision.is_archived,
@@ -109,6 +114,21 @@ impl User {
             self.send_entry_carbons(StanzaDirection::Sent, id, &stamped, effects);
         }
         Ok(())
+    }
+
+    /// Adds to a retraction in a room of this server when an earlier account with this name was removed. The room knows
+    /// authors only by their addresses. Returns true if the message has changed.
+    fn add_predecessor_removal(&self, message: &mut Stanza, target: &EntityKey) -> bool {
+        let at = self.account.as_ref().map_or(0, |account| account.previous_removed);
+        let is_needed = at > 0
+            && matches!(target, EntityKey::Room(_))
+            && self.hosts.level >= FormatLevel::V4
+            && message.message_type() == MessageType::Groupchat
+            && message.has_child("retract", ns::RETRACT);
+        if is_needed {
+            message.push(&PredecessorRemoval { at }.to_element());
+        }
+        is_needed
     }
 
     /// The entity that gets a message, if there is room for it. Another server sends its errors later, whether there is

@@ -2,6 +2,7 @@
 
 use super::{A, B, C, R, configures, entered, join};
 use crate::Scenario;
+use stentor_engine::EntityCommand;
 
 /// Sends a text under an id, as a correction if `replaces` is not empty. Returns the id that the room gives it.
 fn writes(scenario: &mut Scenario, client: &str, (id, replaces): (&str, &str), text: &str) -> String {
@@ -49,4 +50,30 @@ fn retraction_of_one_version_removes_all() {
             assert_eq!(counts, [0, 4], "version {version}, own: {is_own}: {text}");
         }
     }
+}
+
+#[test]
+fn new_account_cannot_retract_messages_of_its_removed_namesake() {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[A, C]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, &[]);
+    entered(&mut scenario, &[(C, "carol")]);
+    let old = writes(&mut scenario, C, ("1", ""), "essay");
+    scenario.closes(C);
+    scenario.advance_time(1);
+    scenario.command("carol@a.example", EntityCommand::RemoveAccount);
+    scenario.advance_time(1);
+    scenario.come_online(&[C]);
+    entered(&mut scenario, &[(C, "caroline")]);
+    let correction = writes(&mut scenario, C, ("2", "1"), "scribble");
+    for (name, is_refused) in [(old, true), (correction, false)] {
+        scenario.clear();
+        let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{name}'/>");
+        scenario.sends(C, &format!("<message to='{R}' type='groupchat' id='r{name}'>{retract}</message>"));
+        assert_eq!(scenario.take(C).concat().contains("<forbidden"), is_refused);
+        assert_eq!(scenario.take(A).concat().contains("<retract"), !is_refused);
+    }
+    let log = scenario.log_of_room(R).concat();
+    assert_eq!(["essay", "scribble", "predecessor"].map(|text| log.contains(text)), [true, false, false]);
 }
