@@ -66,6 +66,8 @@ pub(crate) enum AccountFact<'a> {
     SendRefused(&'a Stanza),
     /// A script has dropped a stanza without an error. `peer` has sent it, or with `is_sent` was to get it.
     Dropped { stanza: &'a Stanza, peer: &'a Jid, is_sent: bool, script: &'a str },
+    /// A deletion from the archive is about to queue for the account's lock.
+    Deleting,
     /// The person has deleted this entry from the archive.
     Deleted(LogId, &'a LogEntry),
     /// The inbox has stored a message, and has delivered it where possible.

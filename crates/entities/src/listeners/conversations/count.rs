@@ -39,6 +39,14 @@ fn is_decline(message: &Stanza) -> bool {
     message.child("x", ns::MUC_USER).is_some_and(|x| x.child("decline", ns::MUC_USER).is_some())
 }
 
+/// True for a message with which the person accepts or rejects a call (XEP-0353, XEP-0482).
+fn is_call_response(message: &Stanza) -> bool {
+    message.children().any(|child| {
+        matches!(child.namespace, "urn:xmpp:jingle-message:0" | "urn:xmpp:call-invites:0")
+            && matches!(child.name, "proceed" | "accept" | "reject")
+    })
+}
+
 /// The state of a running count of one chat's unread messages.
 pub(super) struct UnreadCounter {
     chat: ChatRecord,
@@ -112,7 +120,8 @@ impl UnreadCounter {
         let is_marked = self.marked.contains(&id)
             || entry.alias.as_deref().is_some_and(|alias| self.markers.contains(alias))
             || !is_own && names().any(|name| self.markers.contains(name));
-        if is_marked || entry.is_read || is_own && is_decline(message) || id.0 <= self.chat.read {
+        let is_response = is_own && (is_decline(message) || is_call_response(message));
+        if is_marked || entry.is_read || is_response || id.0 <= self.chat.read {
             self.mark_read_up_to(id);
         }
         if is_own && let Some(marked_id) = read_marker_id(message) {

@@ -25,7 +25,7 @@ use records::{ChatListSummary, ReadMarker, SUMMARY};
 use refused_markers::{REFUSED_MARKERS_RECORD, RefusedMarkers};
 use stentor_engine::FormatLevel;
 use stentor_xml::Element;
-use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// Milliseconds from a message to the refresh. One refresh then takes all messages of that time.
 const REFRESH_DELAY: u64 = 30_000;
@@ -64,8 +64,12 @@ impl AccountListener for ConversationListener {
             view.mark_read_if_ended(room);
         }
         match fact {
+            AccountFact::Sent { message, is_archived: false, .. } if view.summary.is_none() => {
+                view.keep_unarchived_marker(message);
+            }
             AccountFact::Sent { .. }
             | AccountFact::Stored(..)
+            | AccountFact::Deleting
             | AccountFact::Deleted(..)
             | AccountFact::Blocked(_)
             | AccountFact::ItemPublished { .. }
@@ -73,9 +77,11 @@ impl AccountListener for ConversationListener {
                 if view.summary.is_none() => {}
             AccountFact::Subscription(room) => view.record_change(rooms::room_chat_name(room)),
             AccountFact::Blocked(request) => view.recount_blocked_rooms(&request.payload),
+            // A reply or a marker has to be counted before the entries that prove it are gone.
+            AccountFact::Deleting => view.refresh_now(None),
             AccountFact::Deleted(_, entry) => {
                 if let Some(chat) = view.chat_of(entry) {
-                    view.record_change(chat);
+                    view.record_deletion(chat);
                 }
             }
             // The person has read the message, even if its sender cannot be told.
@@ -180,6 +186,28 @@ impl ConversationView<'_> {
             _ => self.schedule_refresh(),
         }
         self.put_summary();
+    }
+
+    /// Records the read marker in a sent message, which a list that is built later would not find in the archive.
+    fn keep_unarchived_marker(&mut self, message: &Stanza) {
+        if message.message_type() != MessageType::Groupchat
+            && let Some(with) = message.to()
+            && let Some(id) = count::read_marker_id(message)
+            && self.archives(with)
+        {
+            self.record_read_marker(with, &id);
+        }
+    }
+
+    /// Records that a chat has lost an entry. A muted chat is counted right after the deletion: if it is empty, its mute
+    /// ends, and the next message must notify.
+    fn record_deletion(&mut self, chat: Box<str>) {
+        let is_recorded = self.summary.as_ref().is_some_and(|summary| summary.changed.contains(&chat));
+        let is_urgent = !is_recorded && self.muted.has_chat(&chat, self.now.unix);
+        self.record_change(chat);
+        if is_urgent {
+            self.refresh_now(None);
+        }
     }
 
     /// Records that a chat has to be counted, although the account's log has no new entry for it. For a subscribed room,

@@ -28,11 +28,16 @@ impl MutedChats {
         if self.until.is_empty() {
             return false;
         }
-        let is_muted = |chat: &str| self.until.get(chat).is_some_and(|until| *until > unix);
+        let is_muted = |chat: &str| self.has_chat(chat, unix);
         let is_groupchat = stanza.message_type() == MessageType::Groupchat;
         let is_private = !is_groupchat && !from.is_bare();
         is_muted(from.bare())
             || if is_private { is_muted(from.as_str()) } else { is_muted(&room_chat_name(from.bare())) }
+    }
+
+    /// True if the chat with this name is muted at this time.
+    pub(super) fn has_chat(&self, chat: &str, unix: u64) -> bool {
+        self.until.get(chat).is_some_and(|until| *until > unix)
     }
 
     fn has_room_for(&self, chat: &str, unix: u64) -> bool {

@@ -46,14 +46,19 @@ pub(super) fn begin(view: &mut ConversationView<'_>) -> HandlerResult {
     )
 }
 
-/// Removes the chats whose last message is older than the log's oldest entry. Rooms have their own logs.
+/// Removes the chats whose last message is older than the log's oldest entry. Rooms have their own logs. A muted
+/// chat is counted instead, so that it stays muted if it has newer messages.
 fn drop_expired(after: u64, oldest: LogId) -> HandlerResult {
     query_then(
         vec![ChatRecord::query_between((after, oldest.0), false, BATCH_SIZE)],
         move |view: &mut ConversationView<'_>, _, rows| {
             let old = ChatRecord::from_rows(rows.first());
             for chat in old.iter().filter(|chat| room_for_chat(&chat.with).is_none()) {
-                view.put_chat(Some(chat), None)?;
+                if chat.muted_until(view.now.unix).is_some() {
+                    view.summary()?.changed.insert(chat.with.clone());
+                } else {
+                    view.put_chat(Some(chat), None)?;
+                }
             }
             let last = if old.len() == BATCH_SIZE as usize { old.last() } else { None };
             match last {

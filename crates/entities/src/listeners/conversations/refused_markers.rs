@@ -1,5 +1,5 @@
-//! Read markers that could not be sent, of an account that has no list yet. The list finds all other markers in the
-//! archive when it is built.
+//! Read markers that were refused or not archived, of an account that has no list yet. The list finds all other markers
+//! in the archive when it is built.
 
 use super::ConversationView;
 use super::records::ReadMarker;

@@ -203,7 +203,7 @@ fn next_position(rows: &[LogRow]) -> Option<LogId> {
 }
 
 /// Handles a client's request.
-pub(super) fn handle_purge(user: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
+pub(super) fn handle_purge(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     if request.kind != IqType::Set || request.payload.name() != "purge" {
         return Err(StanzaCondition::BadRequest.into());
     }
@@ -216,13 +216,13 @@ pub(super) fn handle_purge(user: &mut User, request: &IqRequest<'_>, _: &mut Eff
             return Err(StanzaError::new(StanzaCondition::FeatureNotImplemented).with_text(text));
         }
     };
-    begin(user, target)
+    begin(user, request.now, target, effects)
 }
 
 /// Handles an operator's request.
-pub(super) fn handle_operator(user: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
+pub(super) fn handle_operator(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     let DeleteArchived { target } = request.decode()?;
-    begin(user, target)
+    begin(user, request.now, target, effects)
 }
 
 /// An operator gets the number of deleted messages. A request for messages that are gone succeeds, so it can be retried.
@@ -233,12 +233,13 @@ fn respond(request: &IqRequest<'_>, deleted: u64) -> HandlerResult {
     }
 }
 
-fn begin(user: &User, target: DeletionTarget) -> HandlerResult {
+fn begin(user: &mut User, now: Now, target: DeletionTarget, effects: &mut Effects) -> HandlerResult {
     let refused = |text: String| StanzaError::new(StanzaCondition::NotAllowed).with_text(text);
     user.hosts
         .level
         .require(FormatLevel::V4, "Deleting messages")
         .map_err(|error| refused(error.to_string()))?;
+    user.emit(now, AccountFact::Deleting, effects);
     // The list of chats must not be counted meanwhile.
     exclusive(|user, _, _| match target {
         DeletionTarget::Chat(with) => {

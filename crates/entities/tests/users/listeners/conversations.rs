@@ -342,3 +342,57 @@ fn each_request_of_mongooseim_works_or_is_refused() {
         assert!(got.contains(expected), "{payload}: {got}");
     }
 }
+
+/// Alice deletes a chat or a message.
+fn purges(scenario: &mut Scenario, target: &str) {
+    let purge = format!("<purge xmlns='http://metronome.im/protocol/mam-purge'>{target}</purge>");
+    let got = sends_request(scenario, "set", &purge).concat();
+    assert!(got.contains("type='result'"), "{got}");
+}
+
+#[test]
+fn deleted_reply_leaves_earlier_messages_read() {
+    let mut scenario = new_scenario();
+    writes(&mut scenario, BOB, &["b1", "b2"]);
+    assert_eq!(chats(&mut scenario), ["b2 2"]);
+    writes(&mut scenario, ALICE, &["reply"]);
+    let stanza_id = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
+    purges(&mut scenario, &format!("<id>{}</id>", between(&stanza_id, " id='", "'")));
+    assert_eq!(chats(&mut scenario), ["b2 0"]);
+}
+
+#[test]
+fn mute_outlasts_the_expiry_of_older_messages() {
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.come_online(&[ALICE, BOB]);
+    writes(&mut scenario, BOB, &["b1"]);
+    sets(&mut scenario, "bob@b.example", "<mute>999999</mute>");
+    scenario.advance_time(3 * 86_400);
+    scenario.expires();
+    writes(&mut scenario, BOB, &["b2"]);
+    let got = sets(&mut scenario, "bob@b.example", "").concat();
+    assert!(got.contains("<mute>2"), "{got}");
+}
+
+#[test]
+fn first_list_respects_a_marker_that_was_not_archived() {
+    let mut scenario = new_scenario();
+    writes(&mut scenario, BOB, &["b1", "b2"]);
+    let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/><no-store xmlns='urn:xmpp:hints'/>";
+    says(&mut scenario, ALICE, "m", marker);
+    assert_eq!(chats(&mut scenario), ["b2 1"]);
+}
+
+#[test]
+fn call_is_unread_until_it_is_answered() {
+    let call = |name: &str| {
+        format!("<{name} xmlns='urn:xmpp:jingle-message:0' id='c'/><store xmlns='urn:xmpp:hints'/>")
+    };
+    for response in ["proceed", "reject"] {
+        let mut scenario = new_scenario();
+        says(&mut scenario, BOB, "1", &call("propose"));
+        assert_eq!(chats(&mut scenario), [" 1"]);
+        says(&mut scenario, ALICE, "2", &call(response));
+        assert_eq!(chats(&mut scenario), [" 0"], "{response}");
+    }
+}

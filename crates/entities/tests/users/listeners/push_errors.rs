@@ -140,3 +140,20 @@ fn app_without_content_is_woken_once_after_an_outage() {
     scenario.advance_time(3_600);
     assert!(scenario.calls.is_empty());
 }
+
+#[test]
+fn message_right_after_the_deletion_of_a_muted_chat_is_pushed() {
+    let mut scenario = new_scenario(true);
+    writes(&mut scenario, "1");
+    shown(&mut scenario);
+    let laptop = "alice@a.example/laptop";
+    scenario.come_online(&[laptop]);
+    for payload in [
+        "<query xmlns='erlang-solutions.com:xmpp:inbox:0#conversation' jid='bob@b.example'><mute>86400</mute></query>",
+        "<purge xmlns='http://metronome.im/protocol/mam-purge'><jid>bob@b.example</jid></purge>",
+    ] {
+        scenario.sends(laptop, &format!("<iq type='set' id='q'>{payload}</iq>"));
+    }
+    writes(&mut scenario, "2");
+    assert_eq!(shown(&mut scenario), ["bob@b.example 2 1"]);
+}
