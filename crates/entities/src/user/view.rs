@@ -104,6 +104,10 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.sees_presence(who)
     }
 
+    pub(crate) fn is_blocked(&self, other: &Jid) -> bool {
+        self.user.is_blocked(other)
+    }
+
     pub(crate) fn is_from_blocked(&self, stanza: &Stanza) -> bool {
         self.user.is_from_blocked(stanza)
     }

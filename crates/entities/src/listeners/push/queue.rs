@@ -11,6 +11,7 @@ use crate::protocol::push::PushVerdict;
 use crate::stanza::notification_filter::NotificationKind;
 use siphasher::sip::SipHasher13;
 use stentor_engine::FormatLevel;
+use stentor_xmpp::Jid;
 
 /// Notifications queued for one client. Beyond that, the oldest is dropped: the later ones count its message.
 const QUEUED_MAX: usize = 100;
@@ -115,6 +116,23 @@ impl PushView<'_> {
                 notification.text = None;
             }
         }
+    }
+
+    /// Drops the queued notifications whose senders were blocked in the meantime. Returns true if that has emptied the
+    /// client's queue.
+    pub(super) fn drop_blocked(&mut self, number: u8) -> bool {
+        let Some(client) = self.registration(number) else { return false };
+        let senders = client.waiting.iter().filter_map(|notification| notification.sender.as_deref());
+        let blocked: Vec<String> = senders
+            .filter(|sender| Jid::parse(sender).is_ok_and(|sender| self.is_blocked(&sender)))
+            .map(str::to_owned)
+            .collect();
+        if blocked.is_empty() {
+            return false;
+        }
+        let Some(client) = self.client(number) else { return false };
+        client.waiting.retain(|queued| queued.sender.as_ref().is_none_or(|sender| !blocked.contains(sender)));
+        client.waiting.is_empty()
     }
 
     /// Handles the service's verdict on a request. `response` describes it for an operator.

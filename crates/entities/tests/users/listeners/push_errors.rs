@@ -157,3 +157,16 @@ fn message_right_after_the_deletion_of_a_muted_chat_is_pushed() {
     writes(&mut scenario, "2");
     assert_eq!(shown(&mut scenario), ["bob@b.example 2 1"]);
 }
+
+#[test]
+fn notification_is_not_retried_after_its_sender_is_blocked() {
+    let mut scenario = new_scenario(true);
+    writes(&mut scenario, "abuse");
+    responds_once(&mut scenario, PushVerdict::Later(0));
+    let laptop = "alice@a.example/laptop";
+    scenario.come_online(&[laptop]);
+    let block = "<block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block>";
+    scenario.sends(laptop, &format!("<iq type='set' id='b'>{block}</iq>"));
+    let pushed: Vec<_> = (0..20).flat_map(|_| shown_after(&mut scenario, 10)).collect();
+    assert!(pushed.iter().all(|line| !line.contains("bob@b.example")), "{pushed:?}");
+}
