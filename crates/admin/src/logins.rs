@@ -113,7 +113,7 @@ impl AdminContext {
                 None => Ok(None),
             },
             LoginPrincipal::Account { .. } => match self.principal_account(principal).await? {
-                Some(jid) if self.second_factor_since(&jid).await? <= Some(issued_at) => {
+                Some(jid) if self.second_factor_changed_at(&jid).await? <= Some(issued_at) => {
                     self.caller_for_account_since(&jid, issued_at).await
                 }
                 _ => Ok(None),

@@ -40,6 +40,9 @@ struct TotpUsage {
     wrong: u32,
     /// No code is checked before this time.
     barred_until: u64,
+    /// When the factor was removed. The record stays until the next one is set up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    removed_at: Option<u64>,
 }
 
 /// The names of an account's two registry records: the secret, and its last use.
@@ -98,6 +101,15 @@ impl AdminContext {
         Ok(self.totp_secret(jid).await?.map(|factor| factor.since))
     }
 
+    /// When an account's second factor was last set up or removed. Earlier logins to the console have ended.
+    pub(crate) async fn second_factor_changed_at(&self, jid: &BareJid) -> OperationResult<Option<u64>> {
+        if let Some(since) = self.second_factor_since(jid).await? {
+            return Ok(Some(since));
+        }
+        let [_, name] = record_names(jid);
+        Ok(self.registry_record::<TotpUsage>(&name).await?.and_then(|usage| usage.removed_at))
+    }
+
     /// Gives an account its second factor, once its owner has shown a code. That ends its logins to the console.
     ///
     /// # Errors
@@ -144,13 +156,14 @@ impl AdminContext {
         let wrong = if is_valid { 0 } else { last.wrong.saturating_add(1) };
         let pause = wrong.checked_sub(WRONG_CODES_MAX).map(|more| WRONG_CODE_DELAY * (1 << more.min(10)));
         let barred_until = pause.map_or(0, |pause| now + pause.as_millis() as u64);
-        let next =
-            serde_json::json!(TotpUsage { v: VERSION, step: step.unwrap_or(last.step), wrong, barred_until });
+        let step = step.unwrap_or(last.step);
+        let next = serde_json::json!(TotpUsage { v: VERSION, step, wrong, barred_until, ..last });
         self.update_registry(RegistryRequest::Write(vec![(name, Some(next.to_string()))])).await?;
         if is_valid { Ok(()) } else { Err(wrong_code_error()) }
     }
 
-    /// Removes an account's second factor, with its recovery codes.
+    /// Removes an account's second factor, with its recovery codes. That ends its logins to the console, since one on a
+    /// lost phone could set up the next factor.
     ///
     /// # Errors
     /// The account has none, or the store did not respond.
@@ -158,8 +171,12 @@ impl AdminContext {
         self.totp_secret(jid)
             .await?
             .ok_or_else(|| ControlError::not_found(format!("{jid} has no second factor")))?;
-        let names = self.recovery_code_records(jid).await?.into_iter().chain(record_names(jid));
-        self.update_registry(RegistryRequest::Write(names.map(|name| (name, None)).collect())).await.map(drop)
+        let [secret_name, usage_name] = record_names(jid);
+        let deleted = self.recovery_code_records(jid).await?.into_iter().chain([secret_name]);
+        let usage = TotpUsage { v: VERSION, removed_at: Some(Self::now()), ..TotpUsage::default() };
+        let usage = serde_json::json!(usage).to_string();
+        let records = deleted.map(|name| (name, None)).chain([(usage_name, Some(usage))]).collect();
+        self.update_registry(RegistryRequest::Write(records)).await.map(drop)
     }
 }
 

@@ -88,7 +88,7 @@ pub(crate) async fn handle_request(
             code: String::new(),
         });
     }
-    // A new factor ends all logins of the account, so this browser gets a new one.
+    // A new or removed factor ends all logins of the account, so this browser gets a new one.
     let secret = context.log_in(&login.caller, client_address(request, context)).await?;
     context.log_out(&login.secret).await?;
     let new_login = ConsoleLogin { caller: login.caller.clone(), secret };

@@ -337,13 +337,16 @@ fn second_factor_guards_the_login_until_the_shell_removes_it() {
         |code: &str| console.post(&login, "second-factor", &format!("secret={secret}&code={code}")).status;
     assert_eq!([enrol("12345"), enrol(&first)], [403, 200]);
     assert!(console.get(&other, "accounts").head.contains("location: /console/login"));
-    assert_eq!(["", &first, &next, &next].map(|code| log_in(code).is_some()), [false, false, true, false]);
+    let logins = ["", &first, &next, &next].map(log_in);
+    assert_eq!(logins.each_ref().map(Option::is_some), [false, false, true, false]);
+    let [_, _, phone, _] = logins;
     let form = format!("address={JULIET}&password={}&code=12345", encoded(PASSWORD));
     let statuses = [(); 5].map(|()| exchange(console.address, "POST /console/login", "", &form).status);
     assert_eq!(statuses, [403, 403, 403, 403, 429]);
 
     assert_eq!(console.post(&link, "do/admin.reset", &format!("jid={JULIET}")).status, 403);
     console.run(&format!("admin reset {JULIET}"), "");
+    assert!(console.get(&phone.unwrap(), "second-factor").head.contains("location: /console/login"));
     crate::domains::change_file(&console.server, |text| text.replace("required = true", "required = false"));
     console.run("reload", "");
     let login = log_in("").unwrap();
