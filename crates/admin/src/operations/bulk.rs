@@ -74,6 +74,9 @@ pub struct BulkReport {
     /// Members that were added to groups. Zero in a dry run.
     #[serde(default)]
     pub members_added: u64,
+    /// The first 1,000 warnings about the names of new accounts. These accounts are still created.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// A row that was skipped.
@@ -186,6 +189,7 @@ impl Operation for Bulk {
         let mut lines: Vec<String> = report.bad.iter().map(bad).collect();
         let more = report.bad_rows - report.bad.len() as u64;
         lines.extend((more > 0).then(|| format!("and {}", plural(more, "more bad row"))));
+        lines.extend(report.warnings.iter().map(|warning| format!("warning: {warning}")));
         if report.account_column == AMBIGUOUS_COLUMN {
             lines.push(
                 "the column \"name\" was taken as the account; if it holds people's names, add a column \"username\"".to_owned(),
@@ -357,6 +361,11 @@ impl BulkReport {
                 self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem });
                 accepted.retain(|(_, other)| other != jid);
             } else {
+                if self.warnings.len() < BAD_ROWS_MAX
+                    && let Some(warning) = users::spelling_warning(jid)
+                {
+                    self.warnings.push(format!("line {}: {warning}", row.line));
+                }
                 free.push(candidate);
             }
         }

@@ -1,6 +1,6 @@
 //! The groups in a table of accounts. Each gets all its new members in one change, after the accounts are created.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use stentor_xmpp::BareJid;
 
@@ -14,9 +14,55 @@ use crate::{AdminContext, Caller, ControlErrorKind, Operation, OperationResult};
 /// The members that the rows of a table give to each group.
 #[derive(Default)]
 pub(super) struct SheetGroups {
-    /// For each domain, the ids of its groups by their names in lower case.
-    ids_by_name: HashMap<String, HashMap<String, String>>,
+    by_domain: HashMap<String, DomainGroups>,
     by_address: BTreeMap<String, SheetGroup>,
+}
+
+/// The groups of one domain that a cell can mean.
+#[derive(Default)]
+struct DomainGroups {
+    /// The stored groups and the new ones, by [`name_key`].
+    by_name: HashMap<String, BareJid>,
+    /// The addresses of the stored groups.
+    stored: HashSet<BareJid>,
+    /// The addresses of the groups that the table creates.
+    new: HashSet<BareJid>,
+}
+
+/// Names that differ only in case or in spacing are the same.
+fn name_key(name: &str) -> String {
+    name.to_lowercase().split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+impl DomainGroups {
+    /// The group that a cell means: the one with this name, address or id, or else a new one. Different names can lead
+    /// to the same id, so a new group's id gets a number if it is taken.
+    fn resolve(&mut self, cell: &str, domain: &str) -> Option<BareJid> {
+        let key = name_key(cell);
+        if let Some(named) = self.by_name.get(&key) {
+            return Some(named.clone());
+        }
+        let derived = group_address(cell, domain)?;
+        let is_id = BareJid::new(Some(cell), domain).is_ok_and(|jid| self.stored.contains(&jid));
+        if is_id {
+            return Some(derived);
+        }
+        let mut jid = derived.clone();
+        if let Some((id, _)) = cell.split_once('@') {
+            if !self.stored.contains(&jid) && self.new.insert(jid.clone()) {
+                self.by_name.entry(name_key(id)).or_insert_with(|| jid.clone());
+            }
+            return Some(jid);
+        }
+        let mut number = 1;
+        while self.stored.contains(&jid) || self.new.contains(&jid) {
+            number += 1;
+            jid = BareJid::new(Some(&format!("{}-{number}", derived.local()?)), domain).ok()?;
+        }
+        self.new.insert(jid.clone());
+        self.by_name.insert(key, jid.clone());
+        Some(jid)
+    }
 }
 
 struct SheetGroup {
@@ -47,14 +93,18 @@ impl SheetGroups {
         account: &BareJid,
     ) -> OperationResult<()> {
         let domain = account.domain();
-        if !row.groups.is_empty() && !self.ids_by_name.contains_key(domain) {
-            let existing = context.groups(domain, None, TABLE_GROUPS_MAX).await?;
-            let ids = existing.into_iter().map(|(id, group)| (group.name.to_lowercase(), id));
-            self.ids_by_name.insert(domain.to_owned(), ids.collect());
+        if !row.groups.is_empty() && !self.by_domain.contains_key(domain) {
+            let mut known = DomainGroups::default();
+            for (id, group) in context.groups(domain, None, TABLE_GROUPS_MAX).await? {
+                let Some(jid) = group_address(&id, domain) else { continue };
+                known.by_name.insert(name_key(&group.name), jid.clone());
+                known.stored.insert(jid);
+            }
+            self.by_domain.insert(domain.to_owned(), known);
         }
+        let Some(known) = self.by_domain.get_mut(domain) else { return Ok(()) };
         for cell in &row.groups {
-            let id = self.ids_by_name.get(domain).and_then(|ids| ids.get(&cell.to_lowercase()));
-            let Some(jid) = group_address(id.unwrap_or(cell), domain) else { continue };
+            let Some(jid) = known.resolve(cell, domain) else { continue };
             let group = self.by_address.entry(jid.to_string()).or_insert_with(|| SheetGroup {
                 jid: GroupJid(jid),
                 name: cell.split('@').next().unwrap_or_default().to_owned(),

@@ -73,11 +73,7 @@ impl Operation for Add {
 
     fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         // Only warn, because the operator may still want such a name.
-        if let Some(other) = self.jid.local().and_then(stentor_xmpp::legacy_localpart) {
-            let jid = &self.jid;
-            let text = format!(
-                "many other servers normalise this name to {other}, so their users cannot reach {jid}"
-            );
+        if let Some(text) = spelling_warning(&self.jid) {
             cli_session.output.print_warning(&text, None);
         }
         if !self.no_password {
@@ -85,6 +81,15 @@ impl Operation for Add {
         }
         cli_session.call_and_print(&self).map(drop)
     }
+}
+
+/// The warning for a name that RFC 6122 and RFC 7622 normalise differently.
+pub(super) fn spelling_warning(jid: &stentor_xmpp::BareJid) -> Option<String> {
+    let other = stentor_xmpp::legacy_localpart(jid.local()?)?;
+    Some(format!(
+        "many other servers normalise this name to {other}, so their users cannot reach {jid}; apps that \
+         do the same cannot log in to it"
+    ))
 }
 
 /// Change an account's password, and close its sessions

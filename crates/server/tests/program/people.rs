@@ -94,6 +94,15 @@ fn table_report_says_what_was_read_and_set() {
         b"username,password,name,groups\ndora,,Dora Other,Sales\njuliet,,,Sales\n",
         &["names set: 0; group members added: 1", "created: 0; exist already: 2; bad rows: 0"],
     );
+    let similar = b"username,groups\ndora,R&D\njuliet,R/D\n";
+    let groups = "groups: r-d-2@example.org, r-d@example.org\n";
+    import(similar, &[groups, "group members added: 2"]);
+    import(similar, &[groups, "exist already: 2; bad rows: 0"]);
+    import(b"username,groups\ndora,R D\n", &["groups: r-d-3@example.org\n"]);
+    import(
+        "username,password\nstrauß,a long password\n".as_bytes(),
+        &["warning: line 2: many other servers normalise this name to strauss", "created: 1;"],
+    );
     import(b"username,name\ndora,Dora M\xfcller\n", &["\"CSV UTF-8\""]);
     console.stop(&[]);
 }
