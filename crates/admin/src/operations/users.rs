@@ -84,7 +84,7 @@ impl Operation for Add {
 }
 
 /// The warning for a name that RFC 6122 and RFC 7622 normalise differently.
-pub(super) fn spelling_warning(jid: &stentor_xmpp::BareJid) -> Option<String> {
+pub(super) fn spelling_warning(jid: &BareJid) -> Option<String> {
     let other = stentor_xmpp::legacy_localpart(jid.local()?)?;
     Some(format!(
         "many other servers normalise this name to {other}, so their users cannot reach {jid}; apps that \

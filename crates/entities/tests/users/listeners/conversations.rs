@@ -355,6 +355,7 @@ fn deleted_reply_leaves_earlier_messages_read() {
     let mut scenario = new_scenario();
     writes(&mut scenario, BOB, &["b1", "b2"]);
     assert_eq!(chats(&mut scenario), ["b2 2"]);
+    scenario.sends(LAPTOP, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
     writes(&mut scenario, ALICE, &["reply"]);
     let stanza_id = between(scenario.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
     purges(&mut scenario, &format!("<id>{}</id>", between(&stanza_id, " id='", "'")));
