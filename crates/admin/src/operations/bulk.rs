@@ -405,7 +405,8 @@ async fn set_missing_name(
     Ok(is_missing)
 }
 
-async fn exists(context: &AdminContext, jid: &BareJid) -> OperationResult<bool> {
+/// True if the store has this account.
+pub(super) async fn exists(context: &AdminContext, jid: &BareJid) -> OperationResult<bool> {
     let credentials = StoreQuery::Record { collection: collection::ACCOUNT, key: CREDENTIALS.into() };
     Ok(matches!(
         context.read_with_retry(&EntityKey::User(jid.clone()), vec![credentials]).await?[..],

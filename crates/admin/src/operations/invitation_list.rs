@@ -16,6 +16,7 @@ use stentor_entities::admin_tasks::{
 };
 use stentor_xmpp::BareJid;
 
+use super::bulk::exists;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput, text_input};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -144,7 +145,18 @@ impl PerHostList for List {
         let after = after.map(str::to_owned);
         let page =
             query_invitations(context, host, AdminCommand::Invitations { contact, after, limit }).await?;
-        Ok((page.entries.into_iter().map(|invited| entry(host, invited)).collect(), page.next))
+        let mut entries = Vec::new();
+        for invited in page.entries {
+            // An invitation for the name of an existing account can never be used: it is deleted with that account.
+            if let Some(name) = invited.name.as_deref()
+                && let Ok(account) = BareJid::new(Some(name), host.jid().domain())
+                && exists(context, &account).await?
+            {
+                continue;
+            }
+            entries.push(entry(host, invited));
+        }
+        Ok((entries, page.next))
     }
 }
 

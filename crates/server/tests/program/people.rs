@@ -103,6 +103,11 @@ fn table_report_says_what_was_read_and_set() {
         "username,password\nstrauß,a long password\n".as_bytes(),
         &["warning: line 2: many other servers normalise this name to strauss", "created: 1;"],
     );
+    let invitation_count = || server.run_json(&["invitation", "list"]).as_array().unwrap().len();
+    console.run("invitation create --name erik", "");
+    assert_eq!(invitation_count(), 1);
+    import(b"username,password\nerik,a long password\n", &["created: 1;"]);
+    assert_eq!(invitation_count(), 0);
     import(b"username,name\ndora,Dora M\xfcller\n", &["\"CSV UTF-8\""]);
     console.stop(&[]);
 }

@@ -220,7 +220,11 @@ pub(super) fn handle_purge(user: &mut User, request: &IqRequest<'_>, effects: &m
 }
 
 /// Handles an operator's request.
-pub(super) fn handle_operator(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
+pub(super) fn handle_operator(
+    user: &mut User,
+    request: &IqRequest<'_>,
+    effects: &mut Effects,
+) -> HandlerResult {
     let DeleteArchived { target } = request.decode()?;
     begin(user, request.now, target, effects)
 }
