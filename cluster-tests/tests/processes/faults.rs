@@ -326,7 +326,7 @@ fn member_with_different_settings_is_refused() -> Result {
     let log = cluster.log_tail("b");
     let last: Option<Value> = log.lines().last().and_then(|line| serde_json::from_str(line).ok());
     let error = last.as_ref().and_then(|event| event.get("error")?.as_str()).unwrap_or_default();
-    let why = "the settings that all members must share differ between \"b\" and the member \"a\"";
+    let why = "the settings that all cluster members must share differ between \"b\" and \"a\"";
     assert!(error.contains(why), "{log}");
     let named = "`keep` of the host chat.example is false on this cluster member, and true on the others";
     assert!(error.contains(named), "{log}");

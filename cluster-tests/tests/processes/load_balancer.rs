@@ -210,11 +210,11 @@ fn wrong_headers_end_their_connections(cluster: &TestCluster, member: ListenAddr
     assert_eq!(until_closed(slow, b"PROXY TCP4 "), "");
     wait_for_event(
         cluster,
-        "a PROXY header came from no load balancer",
+        "a PROXY header came from an address that is not a configured load balancer",
         ("address", &FIRST_CLIENT_IP.to_string()),
     );
     for error in
-        ["the connection does not begin with a valid header", "no whole header came within 3 seconds"]
+        ["the connection does not begin with a valid header", "no complete header arrived within 3 seconds"]
     {
         wait_for_event(cluster, "a load balancer sent no valid PROXY header", ("error", error));
     }

@@ -99,6 +99,6 @@ pub enum CertificateError {
     #[error("not a certificate")]
     Malformed,
     /// The certificate names too many users.
-    #[error("the certificate names more than {CERTIFICATE_ADDRESSES_MAX} users")]
+    #[error("the certificate lists more than {CERTIFICATE_ADDRESSES_MAX} users")]
     TooMany,
 }

@@ -273,10 +273,10 @@ impl fmt::Debug for ServerSecret {
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialError {
     /// The JSON is too long.
-    #[error("longer than any credential")]
+    #[error("the credential is too long")]
     TooLong,
     /// The text is not JSON, or has the wrong structure.
-    #[error("not the JSON of a credential: {0}")]
+    #[error("the credential is not valid JSON of the expected form: {0}")]
     Json(#[from] serde_json::Error),
     /// A later version of this program wrote it.
     #[error("version {0} is not known")]

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GateError {
     /// The limit is reached.
-    #[error("too many events are waiting")]
+    #[error("too many events are queued")]
     Full,
     /// The entity behind the gate is stopping, and accepts no more events. It can be loaded again.
     #[error("it is stopping")]

@@ -144,10 +144,10 @@ pub struct WriteSet {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
     /// Another writer came first: a record did not meet its [`Precondition`], or a log id was not above the last.
-    #[error("another writer was there before")]
+    #[error("the write conflicts with an earlier write")]
     Conflict,
     /// Another member owns the slot, or this member was fenced. These writes are lost.
-    #[error("another member owns the slot")]
+    #[error("another cluster member owns the slot")]
     Fenced,
     /// The owner has taken an offer, and is among the [orphans](crate::WriteBatch::orphans) of its batch.
     #[error("the write of a sender was refused")]

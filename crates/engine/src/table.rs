@@ -217,7 +217,7 @@ pub struct RoutingTableDiff {
 
 /// The change was made from another version of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the routing table has changed meanwhile")]
+#[error("the routing table has changed in the meantime")]
 pub struct StaleChangeError;
 
 /// One change of the table. It is committed completely, as the next version, or not at all.

@@ -20,7 +20,7 @@ const IN_FLIGHT_MAX: u64 = 64;
 pub(crate) struct ArchiveLoadArgs {
     #[command(flatten)]
     pub(crate) common: CommonArgs,
-    /// Messages that each archive gets first
+    /// Messages to put into each archive before the measurement
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     messages: u64,
     /// Messages on a page

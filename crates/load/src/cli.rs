@@ -29,8 +29,8 @@ use crate::{
 ///
 /// One process uses one core. If that is not enough, start several, each with its own --first.
 ///
-/// The exit code is 0 if everything was well, 1 if something was lost, wrong or refused, and 2 for a mistake in the
-/// command.
+/// The exit code is 0 on success, 1 if something was lost, wrong or refused, and 2 for a usage
+/// error.
 #[derive(Debug, Parser)]
 #[command(name = "stentor-load", version, max_term_width = 110)]
 pub(crate) struct LoadCli {
@@ -53,7 +53,7 @@ pub(crate) enum LoadCommand {
     Chaos(Box<chaos::ChaosArgs>),
     /// Writes accounts, contacts, archives, rooms and nodes as a backup of Stentor
     ///
-    /// `stentor restore` makes a store of it, with any engine. No server is needed for that:
+    /// `stentor restore` creates a store from the backup, with any engine. No server is needed for that:
     ///
     ///   stentor-load seed --domain example.org --accounts 1000000 --active 10000 --rooms 1000 - | stentor restore -
     ///
@@ -129,7 +129,7 @@ pub(crate) enum ScenarioCommand {
     Login {
         #[command(flatten)]
         common: CommonArgs,
-        /// Logins a second, of all clients together [default: as fast as possible]
+        /// Logins per second, across all clients together [default: as fast as possible]
         #[arg(long)]
         rate: Option<f64>,
         /// Number of accounts that the clients use in turn. With more accounts than logins, the server must load each
@@ -187,7 +187,7 @@ pub(crate) enum ScenarioCommand {
     Reconnect(reconnect::ReconnectArgs),
     /// Each client logs in, sends one message, and leaves. Then nothing happens, for --seconds
     ///
-    /// This shows the cost of messages that wait for their receiver, such as a server that is down. An operation is
+    /// This shows the cost of messages that are queued for a recipient, such as a server that is down. An operation is
     /// an accepted message. The server's CPU time is measured only while nothing happens.
     Letters(offline_messages::OfflineLoadArgs),
     /// Creates the accounts by in-band registration (XEP-0077)
@@ -207,10 +207,10 @@ pub(crate) enum ScenarioCommand {
 /// The options for the speed of sending.
 #[derive(Debug, Args)]
 pub(crate) struct RateArgs {
-    /// Messages or presence changes a second, of all clients together [default: as fast as the window allows]
+    /// Messages or presence changes per second, across all clients together [default: as fast as the window allows]
     #[arg(long)]
     rate: Option<f64>,
-    /// Number of messages or presence changes of one client that may be under way at the same time
+    /// Number of messages or presence changes of one client that may be in flight at the same time
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) window: u64,
 }
@@ -236,7 +236,7 @@ pub(crate) struct RemoteDomainArgs {
 /// The options for clients that lose their connection.
 #[derive(Debug, Args)]
 pub(crate) struct FailoverArgs {
-    /// Messages a second, of all clients together
+    /// Messages per second, across all clients together
     #[arg(long, default_value_t = 300.0)]
     rate: f64,
     /// Number of messages of one client that may be unacknowledged at the same time
@@ -263,13 +263,13 @@ pub(crate) struct FailoverArgs {
     /// Then the count of handled stanzas that the server reports must be exact
     #[arg(long)]
     no_origin_ids: bool,
-    /// Seconds after which an attempt to come back has failed
+    /// Seconds after which an attempt to reconnect times out
     #[arg(long, default_value = "10", value_name = "SECONDS")]
     attempt: SecondsArg,
     /// Seconds of failed attempts after which a client gives up
     #[arg(long, default_value = "60", value_name = "SECONDS")]
     give_up: SecondsArg,
-    /// Seconds without an answer to a request for an acknowledgement after which a client drops its connection
+    /// Seconds without a response to an acknowledgement request after which a client drops its connection
     #[arg(long, default_value = "15", value_name = "SECONDS")]
     silence: SecondsArg,
 }

@@ -85,7 +85,7 @@ impl ClientGroup for FailoverPair {
         for account in self.accounts {
             let mut link = run.log_in_now(account, Some(RESOURCE)).await?;
             if !link.is_resumable() {
-                let response = "it does not let streams be resumed".to_owned();
+                let response = "it does not support stream resumption".to_owned();
                 return Err(ClientError::Rejected { stage: "stream management", response });
             }
             let contacts = crate::mesh::contacts(&mut link).await?;

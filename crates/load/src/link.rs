@@ -27,18 +27,20 @@ pub(crate) enum ClientError {
     Io(#[from] io::Error),
     #[error("the server closed the connection")]
     Closed,
-    #[error("the server sent XML that no stream may hold, or an element over {ELEMENT_BYTES_MAX} bytes")]
+    #[error(
+        "the server sent XML that is not allowed in a stream, or an element over {ELEMENT_BYTES_MAX} bytes"
+    )]
     Malformed,
     #[error("stream error: {0}")]
     Stream(String),
     #[error("{stage}: refused: {response}")]
     Rejected { stage: &'static str, response: String },
     #[error(
-        "login: not-authorized: no such account, or it has another password; `stentor-load prepare` makes accounts; the \
-         first was {jid}"
+        "login: not-authorized: no such account, or a wrong password; create the accounts with `stentor-load \
+         prepare`; the first failure was {jid}"
     )]
     NotAuthorized { jid: String },
-    #[error("login: no answer in {0} s")]
+    #[error("login: no response in {0} s")]
     Timeout(u64),
     #[error("no acknowledgement in {0} s")]
     Silent(u64),
@@ -46,7 +48,7 @@ pub(crate) enum ClientError {
     Incomplete { stage: &'static str, seconds: u64 },
     #[error(transparent)]
     Scram(#[from] crate::scram::ScramClientError),
-    #[error("the server offers {offered:?}, and {wanted} is asked for")]
+    #[error("the server offers {offered:?}, but {wanted} was requested")]
     NoMechanism { offered: Vec<String>, wanted: &'static str },
 }
 

@@ -107,7 +107,10 @@ fn start(command: ScenarioCommand) -> Result<bool, String> {
     let files = process::raise_open_files_limit().map_err(|error| format!("open files: {error}"))?;
     let is_few_at_once = matches!(command, ScenarioCommand::Prepare { .. } | ScenarioCommand::Letters(_));
     if u64::from(common.clients) + 50 > files && !is_few_at_once {
-        return Err(format!("{} clients need as many open files, and the limit is {files}", common.clients));
+        return Err(format!(
+            "{} clients need as many open files, and the limit is {files}; raise it with ulimit -n",
+            common.clients
+        ));
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| error.to_string())?.block_on(run_command(command))

@@ -182,7 +182,7 @@ impl RosterSetup {
                 return Ok(());
             }
             if began.elapsed() > run.idle_timeout * 6 {
-                let response = format!("{missing} contacts are missing still; run this again");
+                let response = format!("{missing} contacts are still missing; run this again");
                 return Err(ClientError::Rejected { stage: "subscriptions", response });
             }
             match tokio::time::timeout(Duration::from_secs(2), progress(&mut self.mesh.links)).await {

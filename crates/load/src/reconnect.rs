@@ -56,7 +56,7 @@ impl ReconnectingClient {
     /// Drops the connection, and resumes the stream on a new one.
     async fn resume(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let Some(stream) = self.links.pop().and_then(|mut link| link.suspend()) else {
-            let response = "the server resumes no streams".to_owned();
+            let response = "the server does not support stream resumption".to_owned();
             return Err(ClientError::Rejected { stage: "resumption", response });
         };
         let began = Instant::now();

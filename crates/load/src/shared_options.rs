@@ -71,19 +71,19 @@ pub(crate) struct CommonArgs {
     /// The report shows each process and their sum
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     pub(crate) server_pid: Vec<u32>,
-    /// Number of logins at the same time
+    /// Number of concurrent logins
     #[arg(long, default_value_t = 16, value_name = "LOGINS")]
     pub(crate) login_concurrency: usize,
-    /// Seconds after which a login has failed
+    /// Seconds after which a login times out
     #[arg(long, default_value = "60", value_name = "SECONDS")]
     login_timeout: SecondsArg,
-    /// Seconds without any arrival after which missing messages count as lost
+    /// Seconds without incoming traffic after which missing messages count as lost
     #[arg(long, default_value = "10", value_name = "SECONDS")]
     pub(crate) patience: SecondsArg,
-    /// Seconds without any arrival that must pass before the measurement begins
+    /// Seconds without incoming traffic that must pass before the measurement begins
     #[arg(long, default_value = "1", value_name = "SECONDS")]
     pub(crate) settle: SecondsArg,
-    /// Local address to connect from. Several are used in turn, which more than about 28,000 connections need
+    /// Local address to connect from. Several are used in turn. More than about 28,000 connections need several
     #[arg(long, value_name = "ADDRESS")]
     source: Vec<IpAddr>,
     /// Print the report as JSON
@@ -184,7 +184,7 @@ impl CommonArgs {
 }
 
 pub(crate) fn server_name(domain: &str) -> Result<ServerName<'static>, String> {
-    ServerName::try_from(domain.to_owned()).map_err(|_| format!("{domain}: not a domain that TLS can name"))
+    ServerName::try_from(domain.to_owned()).map_err(|_| format!("{domain}: not a valid TLS server name"))
 }
 
 pub(crate) fn resolve(connect: &str) -> Result<SocketAddr, String> {
@@ -197,7 +197,11 @@ pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, 
     let file_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let certificates = read.map_err(|error| file_error(&error))?;
-    if certificates.is_empty() { Err(file_error(&"no certificate in it")) } else { Ok(certificates) }
+    if certificates.is_empty() {
+        Err(file_error(&"the file contains no certificate"))
+    } else {
+        Ok(certificates)
+    }
 }
 
 #[cfg(test)]

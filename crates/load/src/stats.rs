@@ -134,8 +134,8 @@ mod tests {
             stats.record_error(&ClientError::Timeout(seconds));
         }
         let errors = stats.errors();
-        let lacking = "login: not-authorized: no such account, or it has another password; `stentor-load prepare` makes \
-                       accounts; the first was load4@example.org";
+        let lacking = "login: not-authorized: no such account, or a wrong password; create the accounts with \
+                       `stentor-load prepare`; the first failure was load4@example.org";
         assert_eq!((errors.get(lacking), errors.get("other errors")), (Some(&27), Some(&11)));
         assert_eq!(errors.len(), ERROR_TEXTS_MAX + 1);
     }

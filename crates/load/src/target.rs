@@ -417,7 +417,7 @@ mod tests {
             let output = login_error(error, || "load4@example.org".to_owned()).to_string();
             assert!(output.contains(expected), "{output}");
         };
-        check("not-authorized", "the first was load4@example.org");
+        check("not-authorized", "the first failure was load4@example.org");
         check("temporary-auth-failure", "SASL SCRAM: refused: <failure");
     }
 }

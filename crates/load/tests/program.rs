@@ -29,7 +29,7 @@ fn invalid_arguments_are_reported() {
         (&["seed", "--domain", "example.org", "Cargo.toml"], "Cargo.toml: File exists"),
         (&["chaos", "--clients", "9"], "--clients must be even"),
         (&["chaos", "--fault", "fire"], "rolling-restart"),
-        (&["chaos", "--fault", "all,kill"], "--fault all must stand alone"),
+        (&["chaos", "--fault", "all,kill"], "--fault all cannot be combined with other faults"),
         (&["chaos", "--fault", "partition", "--members", "1"], "needs at least two members"),
         (&["chaos", "--fault", "other-server-kill", "--traffic", "chats"], "needs the traffic federation"),
         (&["chaos", "--fault", "standby-kill"], "the fault standby-kill needs --store patroni"),

@@ -70,14 +70,14 @@ pub enum MongoOpenError {
     },
     /// A server without a cluster opens the store of a cluster.
     #[error(
-        "the store belongs to a cluster that has the member {0}: start this server as a member of it, or drain its \
-         members first"
+        "the store belongs to a cluster that has the member {0}: start this server as a member of that cluster, or \
+         drain its members first"
     )]
     HasMembers(String),
     /// A member of a cluster opens the store of another.
     #[error(
-        "the store belongs to the cluster {0:?}, which has members in it, be they running or not: name another \
-         database, or drain those members first"
+        "the store belongs to the cluster {0:?}, which still has members (running or not): use another database, or \
+         drain those members first"
     )]
     OtherCluster(String),
 }

@@ -251,7 +251,12 @@ async fn database(
     options.max_idle_time = Some(Duration::from_secs(300));
     let hosts = options.hosts.clone();
     let database = Client::with_options(options)?.default_database();
-    Ok((database.ok_or_else(|| MongoCallError::Permanent("the URL names no database".to_owned()))?, hosts))
+    Ok((
+        database.ok_or_else(|| {
+            MongoCallError::Permanent("the URL specifies no database; add its name as the path".to_owned())
+        })?,
+        hosts,
+    ))
 }
 
 impl DriverThread {
@@ -281,7 +286,7 @@ impl<T> PendingCall<T> {
     /// Blocks until the result is available, or the call times out.
     pub(crate) fn wait(self) -> Result<T, MongoCallError> {
         let result = self.result_within(self.deadline.saturating_duration_since(Instant::now()));
-        result.unwrap_or_else(|| Err(MongoCallError::Transient("no answer came in time".to_owned())))
+        result.unwrap_or_else(|| Err(MongoCallError::Transient("the request timed out".to_owned())))
     }
 
     /// The result, if it arrives within `time`.

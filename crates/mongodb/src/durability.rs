@@ -45,8 +45,8 @@ fn risk(set: &str) -> Option<String> {
     let total: usize = machines.values().sum();
     let (machine, count) = machines.into_iter().find(|(_, count)| count * 2 > total)?;
     Some(format!(
-        "the replica set {name} has {count} of its {total} servers with data on {machine}, so acknowledged messages are \
-         lost with that machine: give it three servers on three machines"
+        "the replica set {name} has {count} of its {total} data-bearing servers on {machine}, so acknowledged \
+         messages are lost if that machine fails: run three servers on three machines"
     ))
 }
 
@@ -57,9 +57,9 @@ mod tests {
     #[test]
     fn majority_on_one_machine_is_a_risk() {
         for (set, expected) in [
-            ("a/one:1", Some("1 of its 1 servers with data on one,")),
-            ("a/one:1,one:2,two:1", Some("2 of its 3 servers with data on one,")),
-            ("a/[::1]:1,[::1]:2,[::1]:3", Some("3 of its 3 servers with data on [::1],")),
+            ("a/one:1", Some("1 of its 1 data-bearing servers on one,")),
+            ("a/one:1,one:2,two:1", Some("2 of its 3 data-bearing servers on one,")),
+            ("a/[::1]:1,[::1]:2,[::1]:3", Some("3 of its 3 data-bearing servers on [::1],")),
             ("a/one:1,two:1", None),
             ("a/one:1,two:1,three:1", None),
         ] {

@@ -59,8 +59,8 @@ impl ExportSnapshot {
             let present = Self::take(connection)?;
             if present.counters != self.counters {
                 return Err(MongoCallError::Permanent(
-                    "MongoDB no longer has the state with which this backup began, and servers have written since: \
-                     stop them for the backup, or raise minSnapshotHistoryWindowInSeconds on all shards"
+                    "MongoDB no longer has the snapshot from which this backup began, and servers have written \
+                     since: stop them for the backup, or raise minSnapshotHistoryWindowInSeconds on all shards"
                         .to_owned(),
                 ));
             }

@@ -205,7 +205,7 @@ impl MongoLane {
             part.remove(&self.target.connection);
         }
         Err(AttemptError::Failure(StoreFailure::Fenced(match self.writer {
-            WriterId::Member(_) => "this member was fenced",
+            WriterId::Member(_) => "this cluster member was fenced",
             WriterId::Standalone(_) => "another server has opened the store",
         })))
     }
@@ -268,7 +268,9 @@ impl MongoLane {
 }
 
 fn out_of_order_error() -> StoreFailure {
-    StoreFailure::Broken("this is not the lane's next batch: somebody else writes there".to_owned())
+    StoreFailure::Broken(
+        "this is not the lane's next batch: another server is writing to the store".to_owned(),
+    )
 }
 
 impl StoreBackend for MongoLane {

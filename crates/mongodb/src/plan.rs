@@ -116,7 +116,7 @@ impl<'a> OwnerWrites<'a> {
 fn check_value_size(value_bytes: usize) -> Result<(), CommitError> {
     if value_bytes > VALUE_BYTES_MAX {
         return Err(CommitError::Store(format!(
-            "a value has {value_bytes} bytes, but MongoDB takes {VALUE_BYTES_MAX}"
+            "a value has {value_bytes} bytes, but MongoDB accepts at most {VALUE_BYTES_MAX}"
         )));
     }
     Ok(())
@@ -125,7 +125,7 @@ fn check_value_size(value_bytes: usize) -> Result<(), CommitError> {
 fn restore<'a>(folded: &mut FoldedWrites<'a>, row: &'a StoredRow) -> Result<(), CommitError> {
     match row {
         StoredRow::Entry { id, .. } | StoredRow::Tail(id) if id.0 > LOG_ID_MAX => {
-            return Err(CommitError::Store("the id of an entry is too great".to_owned()));
+            return Err(CommitError::Store("the id of an entry is too large".to_owned()));
         }
         StoredRow::Record { collection, key, version, value } => {
             check_value_size(value.len())?;

@@ -85,8 +85,9 @@ pub(crate) fn edit<T>(
         if cluster.write(connection, condition, (set, unset), REGISTER_TIMEOUT)? {
             return mongo_retry.run(|| fence::finish(connection, &mut cluster)).map(|()| result);
         }
-        mongo_retry
-            .wait(MongoCallError::Transient("other members keep changing the routing table".to_owned()))?;
+        mongo_retry.wait(MongoCallError::Transient(
+            "other cluster members keep changing the routing table".to_owned(),
+        ))?;
     }
 }
 
@@ -156,7 +157,7 @@ fn renew(
         Ok(lease) if lease.get_object_id("renewal").ok() == Some(renewal) => {
             Ok(RegistryResponse::Renewed { version: version(&leases)? })
         }
-        Ok(_) => Err(MongoCallError::Transient("a replaced primary has answered".to_owned())),
+        Ok(_) => Err(MongoCallError::Transient("the response came from a former primary".to_owned())),
     }
 }
 

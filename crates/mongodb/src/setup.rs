@@ -35,8 +35,8 @@ impl MongoTopology {
             (Ok("isdbgrid"), _) => Ok(Self::Sharded),
             (_, true) => Ok(Self::ReplicaSet(hello)),
             (_, false) => unsuitable(
-                "this server has no transactions, because it is in no replica set: name the routers (mongos) of a \
-                 sharded cluster, or the servers of a replica set",
+                "this MongoDB server does not support transactions, because it is not in a replica set: specify the \
+                 routers (mongos) of a sharded cluster, or the servers of a replica set",
             ),
         }
     }
@@ -112,7 +112,7 @@ mod tests {
             |hello| MongoTopology::read(hello).err().map(|error| error.to_string()).unwrap_or_default();
         assert_eq!(refused(doc! { "maxWireVersion": 25, "msg": "isdbgrid" }), "");
         assert_eq!(refused(doc! { "maxWireVersion": 27, "setName": "a" }), "");
-        assert!(refused(doc! { "maxWireVersion": 25 }).contains("no replica set"));
+        assert!(refused(doc! { "maxWireVersion": 25 }).contains("not in a replica set"));
         assert!(refused(doc! { "maxWireVersion": 21, "setName": "a" }).contains("8.0 or later"));
     }
 }

@@ -133,7 +133,9 @@ impl<'l> ConnectionAcceptor<'l> {
                 let suppressed = unexpected_header_log.lock().check(Instant::now());
                 if let Some(suppressed) = suppressed {
                     let port = socket.local_addr().map(|address| address.port()).ok();
-                    tracing::warn!(target: LOG_TARGET, %address, port, unsaid = suppressed, "a PROXY header came from no load balancer of this port; closed the connection");
+                    tracing::warn!(target: LOG_TARGET, %address, port, unsaid = suppressed,
+                        "a PROXY header came from an address that is not a configured load balancer for this \
+                         port; closed the connection");
                 }
             });
         });

@@ -23,7 +23,7 @@ pub(crate) enum ProxyHeaderError {
     Invalid,
     #[error("the header has more than {PROXY_HEADER_BYTES_MAX} bytes")]
     TooLong,
-    #[error("no whole header came within {} seconds", PROXY_HEADER_TIMEOUT.as_secs())]
+    #[error("no complete header arrived within {} seconds", PROXY_HEADER_TIMEOUT.as_secs())]
     TimedOut,
 }
 

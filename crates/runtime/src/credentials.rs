@@ -42,7 +42,7 @@ impl CredentialSource for StoreCredentials {
                 Ok(record.and_then(|record| KnownClient::from_json(&record.value)))
             }
             Some(QueryResult::Failed(why)) => Err(AuthBackendError::new(why)),
-            _ => Err(AuthBackendError::new("the store gave another answer")),
+            _ => Err(AuthBackendError::new("the store returned an unexpected response")),
         })
     }
 }
@@ -73,7 +73,7 @@ impl StoreCredentials {
                 submitted = shared.store.query(request);
             }
             submitted.map_err(|(why, _)| AuthBackendError::new(why.to_string()))?;
-            receiver.await.map_err(|_| AuthBackendError::new("the store gave no answer"))?
+            receiver.await.map_err(|_| AuthBackendError::new("the store did not respond"))?
         })
     }
 }
@@ -96,6 +96,6 @@ fn read(query_result: Vec<QueryResult>) -> Result<CredentialLookup, AuthBackendE
         (Some(QueryResult::Failed(why)), _) | (_, Some(QueryResult::Failed(why))) => {
             Err(AuthBackendError::new(why))
         }
-        _ => Err(AuthBackendError::new("the store gave another answer")),
+        _ => Err(AuthBackendError::new("the store returned an unexpected response")),
     }
 }

@@ -177,9 +177,10 @@ impl ArbiterDriver for LocalArbiter {
         let arbiter = self.state.number();
         tokio::task::spawn_local(async move {
             let keys = match shared.check_password_length(&password.0, crate::PasswordOrigin::Program) {
-                Ok(()) => {
-                    shared.derive(password.0).await.ok_or_else(|| "The password cannot be used.".into())
-                }
+                Ok(()) => shared
+                    .derive(password.0)
+                    .await
+                    .ok_or_else(|| "The password cannot be used. Choose a different one.".into()),
                 Err(why) => Err(format!("Too short: {why}.").into()),
             };
             shared.post(arbiter, RouterMessage::Own(owner, epoch, EntityEvent::KeysDerived(token, keys)));
@@ -224,7 +225,7 @@ impl ArbiterDriver for LocalArbiter {
             MetricEvent::FromMembers(items) => self.increment(RuntimeCounter::TakenFromMembers, items as u64),
             MetricEvent::Stale(Some(member)) => {
                 self.increment(RuntimeCounter::Stale, 1);
-                tracing::debug!(member = member.0, "dropped what an owner of before said");
+                tracing::debug!(member = member.0, "dropped a stale event from a slot's previous owner");
             }
             MetricEvent::ServerCall(request) => {
                 if let Some(receiver) = self.shared.call_handler.get() {
@@ -248,7 +249,8 @@ impl ArbiterDriver for LocalArbiter {
                 UnreadableValue { location, error: DecodeError::NewerVersion },
             ) => {
                 self.increment(RuntimeCounter::NewerValues, 1);
-                tracing::error!(owner = %owner.jid(), place = location, "refused to read data of a newer version of stentor");
+                tracing::error!(owner = %owner.jid(), place = location, "refused to read data written by a newer \
+                     version of stentor; upgrade this server");
             }
             MetricEvent::Unreadable(owner, UnreadableValue { location, error: DecodeError::Corrupt }) => {
                 self.increment(RuntimeCounter::DamagedValues, 1);

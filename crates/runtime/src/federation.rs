@@ -56,7 +56,7 @@ impl RuntimeShared {
             (Some(dialer), command) => dialer.execute(handle, command),
             (None, PeerCommand::Connect(link, _)) => {
                 let why = StanzaError::from(StanzaCondition::RemoteServerTimeout)
-                    .with_text("This server is starting.");
+                    .with_text("This server is starting. Try again shortly.");
                 handle.notify(PeerEvent::Disconnected(link, PeerDisconnect::Failed(why)));
             }
             // There is no such connection.

@@ -18,7 +18,7 @@ impl RuntimeHandle {
     pub async fn group_member(&self, account: &BareJid) -> Result<Option<NewGroupMember>, &'static str> {
         let query_result = self.read(EntityKey::User(account.clone()), account_query()).await;
         if !matches!(query_result[..], [QueryResult::Record(_), QueryResult::Record(_)]) {
-            return Err("the store did not answer; try again");
+            return Err("the store did not respond; try again");
         }
         let member =
             |(local, created): (&str, u64)| NewGroupMember { local: local.to_owned(), created, name: None };

@@ -83,10 +83,10 @@ fn unexpected_events(sim: &SimContext) -> BTreeMap<&'static str, u64> {
         ("links full", coverage.full),
         ("links lost", coverage.links_lost),
         ("slots moved", coverage.moved),
-        ("members taken out", coverage.taken_over),
+        ("members removed", coverage.taken_over),
         ("events held", coverage.held),
         ("effects stalled", coverage.stalled),
-        ("things said by an owner of before", coverage.stale),
+        ("stale events from a previous owner", coverage.stale),
         ("events returned", coverage.returned),
     ])
 }
@@ -113,7 +113,7 @@ impl LoadSimulation {
                 return Ok(());
             }
             if self.sim.queue.now() > STARTUP_TIMEOUT {
-                return Err("the members do not come to rest".to_owned());
+                return Err("the members do not reach a steady state".to_owned());
             }
         }
     }

@@ -174,7 +174,7 @@ impl Simulation {
         self.step(event);
         self.sim.history.check();
         if self.sim.coverage.steps > STEPS_MAX {
-            self.sim.history.violate("it does not come to rest".to_owned());
+            self.sim.history.violate("the simulation does not reach a steady state".to_owned());
         }
         self.sim.history.violation().is_none()
     }

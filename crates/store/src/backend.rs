@@ -238,12 +238,12 @@ pub(crate) fn check(owner: &EntityKey, write: &StoreWrite) -> Result<(), CommitE
     let name_bytes = match write {
         StoreWrite::Put { collection, key, .. } | StoreWrite::Delete { collection, key } => {
             if collection.0.contains('\0') {
-                return Err(CommitError::Store("the name of a collection has a NUL".to_owned()));
+                return Err(CommitError::Store("the name of a collection contains a NUL byte".to_owned()));
             }
             collection.0.len() + key.len()
         }
         StoreWrite::Append(append) if append.id.0 > LOG_ID_MAX => {
-            return Err(CommitError::Store("the id of an entry is too great".to_owned()));
+            return Err(CommitError::Store("the id of an entry is too large".to_owned()));
         }
         StoreWrite::Append(append) if !append.contact.as_deref().is_none_or(is_contact) => {
             return Err(CommitError::Store("the contact of an entry has a NUL, or is too long".to_owned()));

@@ -28,10 +28,10 @@ const FORMAT_MIN: u32 = 2;
 #[derive(Debug, thiserror::Error)]
 pub enum StoreDirectoryError {
     /// Another process has opened it.
-    #[error("{} is in use by another process", .0.display())]
+    #[error("{} is in use by another process; stop that process first", .0.display())]
     InUse(PathBuf),
     /// It was made by another engine.
-    #[error("{} was made by the engine {found}, not {requested}", path.display())]
+    #[error("{} was created by the engine {found}, not {requested}; set store.engine to {found}", path.display())]
     OtherEngine {
         /// The directory.
         path: PathBuf,
@@ -136,8 +136,10 @@ impl MarkerFile {
         if !(FORMAT_MIN..=FORMAT_MAX).contains(&marker.format) {
             let advice =
                 if marker.format > FORMAT_MAX { "; use a later version of this program" } else { "" };
-            let reason =
-                format!("format {}, where {FORMAT_MIN} to {FORMAT_MAX} are known{advice}", marker.format);
+            let reason = format!(
+                "it has format {}, but only {FORMAT_MIN} to {FORMAT_MAX} are supported{advice}",
+                marker.format
+            );
             return Err(unreadable(reason));
         }
         if marker.engine != engine {

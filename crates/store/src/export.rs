@@ -26,7 +26,7 @@ pub enum StoreExportError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The format level rose between the first line and the first row.
-    #[error("the store's format level rose while the export began; make it again")]
+    #[error("the store's format level was raised as the export began; run the export again")]
     LevelRose,
 }
 

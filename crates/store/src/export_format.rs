@@ -142,14 +142,14 @@ impl TryFrom<ExportLine> for OwnedRow {
                 (kind, owner, StoredRow::Tail(LogId(id)))
             }
             ExportLine::StentorExport(_) | ExportLine::Secret(_) | ExportLine::End(_) => {
-                return Err("it is no row");
+                return Err("it is not a row");
             }
         };
         if !kind.is_ascii_alphabetic() {
-            return Err("the kind of the owner is no letter");
+            return Err("the kind of the owner is not a letter");
         }
         if address.contains('\0') {
-            return Err("the owner has a NUL");
+            return Err("the owner contains a NUL byte");
         }
         check(&address, &row)?;
         Ok(Self { owner: RowOwner { kind: kind as u8, address }, row })
@@ -160,7 +160,7 @@ impl TryFrom<ExportLine> for OwnedRow {
 fn check(address: &str, row: &StoredRow) -> Result<(), &'static str> {
     let (name_bytes, value_bytes) = match row {
         StoredRow::Record { collection, .. } if collection.contains('\0') => {
-            return Err("the collection has a NUL");
+            return Err("the collection contains a NUL byte");
         }
         StoredRow::Record { collection, key, value, .. } => (collection.len() + key.len(), value.len()),
         StoredRow::Entry { contact: Some(contact), .. } if !is_contact(contact) => {
@@ -191,7 +191,7 @@ impl TryFrom<ExportValue> for Bytes {
         match value {
             ExportValue::Value(text) => Ok(text.into()),
             ExportValue::Base64(text) => {
-                Ok(STANDARD.decode(text).map_err(|_| "its value is no base64")?.into())
+                Ok(STANDARD.decode(text).map_err(|_| "its value is not valid base64")?.into())
             }
         }
     }

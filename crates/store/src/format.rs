@@ -27,7 +27,7 @@ pub trait StoreFormat: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatLevelError {
     /// Members run a program that would misread the data. Nothing was changed.
-    #[error("members whose program cannot read format level {level}: {}", members.join(", "))]
+    #[error("these cluster members cannot read format level {level}: {}", members.join(", "))]
     Unsupported {
         /// The level.
         level: FormatLevel,

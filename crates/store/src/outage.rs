@@ -18,7 +18,7 @@ impl OutageLogger {
     pub fn record_failure(&self, error: &dyn Display, since: Instant) {
         let lasted = self.0.lock().fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
-            tracing::warn!(reason = %error, seconds, "the database failed to answer; trying again");
+            tracing::warn!(reason = %error, seconds, "the database did not respond; retrying");
         }
     }
 
@@ -26,7 +26,7 @@ impl OutageLogger {
     pub fn record_success(&self) {
         let lasted = self.0.lock().end(Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
-            tracing::info!(seconds, "the database answers again");
+            tracing::info!(seconds, "the database is responding again");
         }
     }
 }

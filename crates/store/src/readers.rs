@@ -90,7 +90,7 @@ impl ReaderPools {
                 let plain = |query| if let StoreQuery::Throttled(page) = query { *page } else { query };
                 request.queries = request.queries.into_iter().map(plain).collect();
                 if let Err((_, request)) = searches.requests.push(request.arbiter, 0, request) {
-                    let failed = QueryResult::Failed("the store is busy, or closes".to_owned());
+                    let failed = QueryResult::Failed("the store is busy or shutting down".to_owned());
                     catch_panic(|| (request.reply)(vec![failed; request.queries.len()]));
                 } else {
                     std::thread::sleep(PACED_INTERVAL_PER_CORE.div_f64(cores as f64));

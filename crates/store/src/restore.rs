@@ -28,7 +28,7 @@ pub struct RestoreSummary {
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The directory contains a store or other files.
-    #[error("{} is not empty", .0.display())]
+    #[error("{} is not empty; use an empty directory", .0.display())]
     NotEmpty(PathBuf),
     /// The new store could not replace the existing folder.
     #[error("{} cannot be replaced by a new store: {reason}", directory.display())]
@@ -39,10 +39,10 @@ pub enum RestoreError {
         reason: io::Error,
     },
     /// The open store has rows already.
-    #[error("the store is not empty")]
+    #[error("the store is not empty; restore into a new store")]
     HasRows,
     /// A store in memory cannot be imported, because it is never saved.
-    #[error("nothing can be imported into the engine memory")]
+    #[error("nothing can be imported into the engine memory; set store.engine to a persistent engine")]
     Memory,
     /// The store could not be opened.
     #[error(transparent)]
@@ -58,11 +58,11 @@ pub enum RestoreError {
     Level(#[from] FormatLevelError),
     /// A later version of this program wrote the export. No row was imported.
     #[error(
-        "the export has version {0}, where 1 to {VERSION_MAX} are known; use a later version of this program"
+        "the export has version {0}, but only 1 to {VERSION_MAX} are supported; use a later version of this program"
     )]
     Newer(u32),
     /// The input does not begin like an export. No row was imported.
-    #[error("this is no export")]
+    #[error("this is not a Stentor export; use a file written by `stentor backup`")]
     NoExport,
     /// A line does not have this format.
     #[error("line {line}: {reason}")]
@@ -73,10 +73,10 @@ pub enum RestoreError {
         reason: String,
     },
     /// The export is incomplete.
-    #[error("the export is incomplete: it ends after line {0}, without its last line")]
+    #[error("the export is incomplete: it is truncated after line {0}; use a complete copy")]
     Truncated(u64),
     /// The last line does not match the lines before it.
-    #[error("the export is damaged: its rows do not match its last line")]
+    #[error("the export is damaged: its rows do not match its last line; use another copy")]
     Damaged,
 }
 
@@ -196,7 +196,7 @@ fn read_rows(
         rows += 1;
     }
     if reader.next_line()?.is_some() {
-        return Err(reader.line_error("something stands after the end".to_owned()));
+        return Err(reader.line_error("there is data after the last line".to_owned()));
     }
     Ok(RestoreSummary { rows, secret })
 }
@@ -248,7 +248,9 @@ impl<R: BufRead> ExportLineReader<R> {
             Ok(line) => Ok(Some((line, before))),
             Err(error) if !is_whole && error.is_eof() => Err(RestoreError::Truncated(self.line)),
             // The parser's own message quotes the line, which may contain secrets.
-            Err(error) => Err(self.line_error(format!("column {} is not as in an export", error.column()))),
+            Err(error) => {
+                Err(self.line_error(format!("column {} does not match the export format", error.column())))
+            }
         }
     }
 

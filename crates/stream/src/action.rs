@@ -162,7 +162,7 @@ impl From<PostponeReason> for StreamError {
     fn from(reason: PostponeReason) -> Self {
         match reason {
             PostponeReason::ServerError => Self::new(StreamCondition::InternalServerError)
-                .with_text("Nobody can log in at the moment. Try again later."),
+                .with_text("Login is temporarily unavailable. Try again later."),
             PostponeReason::TooManyFailures => Self::new(StreamCondition::PolicyViolation)
                 .with_text("Too many logins from this address have failed. Try again in a minute."),
         }

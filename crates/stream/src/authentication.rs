@@ -297,7 +297,7 @@ impl AuthenticationStage {
         match Stanza::from_raw(element, ns::CLIENT) {
             // XEP-0077 3.1: a host without registration responds with an error, and the stream continues.
             Ok(request) if !self.may_register(&request) => {
-                let text = "An account is to be had by invitation alone.";
+                let text = "Registration needs an invitation. Ask the administrator for one.";
                 let error = StanzaError::from(StanzaCondition::ServiceUnavailable);
                 let error = if self.host.invitations { error.with_text(text) } else { error };
                 if let Some(mut response) = request.error_reply(error) {

@@ -29,7 +29,8 @@ pub(crate) fn header(
     context.lang = header.lang;
     context.open(Some(&host.domain), header.from.as_ref(), out);
     if !header.has_version {
-        let text = "Streams before XMPP 1.0 have neither TLS nor SASL.";
+        let text = "Streams before XMPP 1.0 are not supported, because they have neither TLS nor SASL. Use \
+             version 1.0.";
         return Err(StreamError::new(StreamCondition::UnsupportedVersion).with_text(text));
     }
     let settings = Arc::clone(&context.settings);

@@ -46,7 +46,7 @@ pub enum JidError {
     #[error("the localpart is empty, too long or has a character that is not allowed")]
     Local,
     /// The domainpart (RFC 7622 3.2).
-    #[error("the domainpart is empty, too long or no domain name or IP address")]
+    #[error("the domainpart is empty, too long or not a domain name or IP address")]
     Domain,
     /// The resourcepart (RFC 7622 3.4). Also a resourcepart that must be absent or present.
     #[error("the resourcepart is empty, too long or has a character that is not allowed")]

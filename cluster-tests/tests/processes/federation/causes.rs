@@ -22,7 +22,7 @@ fn scenario(testbed: &FederationTestbed) -> Result {
         // The server does not follow an endless chain of records.
         ("many.test", "connection refused"),
         ("loop.test", "there is no such domain"),
-        ("their.test", "not signed by an authority that this server trusts"),
+        ("their.test", "not signed by a CA that this server trusts"),
     ] {
         match testbed.command(&["s2s", "check", domain], "") {
             Err(error) if error.contains(cause) => {}

@@ -226,22 +226,22 @@ pub enum ArbiterReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RejectReason {
     /// The lease of this member has expired.
-    #[error("too much waits for the lease")]
+    #[error("too many events are queued until the lease is renewed")]
     Lease,
     /// The slot is moving to or from this member.
-    #[error("too much waits for a slot that moves")]
+    #[error("too many events are queued for a slot that is moving")]
     Slot,
     /// The link is full.
-    #[error("too much waits for another member")]
+    #[error("too many events are queued for another cluster member")]
     Member,
     /// Other members have a newer routing table.
-    #[error("too much waits for a newer table")]
+    #[error("too many events are queued until a newer routing table arrives")]
     Table,
     /// The entity's mailbox is full, or the entity is stopping.
     #[error(transparent)]
     Gate(#[from] GateError),
     /// The entity has panicked too often.
-    #[error("it is broken")]
+    #[error("the entity has panicked too often")]
     Broken,
 }
 

@@ -56,23 +56,29 @@ pub enum CoordinatorAction {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipEnd {
     /// It has left on request.
-    #[error("this member has left the cluster")]
+    #[error("this server has left the cluster")]
     Left,
     /// Other members have removed it because it was silent. It may join again, as another incarnation.
-    #[error("the other members removed this one from the cluster: its lease was not renewed in time")]
+    #[error(
+        "the other cluster members removed this server from the cluster: its lease was not renewed in time"
+    )]
     Fenced,
     /// The store has lost changes of the table that it had confirmed. This happens if a stand-by is promoted that did
     /// not have all of them. So this member's table is no longer valid. It may join again, as another incarnation.
-    #[error("the store has an older routing table than this member: it was restored or lost commits")]
+    #[error(
+        "the store has an older routing table than this server: the store was restored or has lost commits"
+    )]
     WentBack,
     /// A live member has the same name. Nothing was changed.
-    #[error("a member named {name:?} is alive in this cluster; each needs a name of its own")]
+    #[error(
+        "a member named {name:?} is already running in this cluster; give each cluster member a unique name"
+    )]
     NameInUse {
         /// The name.
         name: Box<str>,
     },
     /// Settings differ that must be equal on all members. Nothing was changed.
-    #[error("the settings that all members must share differ between {name:?} and the member {other:?}")]
+    #[error("the settings that all cluster members must share differ between {name:?} and {other:?}")]
     SettingsDiffer {
         /// This member's name.
         name: Box<str>,
@@ -83,8 +89,8 @@ pub enum MembershipEnd {
     },
     /// The two members have no version of the wire in common. Nothing was changed.
     #[error(
-        "{name:?} speaks versions {}-{} of the cluster protocol, and the member {other:?} {}-{}: \
-         stop all members, upgrade them, and start them again",
+        "{name:?} supports versions {}-{} of the cluster protocol, but {other:?} supports {}-{}: stop all cluster \
+         members, upgrade them, and start them again",
         ours.0, ours.1, theirs.0, theirs.1
     )]
     WireDiffers {

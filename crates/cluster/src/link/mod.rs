@@ -36,7 +36,7 @@ pub use settings::{LinkLimits, LinkSettings};
 /// There is no room for an event, and it was not accepted. The caller rejects it: a forward stays in its outbox, a
 /// relay gets an error, a session is closed and can resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the queue for this member is full")]
+#[error("the queue for this cluster member is full")]
 pub struct LinkFullError;
 
 /// Why a connection ended.
@@ -46,7 +46,7 @@ pub enum DisconnectReason {
     #[error("the connection is closed")]
     Closed,
     /// The peer was silent for too long.
-    #[error("it stopped answering")]
+    #[error("it stopped responding")]
     Silent,
     /// The peer opened another connection.
     #[error("it opened a new connection")]

@@ -38,17 +38,17 @@ pub enum HandshakeError {
     #[error("it belongs to another cluster")]
     OtherCluster,
     /// It is not the expected member, or not the expected incarnation.
-    #[error("it is {} now", .0.0)]
+    #[error("it is now the cluster member with id {}", .0.0)]
     OtherMember(MemberId),
     /// It does not find the other member in its table. It may have to fetch a newer one first.
-    #[error("it does not know this member")]
+    #[error("it does not know this cluster member")]
     UnknownMember,
     /// The two have no version in common. The value is its lowest and highest version.
-    #[error("it speaks versions {} to {} of the cluster protocol", .0.0, .0.1)]
+    #[error("it supports only versions {} to {} of the cluster protocol", .0.0, .0.1)]
     NoVersion((u16, u16)),
     /// The number of received frames does not fit the number of sent frames. So one end has lost its state, which
     /// never happens in normal operation.
-    #[error("it has another record of this connection")]
+    #[error("its state of this connection differs from this server's")]
     OtherHistory,
 }
 

@@ -142,5 +142,9 @@ pub(crate) fn response_payload(value: &impl Serialize) -> Element {
 /// The beginning of a text, with a note if it is not the whole.
 pub(crate) fn truncate_text(text: &str, bytes_max: usize) -> String {
     let start = text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default();
-    if start.len() == text.len() { text.to_owned() } else { format!("{start} [cut after {bytes_max} bytes]") }
+    if start.len() == text.len() {
+        text.to_owned()
+    } else {
+        format!("{start} [truncated after {bytes_max} bytes]")
+    }
 }

@@ -284,7 +284,7 @@ fn steps(message: &MessageEvents<'_>, recipient: Option<&TraceView>) -> Vec<Trac
             step(DeliveryStage::Delivered, Some(last.at), Some("it is not stored"))
         }
         (DeliveryState::Passed, _) => {
-            step(DeliveryStage::Delivered, Some(last.at), Some("it was passed on without a confirmation"))
+            step(DeliveryStage::Delivered, Some(last.at), Some("it was forwarded without a confirmation"))
         }
         (DeliveryState::Done(at), TraceDirection::Received) => step(DeliveryStage::Delivered, *at, None),
         (DeliveryState::Done(at), _) if recipient.is_none() => {

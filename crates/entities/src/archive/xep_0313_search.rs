@@ -155,7 +155,8 @@ impl ArchiveSearch {
                 }
             }
             "ids" if values.len() > IDS_MAX => {
-                let text = format!("A query can name at most {IDS_MAX} messages.");
+                let text =
+                    format!("A query can specify at most {IDS_MAX} messages. Split it into several queries.");
                 return Err(StanzaError::from(StanzaCondition::PolicyViolation).with_text(text));
             }
             "ids" => {

@@ -71,7 +71,7 @@ impl DelegatedBounces {
 /// Sends a bounce that cannot be stored.
 fn send_unstored(domain: EntityKey, error: Stanza, effects: &mut Effects) {
     effects.limit_reached(format!(
-        "An error for a sender at {} cannot be stored now. It is sent, but a failure can lose it.",
+        "An error reply for a sender at {} cannot be stored now. It is sent anyway, but is lost if a server fails.",
         domain.jid()
     ));
     effects.send(domain, EntityEvent::Relay(error));

@@ -146,7 +146,8 @@ impl ReliableDelivery {
                 effects.delete(SEEN, oldest.as_str());
             }
             effects.limit_reached(format!(
-                "The limit of senders whose duplicates are detected is {SENDERS_MAX}. The least recent are forgotten."
+                "Duplicate detection is limited to {SENDERS_MAX} senders. The least recent senders are no longer \
+                 tracked."
             ));
         }
         let last = self.forward_history.last.entry(name.sender.jid().clone()).or_default();

@@ -231,8 +231,11 @@ impl LoadedGroup {
             return false;
         }
         if response.since.is_none() {
-            effects
-                .limit_reached(format!("The group {} has no room: another room has its address.", self.id));
+            effects.limit_reached(format!(
+                "The group {} has no room, because another room already uses its address. Delete that \
+                     room to free the address.",
+                self.id
+            ));
         }
         let mut draft = self.draft(next);
         match response.since {

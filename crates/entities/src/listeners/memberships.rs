@@ -81,8 +81,8 @@ impl AccountListener for RoomMemberships {
         let Some(room) = stanza.from().filter(is_room).map(Jid::as_str) else { return FilterStep::Continue };
         if notice.is && account.rooms.len() >= ROOMS_MAX && !account.rooms.contains(room) {
             account.notify_limit(&format!(
-                "The limit of rooms that an account remembers is {ROOMS_MAX}. \
-                 If your account is removed, it stays a member of {room}."
+                "An account can track its membership in at most {ROOMS_MAX} rooms. If your account is deleted, it \
+                 will remain a member of {room}."
             ));
             return FilterStep::CONSUMED;
         }

@@ -150,8 +150,8 @@ impl RoomView<'_, MentionListener> {
         let messages = self.hosts().limits.outbox_max;
         let bytes = self.hosts().limits.outbox_bytes_max;
         let text = format!(
-            "{count} of the people whom you mentioned were not notified. \
-             The limit of notifications that wait in a room is {messages}, or {bytes} bytes."
+            "{count} of the people whom you mentioned were not notified. A room can queue at most {messages} \
+             notifications, or {bytes} bytes. Mention them again later."
         );
         let mut notice = Stanza::message(MessageType::Headline).with_from(self.jid());
         notice.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());

@@ -74,7 +74,7 @@ impl RoomListener for RoomAvatar {
             Err(_) => Err("its XML is invalid".to_owned()),
             Ok(Err(error)) => Err(error.text.unwrap_or_default()),
             Ok(Ok(_)) if room.hashes.is_empty() => {
-                Err("a room keeps its vCard only with a picture".to_owned())
+                Err("a room's vCard is stored only if it has a picture".to_owned())
             }
             Ok(Ok(_)) => Ok(()),
         })
@@ -115,7 +115,7 @@ impl RoomView<'_, RoomAvatar> {
             .query_store(vec![StoreQuery::Record { collection: VCARD, key: AVATAR_RECORD.into() }], on_result)
         {
             true => Ok(IqResponse::Deferred),
-            false => Err(limit::full("requests that wait for a picture", READS_MAX)),
+            false => Err(limit::full("pending requests for a picture", READS_MAX)),
         }
     }
 

@@ -119,7 +119,7 @@ impl RemoteDomain {
             was_open = true;
         }
         for culprit in culprits {
-            let text = "The connection ends each time at this stanza.";
+            let text = "The connection is closed every time this stanza is sent, so it cannot be delivered.";
             let why = StanzaError::from(StanzaCondition::RemoteServerTimeout).with_text(text);
             self.reject(culprit, why, effects);
         }

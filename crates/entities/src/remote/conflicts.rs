@@ -55,7 +55,7 @@ impl RemoteDomain {
         if self.conflicts.waiting.len() >= self.connections_max()
             && let Some((before, _)) = self.conflicts.waiting.pop_front()
         {
-            reject(before, "The component has connected once more.", effects);
+            reject(before, "A newer connection of this component has replaced this one.", effects);
         }
         self.conflicts.waiting.push_back((session, name.into()));
         self.conflicts.deadline = now.monotonic + CONFLICT_PROBE_TIMEOUT;
@@ -80,8 +80,10 @@ impl RemoteDomain {
     fn reject_waiting(&mut self, effects: &mut Effects) {
         for (session, _) in std::mem::take(&mut self.conflicts.waiting) {
             let text = match self.connections_max() {
-                1 => "The component is connected already.".to_owned(),
-                most => format!("The limit of connections of the component is {most}."),
+                1 => "The component is already connected. Close its other connection first.".to_owned(),
+                most => {
+                    format!("The component can have at most {most} connections. Close one of them first.")
+                }
             };
             reject(session, &text, effects);
         }
@@ -114,7 +116,7 @@ impl RemoteDomain {
                 &link.state
                 && self.conflicts.unresponsive.contains(number)
             {
-                reject(*session, "The component has connected once more.", effects);
+                reject(*session, "A newer connection of this component has replaced this one.", effects);
                 link.requeue_in_flight();
             }
         }

@@ -186,7 +186,7 @@ impl RemoteLink {
                 if self.sent_presence.len() >= PRESENCE_MAX && !self.sent_presence.contains_key(&key) =>
             {
                 effects.limit_reached(format!(
-                    "The limit of presence that a component gets again when it reconnects is {PRESENCE_MAX}."
+                    "At most {PRESENCE_MAX} presence stanzas are resent to a component when it reconnects."
                 ));
             }
             PresenceType::Available => {

@@ -304,7 +304,7 @@ impl RemoteDomain {
             let is_component = |from: &Jid| self.hosts.components.contains_key(from.domain());
             if stanza.from().is_some_and(is_component) {
                 let why = outcome::unserved_sender_error()
-                    .with_text("The component may not speak with other servers.");
+                    .with_text("The component is not allowed to communicate with other servers.");
                 self.bounce(&stanza, why, effects);
             }
             return;

@@ -103,8 +103,10 @@ impl RemoteDomain {
 /// The error for a stanza that finds the queue full.
 pub(super) fn queue_full_error() -> StanzaError {
     let mebibytes = WAITING_BYTES_MAX >> 20;
-    let text =
-        format!("The limit is reached: {WAITING_MAX} stanzas or {mebibytes} MiB wait for this domain.");
+    let text = format!(
+        "The limit is reached: {WAITING_MAX} stanzas or {mebibytes} MiB are queued for this domain. Try again \
+             later."
+    );
     StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text)
 }
 

@@ -156,7 +156,7 @@ impl RemoteDomain {
         remote_link.state = RemoteLinkState::Idle;
         let (why, is_permanent) = match why {
             PeerDisconnect::Closed => {
-                let text = "The other server closes the stream.";
+                let text = "The other server closed the stream. Try again later.";
                 (StanzaError::from(StanzaCondition::RemoteServerTimeout).with_text(text), false)
             }
             PeerDisconnect::Failed(why)
@@ -371,7 +371,7 @@ impl RemoteDomain {
         }
         if awaits_ack && silent >= ACK_TIMEOUT {
             let error = StanzaError::from(StanzaCondition::RemoteServerTimeout)
-                .with_text("The other server does not answer.");
+                .with_text("The other server is not responding. Try again later.");
             self.on_disconnect(now, number, PeerDisconnect::Failed(error), effects);
             return Some(POLL_INTERVAL_RANGE.0);
         }

@@ -39,7 +39,7 @@ impl PresenceWatchers {
                 if self.is_full() && !self.clients.contains(from) =>
             {
                 effects.limit_reached(format!(
-                    "The limit of clients that exchange presence with a domain again after its outage is {CLIENTS_MAX}."
+                    "After an outage of a domain, presence is exchanged again for at most {CLIENTS_MAX} clients."
                 ));
             }
             PresenceType::Available | PresenceType::Probe => self.add(from.clone()),

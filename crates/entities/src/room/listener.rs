@@ -202,7 +202,7 @@ impl Room {
     ) -> ImportResult {
         let mut import_result = None;
         each!(L => import_result = import_result.or_else(|| L::import(&mut RoomView::new(self, now, effects), record)));
-        import_result.unwrap_or_else(|| Err("a room has no such data".to_owned()))
+        import_result.unwrap_or_else(|| Err("this kind of data is not supported for a room".to_owned()))
     }
 
     pub(super) fn subscribers(&self) -> &RoomSubscribers {

@@ -211,7 +211,7 @@ impl RoomFinder {
     fn finish_batch(self, batch: IndexBatch) -> Result<Element, StanzaError> {
         let page = &self.search.page;
         if page.is_backward || page.before.is_some() {
-            let text = "So many rooms have these words that the result can only be read forwards.";
+            let text = "Too many rooms match to page backwards. Page forwards, or narrow the search.";
             return Err(StanzaError::new(StanzaCondition::FeatureNotImplemented).with_text(text));
         }
         let rooms: Vec<_> = self.found.into_iter().chain(batch.found).take(page.max).collect();

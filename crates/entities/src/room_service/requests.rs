@@ -146,11 +146,11 @@ impl RoomService {
     fn enqueue(&mut self, request: RoomServiceRequest, effects: &mut Effects) {
         let searcher = request.searcher();
         let (what, max) = if self.requests.is_full() && request.request_id.is_none() {
-            ("requests that wait", QUEUED_MAX)
+            ("pending requests", QUEUED_MAX)
         } else if searcher.is_some()
             && self.requests.iter().filter(|queued| queued.searcher() == searcher).count() >= SEARCHES_MAX
         {
-            ("your searches at a time", SEARCHES_MAX)
+            ("your concurrent searches", SEARCHES_MAX)
         } else {
             self.requests.push(request, &self.reports);
             return;

@@ -55,7 +55,7 @@ impl ChannelSearch {
             }
             (Some(text), false) if text.split_whitespace().count() > WORDS_MAX => {
                 let error = search_error(StanzaCondition::BadRequest, "invalid-search-terms");
-                return Err(error.with_text(format!("The limit of words in a search is {WORDS_MAX}.")));
+                return Err(error.with_text(format!("A search can have at most {WORDS_MAX} words.")));
             }
             (text, _) => text.unwrap_or_default().split_whitespace().map(str::to_lowercase).collect(),
         };

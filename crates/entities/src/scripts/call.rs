@@ -124,19 +124,24 @@ fn check_text(text: &str) -> Result<(), String> {
 
 /// Reads an element that a script has written.
 pub(super) fn element(xml: &str) -> Result<Element, String> {
-    let element = Element::parse(xml, ns::CLIENT).map_err(|why| format!("this is not one element: {why}"))?;
+    let element =
+        Element::parse(xml, ns::CLIENT).map_err(|why| format!("expected exactly one XML element: {why}"))?;
     check_namespace(element.namespace())?;
     Ok(element)
 }
 
 fn check_namespace(namespace: &str) -> Result<(), String> {
     let is_own = protocol::is_internal(namespace) || namespace == ns::STANZA_IDS;
-    if is_own { Err(format!("the elements of {namespace} are the server's")) } else { Ok(()) }
+    if is_own {
+        Err(format!("the namespace {namespace} is reserved for the server; use your own namespace"))
+    } else {
+        Ok(())
+    }
 }
 
 fn push<T>(list: &mut Vec<T>, item: T, what: &str) -> Result<(), String> {
     if list.len() >= ACTIONS_MAX {
-        return Err(format!("a call can have {ACTIONS_MAX} {what}"));
+        return Err(format!("a call can have at most {ACTIONS_MAX} {what}"));
     }
     list.push(item);
     Ok(())
@@ -193,7 +198,7 @@ impl HookCall {
     /// Fails if a stanza of this size has grown too much.
     fn check_size(&self, size: usize) -> Result<(), String> {
         if size > self.original_size + GROWTH_BYTES_MAX {
-            return Err(format!("a message can grow by {GROWTH_BYTES_MAX} bytes"));
+            return Err(format!("a message can grow by at most {GROWTH_BYTES_MAX} bytes"));
         }
         Ok(())
     }
@@ -212,7 +217,7 @@ impl HookCall {
             Value::Object(_) => {
                 serde_json::from_value(value).map_err(|why| format!("{hook} returns an {why}"))?
             }
-            _ => return Err(format!("{hook} returns {value}, but can return nothing, or refuse(\"why\")")),
+            _ => return Err(format!("{hook} returns {value}, but must return nothing or refuse(\"why\")")),
         };
         let HookResult { refuse, condition, drop, affiliation, settings, result } = &hook_result;
         let can_drop =
@@ -228,7 +233,7 @@ impl HookCall {
             return Err(format!("{hook} cannot return {part}"));
         }
         if let Some(name) = condition.as_ref().filter(|name| StanzaCondition::from_name(name).is_none()) {
-            return Err(format!("{name} is no condition of RFC 6120"));
+            return Err(format!("{name} is not a stanza error condition of RFC 6120"));
         }
         if let Some(text) = refuse {
             check_text(text)?;
@@ -253,24 +258,27 @@ impl HookCall {
     fn deadline(&self, seconds: Option<f64>) -> Result<Option<u64>, String> {
         match seconds {
             Some(seconds @ 0.0..=SECONDS_MAX) => Ok(Some(self.now + (seconds * 1_000.0) as u64)),
-            Some(seconds) => Err(format!("{seconds} is not from 0 to {SECONDS_MAX} seconds")),
+            Some(seconds) => Err(format!("{seconds} is out of range; use 0 to {SECONDS_MAX} seconds")),
             None => Ok(None),
         }
     }
 
     fn store(&mut self, name: &str, is_timer: bool, until: Option<u64>, value: Value) -> Result<(), String> {
         if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
-            return Err(format!("a name has at most {NAME_BYTES_MAX} bytes, and no control character"));
+            return Err(format!("a name can have at most {NAME_BYTES_MAX} bytes, and no control characters"));
         }
         let script_value = ScriptValue::new(&self.script.name, name, is_timer, until, value);
         let key = script_value.key();
         let changes = &self.effects.changes;
         if changes.len() >= CHANGES_MAX && !changes.contains_key(&key) {
-            return Err(format!("a call can change {CHANGES_MAX} values and timers"));
+            return Err(format!("a call can change at most {CHANGES_MAX} values and timers"));
         }
         let size = script_value.bytes();
         if !self.has_room_for(&key, size) {
-            return Err(format!("a script can keep {STORED_BYTES_MAX} bytes in one account or room"));
+            return Err(format!(
+                "a script can store at most {STORED_BYTES_MAX} bytes per account or room; remove values that it no \
+                 longer needs"
+            ));
         }
         self.changed_sizes.insert(key.clone(), size);
         self.effects.changes.insert(key, script_value);
@@ -308,7 +316,12 @@ impl HookCall {
     /// Adds one to a value, and returns the sum. The value expires `seconds` after its first increment.
     pub fn increment(&mut self, name: &str, seconds: Option<f64>) -> Result<u64, String> {
         let (count, until) = match self.lookup_unexpired(name).filter(|kept| !kept.is_removal()) {
-            Some(kept) => (kept.value.as_u64().ok_or_else(|| format!("{name} is no count"))?, kept.until),
+            Some(kept) => (
+                kept.value.as_u64().ok_or_else(|| {
+                    format!("the value stored as {name} is not a counter; use another name")
+                })?,
+                kept.until,
+            ),
             None => (0, self.deadline(seconds)?),
         };
         let count = count.saturating_add(1);
@@ -318,7 +331,7 @@ impl HookCall {
     /// Starts the timer with this name anew. Without seconds, it ends the timer.
     pub fn set_timer(&mut self, name: &str, seconds: Option<f64>, data: Value) -> Result<(), String> {
         if !self.script.manifest.hooks.contains(&ScriptHook::Event) {
-            return Err("a timer needs the function event".to_owned());
+            return Err("a timer needs the function event; define it in the script".to_owned());
         }
         // A timer that sets itself again must not fill its thread.
         self.store(name, true, self.deadline(seconds.map(|seconds| seconds.max(1.0)))?, data)
@@ -328,7 +341,7 @@ impl HookCall {
     pub fn add_action(&mut self, action: ScriptAction) -> Result<(), String> {
         match &action {
             ScriptAction::Send { to, text } => {
-                Jid::parse(to).map_err(|why| format!("{to:?} is no address: {why}"))?;
+                Jid::parse(to).map_err(|why| format!("{to:?} is not a valid address: {why}"))?;
                 check_text(text)?;
             }
             ScriptAction::Call { .. } if self.script.has_role => {}
@@ -348,7 +361,7 @@ impl HookCall {
     pub fn increment_metric(&mut self, name: &str) -> Result<(), String> {
         let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         if !(1..=63).contains(&name.len()) || !name.bytes().all(is_allowed) {
-            return Err("a counter's name has 1 to 63 lower-case letters, digits and _".to_owned());
+            return Err("a counter's name must have 1 to 63 lower-case letters, digits and _".to_owned());
         }
         push(&mut self.effects.counters, name.to_owned(), "counts")
     }
@@ -357,10 +370,12 @@ impl HookCall {
     pub fn call_service(&mut self, request: WebRequest) -> Result<Value, String> {
         let service = &request.service;
         if self.hook == ScriptHook::Event {
-            return Err("event cannot ask, since nothing waits for it; use a webhook".to_owned());
+            return Err(
+                "event cannot use ask, because it cannot wait for a response; use a webhook".to_owned()
+            );
         }
         if !self.script.services.contains(service) {
-            return Err(format!("the script's settings have no service {service}"));
+            return Err(format!("the script's settings have no service {service}; add it to services"));
         }
         self.await_response(request)
     }
@@ -369,7 +384,7 @@ impl HookCall {
     /// host's entity as it does for a web service.
     pub fn increment_at_host(&mut self, name: &str, seconds: Option<f64>) -> Result<Value, String> {
         if self.hook == ScriptHook::Event {
-            return Err("event cannot use host_count, since nothing waits for it".to_owned());
+            return Err("event cannot use host_count, because it cannot wait for a response".to_owned());
         }
         self.deadline(seconds)?;
         self.await_response(WebRequest { service: HOST_COUNTERS.to_owned(), body: json!([name, seconds]) })
@@ -378,20 +393,21 @@ impl HookCall {
     fn await_response(&mut self, request: WebRequest) -> Result<Value, String> {
         let service = &request.service;
         match self.responses.get(self.responses_used) {
-            _ if self.effects.request.is_some() => Err("the call waits".to_owned()),
+            _ if self.effects.request.is_some() => Err("the call is waiting for a response".to_owned()),
             Some((responded, response)) if responded == service => {
                 self.responses_used += 1;
                 response.clone().map_err(|why| format!("the service {service}: {why}"))
             }
-            Some((responded, _)) => {
-                Err(format!("the call has asked {responded}, and now asks {service} instead"))
-            }
+            Some((responded, _)) => Err(format!(
+                "the call first asked {responded}, but asks {service} when it is run again; make the same \
+                     requests in the same order"
+            )),
             None if self.responses_used >= REQUESTS_MAX => {
-                Err(format!("a call can ask {REQUESTS_MAX} times"))
+                Err(format!("a call can use ask at most {REQUESTS_MAX} times"))
             }
             None => {
                 self.effects.request = Some(request);
-                Err("the call waits".to_owned())
+                Err("the call is waiting for a response".to_owned())
             }
         }
     }

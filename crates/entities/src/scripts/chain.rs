@@ -142,7 +142,9 @@ impl ScriptRunner {
         hosts: &Hosts,
         to: ScriptWriter<'_, '_>,
     ) -> Result<Value, String> {
-        let script = hosts.script(&request.script).ok_or("another member lacks the script")?;
+        let script = hosts
+            .script(&request.script)
+            .ok_or("another cluster member does not have the script; configure it on every server")?;
         let (name, seconds): (String, Option<f64>) =
             serde_json::from_value(request.request.body).map_err(|error| error.to_string())?;
         let mut call = HookCall::new(script, ScriptHook::Event, to.now.unix, None, Arc::default());
@@ -212,10 +214,12 @@ impl ScriptRunner {
             let (HookCall { stanza: changed, is_changed, mut effects, .. }, mut hook_result) = call.run();
             match effects.request.take().zip(stanza) {
                 Some(_) if self.suspended.len() >= SUSPENDED_MAX => {
-                    hook_result = Err(format!("{SUSPENDED_MAX} questions of {owner} wait already"));
+                    hook_result = Err(format!("{SUSPENDED_MAX} requests of {owner} are already pending"));
                 }
                 Some((request, _)) if request.service == HOST_COUNTERS && hosts.level < FormatLevel::V4 => {
-                    hook_result = Err("host_count needs format level 4".to_owned());
+                    hook_result =
+                        Err("host_count needs format level 4; run `stentor cluster upgrade finish`"
+                            .to_owned());
                 }
                 Some((request, stanza)) => {
                     responses.push((script.name.clone(), hook, request.service.clone(), None));
@@ -247,8 +251,11 @@ impl ScriptRunner {
                     Some(refusal(script, condition.unwrap_or(StanzaCondition::PolicyViolation), text))
                 }
                 Err(_) if !script.allows_on_failure && hook != ScriptHook::Event => {
-                    let error =
-                        refusal(script, StanzaCondition::InternalServerError, "A rule could not be checked.");
+                    let error = refusal(
+                        script,
+                        StanzaCondition::InternalServerError,
+                        "A server rule could not be checked. Try again later.",
+                    );
                     Some(error.with_type(StanzaErrorType::Wait))
                 }
                 _ => None,
@@ -365,7 +372,7 @@ impl ScriptRunner {
             for ScriptValue { script, .. } in due.iter().filter(|timer| hosts.script(&timer.script).is_none())
             {
                 to.out.limit_reached(format!(
-                    "A timer is dropped, since the settings have no script {script}."
+                    "A timer was dropped, because the script {script} is no longer configured."
                 ));
             }
             return (due, None);
@@ -378,7 +385,7 @@ impl ScriptRunner {
             self.suspended.retain(|suspended| suspended.number != number);
             return Default::default();
         };
-        *response = Some(Err("no answer in time".to_owned()));
+        *response = Some(Err("the request timed out".to_owned()));
         to.out.set_timer(RESPONSE_GRACE, number);
         (Vec::new(), Some(suspended.stanza.0.clone()))
     }

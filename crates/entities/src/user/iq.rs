@@ -433,7 +433,9 @@ impl User {
             Ok(HandlerResponse::Query(..) | HandlerResponse::Exclusive(_))
                 if !holds_lock && self.is_full_for(stanza) =>
             {
-                let text = format!("At most {WAITING_MAX} requests, or {WAITING_BYTES_MAX} bytes, can wait.");
+                let text = format!(
+                    "At most {WAITING_MAX} requests, or {WAITING_BYTES_MAX} bytes, can be pending. Try again later."
+                );
                 stanza.error_reply(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text))
             }
             Ok(HandlerResponse::Exclusive(handler)) => {

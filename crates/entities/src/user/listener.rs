@@ -270,7 +270,7 @@ impl User {
         each!(L => if let Some(import_result) = L::import(&mut AccountView::new(self, now, effects), record, notes) {
             return import_result;
         });
-        Err("an account has no such data".to_owned())
+        Err("this kind of data is not supported for an account".to_owned())
     }
 
     pub(super) fn is_absence_watched(&self) -> bool {

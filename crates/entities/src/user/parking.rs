@@ -93,7 +93,7 @@ impl User {
                 Some(client) if client.is_managed || self.is_removed() => {}
                 Some(_) => {
                     let error = StanzaError::new(StanzaCondition::ResourceConstraint)
-                        .with_text("The stream ended before the message was checked.");
+                        .with_text("The stream ended before the message was checked. Send it again.");
                     for event in line.events {
                         let EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) = event else {
                             continue;

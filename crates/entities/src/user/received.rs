@@ -366,7 +366,7 @@ impl User {
             () if self.hosts.is_banned(other, own.domain()) => format!("{other} is banned"),
             () if self.is_blocked(from) => format!("{own} has blocked {other}"),
             () if self.is_unwanted_non_contact(from) => {
-                format!("{other} is no contact of {own}, and strangers are refused")
+                format!("{other} is not a contact of {own}, and messages from strangers are refused")
             }
             () if self.resources.is_empty() && !self.has_offline_capacity(1) => {
                 format!("the inbox of {own} is full")

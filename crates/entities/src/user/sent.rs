@@ -247,7 +247,7 @@ impl User {
         resource.handled = resource.handled.saturating_sub(1);
         resource.accepts_errors = true;
         if let Some(session) = resource.session {
-            let text = "too many errors wait for your acknowledgement";
+            let text = "too many errors are waiting for your client's acknowledgement";
             let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
             effects.send_to_session(session, ToSession::End(error));
         }

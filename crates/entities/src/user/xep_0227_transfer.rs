@@ -78,7 +78,9 @@ fn usable_keys(credentials: Option<&TransferCredentials>, notes: &mut ImportNote
             Ok(_) => {
                 usable.insert(hash.clone(), json!(keys));
             }
-            Err(_) => notes.push(format!("its {hash} keys are malformed, or have fewer than 4,096 rounds")),
+            Err(_) => {
+                notes.push(format!("its {hash} keys are malformed, or have fewer than 4,096 iterations"))
+            }
         }
     }
     let credential = Credential::from_json(&Value::from(usable).to_string()).unwrap_or_default();
@@ -141,7 +143,7 @@ impl Importer for User {
                 effects.put(REMOVED, account.local().unwrap_or(name), record);
                 Ok(())
             }
-            (_, None) => Err("a host has no such data".to_owned()),
+            (_, None) => Err("this kind of data is not supported for a host".to_owned()),
             (TransferRecord::Credentials(_), _) => Ok(()),
             (TransferRecord::Disabled { reason }, _) => {
                 let record = json!({ "v": 1, "since": now.unix, "reason": reason }).to_string();
@@ -198,11 +200,15 @@ impl Importer for User {
         }
         let limits = &self.hosts.limits;
         if self.roster.visible_count() > limits.roster_items_max {
-            notes.push("it has more contacts than limits.roster_contacts_max, and can add none".to_owned());
+            notes.push(
+                "it has more contacts than limits.roster_contacts_max, so no more can be added until you \
+                 raise the limit"
+                    .to_owned(),
+            );
         }
         if self.inbox.len() > 0 && !self.has_offline_capacity(0) {
             notes.push(
-                "its waiting messages fill the limit, so new ones are refused until a client fetches them"
+                "its offline storage is full, so new messages are refused until a client fetches the stored ones"
                     .to_owned(),
             );
         }

@@ -164,7 +164,7 @@ impl WebhookQueue {
                 self.state.orphaned_at = None;
                 let name = webhook_name(self.key.jid()).unwrap_or_default();
                 effects.limit_reached(format!(
-                    "The settings have had no webhook {name} for a day, so the events that waited for it are dropped."
+                    "The webhook {name} has not been configured for a day, so its queued events were dropped."
                 ));
             }
             _ => return,

@@ -112,7 +112,7 @@ impl ChaosRun<'_> {
     async fn execute(&self) -> Result<(RunHistory, Vec<String>), String> {
         if let Some(servers) = self.options.external_cluster()? {
             eprintln!(
-                "Seed {}. Cause your faults once the traffic runs, and heal them before it ends.",
+                "Seed {}. Inject your faults once the traffic is running, and repair them before it ends.",
                 self.seed
             );
             return Ok((self.run_traffic(servers, None, None).await?, Vec::new()));

@@ -29,10 +29,10 @@ pub(crate) struct ChaosArgs {
     /// Duration of the traffic [default: 2, 4 with several nodes of the database, or until 5 seconds after the last fault of --schedule]
     #[arg(long, value_parser = positive)]
     minutes: Option<f64>,
-    /// Decides the faults, and what the clients do [default: a new one]
+    /// Random seed for the faults and the traffic [default: a new one]
     #[arg(long)]
     pub(super) seed: Option<u64>,
-    /// The faults to choose from [default: all that need nothing more]
+    /// The faults to choose from [default: all without extra requirements]
     #[arg(long, value_name = "A,B", value_delimiter = ',', value_parser = fault_names(), conflicts_with = "domain")]
     fault: Vec<String>,
     /// The faults at fixed times. Each line has the second, the fault, its seconds, and its member: 10 kill 5 2
@@ -41,7 +41,7 @@ pub(crate) struct ChaosArgs {
     /// Number of clients. Each account has two: a phone and a laptop
     #[arg(long, default_value_t = 48, value_parser = value_parser!(u16).range(8..=2_000))]
     pub(super) clients: u16,
-    /// Messages a second, of all clients together [default: 6 for each client]
+    /// Messages per second, across all clients together [default: 6 for each client]
     #[arg(long, value_parser = positive)]
     rate: Option<f64>,
     /// The kinds of traffic [default: all]
@@ -105,10 +105,10 @@ struct ExternalClusterArgs {
     /// The domain of its PubSub service [default: pubsub.DOMAIN]
     #[arg(long, value_name = "DOMAIN", requires = "domain")]
     pubsub_domain: Option<String>,
-    /// Where /ws and /bosh are, for each member
+    /// Address that serves /ws and /bosh, for each member
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "domain")]
     web: Vec<String>,
-    /// The domain of a component that this program may be
+    /// The domain of a component as which this program connects
     #[arg(long, value_name = "DOMAIN", requires_all = ["domain", "component_connect", "component_secret"])]
     component: Option<String>,
     /// Where components connect without TLS, for each member
@@ -126,7 +126,10 @@ struct ExternalClusterArgs {
 }
 
 fn positive(text: &str) -> Result<f64, &'static str> {
-    text.parse().ok().filter(|number: &f64| number.is_finite() && *number > 0.0).ok_or("not a number above 0")
+    text.parse()
+        .ok()
+        .filter(|number: &f64| number.is_finite() && *number > 0.0)
+        .ok_or("must be a number above 0")
 }
 
 fn fault_names() -> PossibleValuesParser {
@@ -142,7 +145,7 @@ impl ChaosArgs {
         let is_even = self.clients.is_multiple_of(2);
         is_even
             .then_some(usize::from(self.clients / 2))
-            .ok_or_else(|| "--clients must be even: each account has two".to_owned())
+            .ok_or_else(|| "--clients must be even: each account has two clients".to_owned())
     }
 
     pub(super) fn members(&self) -> usize {
@@ -214,7 +217,7 @@ impl ChaosArgs {
             names => (names.iter())
                 .map(|name| {
                     faults::FaultKind::from_str(name, false)
-                        .map_err(|_| format!("--fault {name} must stand alone"))
+                        .map_err(|_| format!("--fault {name} cannot be combined with other faults"))
                 })
                 .collect(),
         }
@@ -224,7 +227,7 @@ impl ChaosArgs {
         let stores = kind.stores();
         if self.own.domain.is_some() && !kind.is_client_fault() {
             Err(format!(
-                "with --domain, you cause the fault {} yourself; the tool only cuts its clients",
+                "with --domain, you cause the fault {} yourself; the tool can only disconnect its own clients",
                 kind.name()
             ))
         } else if !stores.is_empty() && !stores.contains(&self.store) {
@@ -250,9 +253,9 @@ impl ChaosArgs {
     pub(super) fn program(&self) -> Result<PathBuf, String> {
         let beside = || std::env::current_exe().unwrap_or_default().with_file_name("stentor");
         let program = self.program.clone().unwrap_or_else(beside);
-        program
-            .canonicalize()
-            .map_err(|error| format!("{}: {error}; name the server with --program", program.display()))
+        program.canonicalize().map_err(|error| {
+            format!("{}: {error}; specify the server's executable with --program", program.display())
+        })
     }
 
     pub(super) fn upgrade(&self, seed: u64) -> Result<Option<RollingUpgrade>, String> {

@@ -60,7 +60,7 @@ pub(crate) struct DayArgs {
     /// Runs with the same seed play the same steps
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Write a line to this file for each latency of a message: the seconds since 1970, and the milliseconds
+    /// Write a line to this file for each latency of a message: the Unix time, and the latency in milliseconds
     #[arg(long, value_name = "FILE")]
     latency_log: Option<PathBuf>,
 }
@@ -118,7 +118,9 @@ impl DayArgs {
         }
         let files = process::raise_open_files_limit().map_err(|error| format!("open files: {error}"))?;
         if 2 * u64::from(common.clients) + 50 > files {
-            return Err(format!("each user needs two open files, and the limit is {files}"));
+            return Err(format!(
+                "each user needs two open files, and the limit is {files}; raise it with ulimit -n"
+            ));
         }
         let wake_ups_per_day = MESH_USERS * WAKE_UPS_PER_DAY;
         Ok(DayPlan {

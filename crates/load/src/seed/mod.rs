@@ -74,7 +74,7 @@ fn domain(text: &str) -> Result<String, &'static str> {
             && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
     };
     let is_domain = text.split('.').all(is_label);
-    is_domain.then(|| text.to_ascii_lowercase()).ok_or("only ASCII letters, digits, - and . are possible")
+    is_domain.then(|| text.to_ascii_lowercase()).ok_or("only ASCII letters, digits, - and . are allowed")
 }
 
 /// Validates the password. It must be one that SASLprep leaves unchanged.

@@ -16,7 +16,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// The chain is verified once.
 pub(super) fn domain_verifier(chain: Option<&[CertificateDer<'_>]>, roots: &RootCertStore) -> DomainVerifier {
     let proof = match chain.and_then(<[_]>::split_first) {
-        None => Err("the server showed no certificate".to_owned()),
+        None => Err("the server presented no certificate".to_owned()),
         Some((leaf, others)) => verify_chain(leaf, others, roots, UnixTime::now())
             .map(|is_constrained| (leaf.clone().into_owned(), is_constrained)),
     };
@@ -63,9 +63,11 @@ fn describe_error(error: Error) -> String {
         Error::CertExpired { .. } => "the certificate has expired".to_owned(),
         Error::CertNotValidYet { .. } => "the certificate is not valid yet".to_owned(),
         Error::UnknownIssuer | Error::CaUsedAsEndEntity => {
-            "the certificate is not signed by an authority that this server trusts".to_owned()
+            "the certificate is not signed by a CA that this server trusts".to_owned()
         }
-        Error::RequiredEkuNotFoundContext(_) => "the certificate is not for servers".to_owned(),
+        Error::RequiredEkuNotFoundContext(_) => {
+            "the certificate is not valid for server authentication".to_owned()
+        }
         error => format!("the certificate is not valid: {error}"),
     }
 }

@@ -115,7 +115,7 @@ impl ComponentAcceptor {
             };
             link.run(&mut peer_socket, input, messages).await;
         } else {
-            tracing::info!(%address, "refused a component: its name or its secret is not the configured one");
+            tracing::info!(%address, "refused a component: its name or secret does not match components.secrets");
             let _ = peer_socket.write(&mut output).await;
         }
         peer_socket.shut_down().await;

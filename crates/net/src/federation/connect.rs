@@ -87,7 +87,8 @@ impl FederationManager {
                     return Ok(stream);
                 }
                 Err(error) => {
-                    tracing::debug!(domain = to, host = %target.host, port = target.port, %error, "a server was not reached");
+                    tracing::debug!(domain = to, host = %target.host, port = target.port, %error,
+                        "could not connect to a server's address");
                     attempts.push(TargetAttempt { target, failure: Some(error.to_string()) });
                     domain_error = domain_error.combine(error);
                 }
@@ -170,7 +171,8 @@ impl FederationManager {
         is_direct: bool,
     ) -> Result<PeerSocket, S2sError> {
         let config = self.tls.load().client(from, is_direct);
-        let config = config.ok_or_else(|| S2sError::Tls(format!("there is no certificate of {from}")))?;
+        let config =
+            config.ok_or_else(|| S2sError::Tls(format!("no certificate is configured for {from}")))?;
         peer_socket.connect(config, &ascii(to).ok_or(S2sError::NoDomain)?).await
     }
 

@@ -8,13 +8,13 @@ use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition};
 /// Why another server cannot be reached. The texts contain no IP addresses, because untrusted parties read them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum S2sError {
-    #[error("this server is configured not to talk to that domain")]
+    #[error("this server is configured not to federate with that domain")]
     Blocked,
     #[error("there is no such domain")]
     NoDomain,
     #[error("the domain has no XMPP server")]
     NoService,
-    #[error("DNS does not answer")]
+    #[error("the DNS lookup failed")]
     Dns,
     #[error("the domain's servers have private addresses")]
     Private,
@@ -26,7 +26,7 @@ pub(super) enum S2sError {
     Certificate(String),
     #[error("{0}")]
     Refused(PeerRejection),
-    #[error("its server does not answer")]
+    #[error("its server is not responding")]
     Silent,
     #[error("its server closed the stream")]
     Closed,

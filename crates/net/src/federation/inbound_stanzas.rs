@@ -79,7 +79,7 @@ impl InboundStanzas {
         if let Some(more) = self.dropped_log.check(std::time::Instant::now()) {
             tracing::warn!(
                 target: LOG_TARGET, more,
-                "dropped a stanza of another server or a component: its address or form is invalid"
+                "dropped a stanza from another server or a component: it is malformed or has an invalid address"
             );
         }
     }

@@ -170,7 +170,7 @@ impl IncomingS2sConnection {
             tokio::select! {
                 count = self.inbound.next_ack() => self.send_ack(count),
                 Some((from, to, verdict)) = self.checks.next(), if !self.checks.is_empty() => {
-                    tracing::info!(domain = from, ?verdict, "asked another server about a dialback key");
+                    tracing::info!(domain = from, ?verdict, "asked another server to verify a dialback key");
                     self.stream.on_dialback_verdict(&from, &to, &verdict, &mut self.output);
                     if self.feed_stream(&[]) {
                         self.end(peer_socket).await;

@@ -176,7 +176,7 @@ impl<'a> OutgoingS2sConnection<'a> {
                             write_blocked_since = None;
                             None
                         }
-                        Ok(Some(0)) => Some(S2sError::Connection("it was cut".to_owned())),
+                        Ok(Some(0)) => Some(S2sError::Connection("the connection was closed unexpectedly".to_owned())),
                         Ok(Some(read)) => self.read(buffer.get(..read).unwrap_or_default()),
                         Err(error) => {
                             let reason = self.read_close_reason(&mut buffer).await;

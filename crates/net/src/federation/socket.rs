@@ -38,7 +38,7 @@ impl PeerSocket {
     fn into_tcp(self) -> Result<TcpStream, S2sError> {
         match self {
             Self::Clear(socket) => Ok(socket),
-            Self::Tls(_) => Err(S2sError::Tls("there is TLS already".to_owned())),
+            Self::Tls(_) => Err(S2sError::Tls("TLS is already active".to_owned())),
         }
     }
 

@@ -50,7 +50,7 @@ mod tests {
             unreachable.record(domain, Some(&error), now);
         }
         unreachable.record("b", None, now);
-        assert_eq!(unreachable.list(now), [("a".to_owned(), "DNS does not answer".to_owned())]);
+        assert_eq!(unreachable.list(now), [("a".to_owned(), "the DNS lookup failed".to_owned())]);
         for number in 0..2 * UNREACHABLE_MAX {
             unreachable.record(&number.to_string(), Some(&S2sError::Dns), now);
         }

@@ -89,7 +89,8 @@ impl Session {
             {
                 Poll::Ready(true) => login.permit_wait = Some(login.clock.waited(now)),
                 Poll::Ready(false) => {
-                    tracing::debug!(address = %self.address, "refused a connection: those before it do not log in");
+                    tracing::debug!(address = %self.address, "refused a connection: too many earlier connections \
+                         from this address have not logged in");
                     self.phase = ConnectionPhase::Closed;
                 }
                 Poll::Pending => {}

@@ -44,7 +44,7 @@ impl Session {
                     Ok(None)
                 }
                 Err(condition) => {
-                    let text = "The invitation is not known, was used, or has ended.";
+                    let text = "The invitation is unknown, already used, or expired. Ask for a new one.";
                     Err(StanzaError::from(condition).with_text(text))
                 }
             };

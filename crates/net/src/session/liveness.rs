@@ -95,7 +95,8 @@ impl Session {
                 self.limits.response_timeout
             }
             LivenessVerdict::TimedOut => {
-                tracing::debug!(target: LOG_TARGET, address = %self.address, "a silent client is given up");
+                tracing::debug!(target: LOG_TARGET, address = %self.address, "a client stopped responding; closed \
+                     its connection");
                 self.on_connection_lost();
                 return;
             }

@@ -42,7 +42,7 @@ impl SessionServices {
         let keys = self.runtime.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
         let keys = str::from_utf8(&keys).map_err(|_| StanzaCondition::InternalServerError)?;
         send_request(&self.runtime, account, UseReset { token: token.into(), keys: keys.into() }).await?;
-        tracing::info!(%account, %address, "changed a password by its link");
+        tracing::info!(%account, %address, "changed a password through a reset link");
         Ok(())
     }
 }

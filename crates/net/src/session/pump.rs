@@ -281,7 +281,7 @@ impl Session {
             self.written = 0;
         }
         if self.output.len() - self.written > OUTPUT_BYTES_MAX + self.resent_bytes {
-            tracing::warn!(address = %self.address, "a client does not read what it is sent; closed its connection");
+            tracing::warn!(address = %self.address, "a client is not reading its data; closed its connection");
             self.on_connection_lost();
         }
     }

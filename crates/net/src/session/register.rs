@@ -132,7 +132,7 @@ pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Re
     }
     let wrong = |_| {
         refused(
-            "The username is too long, or has a character that no address may have, such as a space or @.",
+            "The username is too long, or contains a character that is not allowed, such as a space or @.",
         )
     };
     let username = stentor_xmpp::prepare_localpart(username).map_err(wrong)?;
@@ -146,7 +146,7 @@ pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Re
         return Err(refused("The username is the part of the address before the @."));
     }
     if stentor_xmpp::prepare_password(password).is_err() {
-        return Err(refused("The password is too long, or has a character that no password may have."));
+        return Err(refused("The password is too long, or contains a character that is not allowed."));
     }
     Ok(account)
 }

@@ -207,7 +207,8 @@ impl Session {
                 self.set_timer(RECHECK_DELAY_MIN, token::ACK_TIMEOUT);
                 return;
             }
-            tracing::debug!(target: LOG_TARGET, address = %self.address, "a client does not acknowledge; its connection is given up");
+            tracing::debug!(target: LOG_TARGET, address = %self.address, "a client is not acknowledging stanzas; \
+                 closed its connection");
             self.on_connection_lost();
         }
     }

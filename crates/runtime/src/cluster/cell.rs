@@ -71,7 +71,7 @@ pub(super) struct PanicGuard(pub(super) Arc<ClusterWatches>);
 impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            tracing::error!("the cluster thread panicked; this member restarts");
+            tracing::error!("the cluster thread panicked; this cluster member is restarting");
             self.0.end(MembershipEnd::Fenced);
         }
     }

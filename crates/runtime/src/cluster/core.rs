@@ -232,7 +232,7 @@ impl ClusterCore {
             CoordinatorAction::Unreachable(member) => {
                 tracing::warn!(
                     member = member.0,
-                    "cannot reach a member; ended the local sessions of its accounts"
+                    "cannot reach a cluster member; closed the local sessions of its accounts"
                 );
                 self.send_command(ArbiterCommand::Unreachable(member));
             }
@@ -241,7 +241,8 @@ impl ClusterCore {
                     tracing::warn!(
                         slots = slots.len(),
                         members = ?missed.iter().map(|member| member.0).collect::<Vec<_>>(),
-                        "members did not hand over the sessions of these slots in time; treating those sessions as ended"
+                        "cluster members did not hand over the sessions of these slots in time; treating those \
+                         sessions as closed"
                     );
                 }
                 self.gathering.retain(|slot| !slots.contains(slot));
@@ -253,7 +254,7 @@ impl ClusterCore {
             }
             CoordinatorAction::Send(member, message) => self.send_peer_message(member, message),
             CoordinatorAction::Drained => {
-                tracing::info!("this member has handed over all its slots");
+                tracing::info!("this cluster member has handed over all its slots");
                 self.published.drained.send_replace(true);
             }
             CoordinatorAction::Ended(ending) => self.end(ending),
@@ -276,7 +277,7 @@ impl ClusterCore {
 
     fn connect(&mut self, member: MemberId, info: MemberInfo) {
         let (Some(me), Some(version)) = (self.me, WireVersion::common(info.wire_versions)) else { return };
-        tracing::info!(member = member.0, name = %info.name, address = %info.link, "connecting to a member");
+        tracing::info!(member = member.0, name = %info.name, address = %info.link, "connecting to a cluster member");
         let now = now_ms();
         let name = self.info.name.clone();
         let settings = LinkSettings { cluster: self.cluster_number, me, name, peer: member };
@@ -288,7 +289,7 @@ impl ClusterCore {
                 self.links.push((member, Arc::clone(&channel), target));
             }
             Err(error) => {
-                tracing::error!(member = member.0, %error, "cannot connect to a member: its name is not valid")
+                tracing::error!(member = member.0, %error, "cannot connect to a cluster member: its name is not valid")
             }
         }
         self.links_state.add(member, Arc::clone(&channel));
@@ -386,7 +387,7 @@ impl ClusterCore {
     /// Sends a datagram. Gossip can handle the loss of datagrams.
     fn send_datagram(&self, to: SocketAddr, datagram: &[u8]) {
         if let Err(error) = self.socket.try_send_to(datagram, to) {
-            tracing::debug!(%to, %error, "a datagram was not sent");
+            tracing::debug!(%to, %error, "could not send a gossip datagram");
         }
     }
 

@@ -44,7 +44,7 @@ impl ClusterCore {
             let Some(known) = self.members.get_mut(&member) else { return };
             match event {
                 LinkEvent::Up => {
-                    tracing::info!(member = member.0, name = %known.info.name, "connected to a member");
+                    tracing::info!(member = member.0, name = %known.info.name, "connected to a cluster member");
                     known.is_linked = true;
                     self.coordinator.on_link_changed(now, member, true);
                 }
@@ -63,11 +63,13 @@ impl ClusterCore {
         let is_refused =
             matches!(lost, DisconnectReason::Refused(_) | DisconnectReason::Wire(_)) && !is_early;
         if is_early && self.may_warn(now, "early") {
-            tracing::info!(member = member.0, %name, why = %lost, "a member does not know this one yet; trying again");
+            tracing::info!(member = member.0, %name, why = %lost, "a cluster member does not know this server \
+                 yet; retrying");
         } else if is_refused && self.may_warn(now, "link") {
-            tracing::warn!(member = member.0, %name, why = %lost, "a member refuses connections from this one");
+            tracing::warn!(member = member.0, %name, why = %lost, "a cluster member refuses connections \
+                 from this server");
         } else if was_linked {
-            tracing::info!(member = member.0, %name, why = %lost, "lost the connection to a member");
+            tracing::info!(member = member.0, %name, why = %lost, "lost the connection to a cluster member");
         }
         if was_linked {
             self.coordinator.on_link_changed(now, member, false);
@@ -83,7 +85,7 @@ impl ClusterCore {
         let name = known.info.name.clone();
         let address = known.info.link;
         if self.may_warn(now, "unreached") {
-            tracing::warn!(member = member.0, %name, %address, %error, "could not connect to a member");
+            tracing::warn!(member = member.0, %name, %address, %error, "could not connect to a cluster member");
         }
     }
 
@@ -126,7 +128,7 @@ impl ClusterCore {
     pub(super) fn handle_gossip_event(&mut self, event: GossipEvent) {
         match event {
             GossipEvent::Suspected(member) => {
-                tracing::debug!(member = member.0, "gossip suspects a member");
+                tracing::debug!(member = member.0, "gossip suspects that a cluster member is down");
                 self.alive.insert(member, false);
             }
             GossipEvent::Up(member) => {

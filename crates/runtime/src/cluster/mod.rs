@@ -61,7 +61,7 @@ pub enum ClusterJoinError {
     #[error(transparent)]
     Tls(#[from] ClusterTlsError),
     /// The system could not start a thread.
-    #[error("the cluster's threads do not start: {0}")]
+    #[error("could not start the cluster's threads: {0}")]
     Thread(io::Error),
     /// The cluster refused this process, or the process left before it had joined.
     #[error(transparent)]

@@ -73,7 +73,7 @@ fn spawn_worker(
                 tracing::warn!(
                     why,
                     unsaid = suppressed,
-                    "the store did not answer a request of the cluster thread"
+                    "the store did not respond to a request from the cluster thread"
                 );
             }
             if inputs.send(ClusterInput::Reply(RegisterRequestKind::from(&request), reply)).is_err() {

@@ -60,7 +60,9 @@ pub(crate) fn script_functions(data: &[u8]) {
     let (call, result) = HookCall::new(&SCRIPT, ScriptHook::Sent, 0, stanza, context).run();
     if let Err(reason) = result {
         assert!(
-            ["the call takes", "can have", "can keep", "can grow"].iter().any(|limit| reason.contains(limit)),
+            ["the call takes", "can have", "can store", "can grow"]
+                .iter()
+                .any(|limit| reason.contains(limit)),
             "{reason}"
         );
         return;

@@ -251,7 +251,7 @@ mod tests {
         let message =
             join_error(ClusterJoinError::Ended(MembershipEndedError(membership_end)), &config("false"), 0)
                 .to_string();
-        let expected = "cluster: the settings that all members must share differ between \"b\" and the member \"a\": \
+        let expected = "cluster: the settings that all cluster members must share differ between \"b\" and \"a\": \
                         `keep` of the host a.example is false on this cluster member, and true on the others. All cluster \
                         members need the same hosts and `keep`; to compare them, run `stentor check` on each";
         assert_eq!(message, expected);

@@ -125,7 +125,12 @@ fn spammer_is_reported_traced_and_banned() {
 fn defaults_and_bans_survive_a_crash() {
     let server = CheckedServer::start(&[]);
     server.ensure_account("juliet@example.org");
-    assert_output(&server, "room set-defaults colour=red", 1, "new rooms have no default for colour");
+    assert_output(
+        &server,
+        "room set-defaults colour=red",
+        1,
+        "colour is not a default setting for new rooms",
+    );
     run_json(&server, "room set-defaults membersonly=true publicroom=0");
     run_json(&server, "user ban bot@far.example");
     run_json(&server, "user ban other@far.example --host example.net");

@@ -306,9 +306,9 @@ fn outage_logs_three_lines() {
     server.wait_for("the operator ran a command");
 
     let expected = [
-        "the database failed to answer; trying again",
-        "the store did not answer a request of the cluster thread",
-        "the database answers again",
+        "the database did not respond; retrying",
+        "the store did not respond to a request from the cluster thread",
+        "the database is responding again",
     ];
     set(&postgres, "default_transaction_read_only", "on");
     let mut log = server.events_until(expected[1]);

@@ -88,7 +88,7 @@ fn s042_client_that_does_not_read_can_resume() {
     let mut sender = TestClient::online(&server, from, "talker@example.org/a");
     let body = "x".repeat(10_000);
     let mut count = 0;
-    while !server.log().iter().any(|line| line.contains("a client does not read")) {
+    while !server.log().iter().any(|line| line.contains("a client is not reading")) {
         assert!(count < 4_000, "nothing holds it");
         for _ in 0..20 {
             let text = message("deaf@example.org/a", &format!("{count}.{body}"));

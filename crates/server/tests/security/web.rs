@@ -270,7 +270,7 @@ fn upload_slot_is_refused_without_free_space() {
         );
         let response = client.read_until("</iq>");
         assert!(
-            response.contains("type='wait'><resource-constraint") && response.contains("no room"),
+            response.contains("type='wait'><resource-constraint") && response.contains("storage space"),
             "{response}"
         );
         client.echo_headline("s158@example.org/a");

@@ -31,7 +31,7 @@ impl Simulation {
         let members = self.processes.iter().flatten().filter_map(SimProcess::member);
         let waiting: usize = members.map(|member| member.requests().waiting()).sum();
         if waiting > 0 {
-            self.sim.history.violate(format!("{waiting} questions about users have no answer"));
+            self.sim.history.violate(format!("{waiting} requests about users have no response"));
         }
     }
 }

@@ -29,7 +29,7 @@ fn guarantees_hold_despite_member_faults() {
         covered
     };
     // Only one seed in some hundred reaches this situation. `crates/cluster/tests` can create it at will.
-    const RAREST: &str = "things that an owner of before said, dropped";
+    const RAREST: &str = "stale events from a previous owner dropped";
     check(seed_count(40, 200), run, |coverage| coverage.missing(3).into_iter().all(|name| name == RAREST));
 }
 

@@ -93,7 +93,7 @@ impl StoreFormat for MemoryBackend {
 }
 
 /// The reason for the failure after a member has lost its lane.
-const FENCED: &str = "this member was fenced";
+const FENCED: &str = "this cluster member was fenced";
 
 impl StoreReader for MemoryBackend {
     fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {

@@ -22,7 +22,7 @@ pub(super) fn quarantine(files: &Path, file: &Path, loss: &str) -> io::Result<()
         return Err(error);
     }
     let mut list = File::options().create(true).append(true).open(folder.join(LOSSES))?;
-    writeln!(list, "{} was damaged: {loss}. Its copy is {}", file.display(), copy.display())?;
+    writeln!(list, "{} was damaged: {loss}. A copy was saved as {}", file.display(), copy.display())?;
     tracing::error!(file = %file.display(), loss, "a file of the store is damaged; continuing without that part");
     sync_tree(&folder)
 }

@@ -104,7 +104,7 @@ pub enum PostgresOpenError {
     #[error("the URL of the database cannot be used: {0}")]
     Url(String),
     /// The CA certificates cannot be read.
-    #[error("the certificates that vouch for the database cannot be read: {0}")]
+    #[error("the database's CA certificates cannot be read: {0}")]
     CaCertificates(String),
     /// The database refuses the connection, or cannot be reached.
     #[error("the database at {location}: {reason}")]
@@ -127,13 +127,14 @@ pub enum PostgresOpenError {
     },
     /// A server without a cluster opens the store of a cluster.
     #[error(
-        "the store belongs to a cluster that has the member {0}: start this server as a member of it, or drain its members first"
+        "the store belongs to a cluster that has the member {0}: start this server as a member of that cluster, or \
+         drain its members first"
     )]
     HasMembers(String),
     /// A member of a cluster opens the store of another.
     #[error(
-        "the store belongs to the cluster {0:?}, which has members in it, be they running or not: name another database, \
-         or another schema, or drain those members first"
+        "the store belongs to the cluster {0:?}, which still has members (running or not): use another database or \
+         schema, or drain those members first"
     )]
     OtherCluster(String),
     /// A thread or a timer could not be created.
@@ -272,12 +273,12 @@ fn endpoints(url: &tokio_postgres::Config) -> Result<Vec<PostgresEndpoint>, Post
     let ports = url.get_ports();
     let bad = |reason: &str| Err(PostgresOpenError::Url(reason.to_owned()));
     if hosts.is_empty() {
-        return bad("it names no host");
+        return bad("it specifies no host");
     }
     if ports.len() > 1 && ports.len() != hosts.len()
         || !addresses.is_empty() && addresses.len() != hosts.len()
     {
-        return bad("it has not one port and one address for each host");
+        return bad("it must have one port and one address for each host");
     }
     let location = |(at, host): (usize, &Host)| PostgresEndpoint {
         host: host.clone(),
@@ -332,8 +333,9 @@ fn split(url: &str) -> Result<(String, Option<TlsVerification>, Option<PathBuf>)
             Some(("sslmode", "verify-ca")) => verification = Some(TlsVerification::VerifyCa),
             Some(("sslmode", "require" | "verify-full")) => verification = Some(TlsVerification::VerifyFull),
             Some(("sslmode", other)) => {
-                let reason =
-                    format!("sslmode={other} protects nothing; use require, which verifies, or disable");
+                let reason = format!(
+                    "sslmode={other} is not secure; use require, which verifies the certificate, or disable"
+                );
                 return Err(PostgresOpenError::Url(reason));
             }
             Some(("sslrootcert", file)) => ca_file = Some(PathBuf::from(file)),
@@ -369,7 +371,7 @@ fn client_config(verification: TlsVerification, ca_file: Option<PathBuf>) -> Res
         (TlsVerification::VerifyFull, file) => stentor_outbound::tls_client(file.as_deref()),
         (TlsVerification::VerifyCa, Some(file)) => stentor_outbound::tls_client_for_any_name(&file),
         (TlsVerification::VerifyCa, None) => {
-            Err("sslmode=verify-ca needs their file in sslrootcert".to_owned())
+            Err("sslmode=verify-ca needs a CA file; set sslrootcert".to_owned())
         }
     }
 }

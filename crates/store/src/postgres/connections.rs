@@ -93,7 +93,7 @@ impl fmt::Display for ConnectionBudget {
             1 => write!(f, "this server opens up to {per_server} connections to the database")?,
             _ => write!(
                 f,
-                "{servers} members open up to {needed} connections to the database, {per_server} each"
+                "{servers} cluster members open up to {needed} connections to the database, {per_server} each"
             )?,
         }
         if self.is_sufficient() {

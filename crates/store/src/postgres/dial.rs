@@ -92,7 +92,7 @@ async fn open(
         && is_without_tls(&error)
         && !has_no_tls(address).await
     {
-        return Err(DatabaseError::Transient("the database has no room for another connection".to_owned()));
+        return Err(DatabaseError::Transient("the database has reached its connection limit".to_owned()));
     }
     Err(DatabaseError::from(&error))
 }

@@ -60,7 +60,7 @@ fn from_sql_state(code: &SqlState, reason: String) -> DatabaseError {
         Some("40" | "53" | "55" | "58") => DatabaseError::Transient(reason),
         // The session lacks a prepared statement, or the setting that each batch reads.
         _ if ["26000", "42704", "22P02"].contains(&code.code()) => DatabaseError::Permanent(format!(
-            "{reason}: a connection pool before the database must keep a connection for each client (in PgBouncer, \
+            "{reason}: a connection pooler in front of the database must use session pooling (in PgBouncer, \
              pool_mode = session)"
         )),
         _ => DatabaseError::Permanent(reason),

@@ -29,7 +29,7 @@ const LANE: &str = "UPDATE lanes SET number = number WHERE member = $1 AND lane 
                     RETURNING number, moves, fenced, conflict";
 
 /// Why a lane accepts no more batches.
-const FENCED: StoreFailure = StoreFailure::Fenced("this member was fenced");
+const FENCED: StoreFailure = StoreFailure::Fenced("this cluster member was fenced");
 const REPLACED: StoreFailure = StoreFailure::Fenced("another server has opened the store");
 
 pub(super) struct PostgresLane {
@@ -129,7 +129,8 @@ impl PostgresLane {
                     ))));
                 }
                 Ok(CommitAttempt::Overtaken) => {
-                    let reason = "this is not the lane's next batch: somebody else writes there".to_owned();
+                    let reason = "this is not the lane's next batch: another server is writing to the store"
+                        .to_owned();
                     return Err(self.failed(StoreFailure::Broken(reason)));
                 }
                 Err(error) if !error.is_permanent() && postgres_retry.wait() => {}
@@ -192,7 +193,7 @@ impl PostgresLane {
             live.client.query_opt(&statement, &[&member, &lane]).await
         })?;
         if self.session.was_warned() {
-            return Err(DatabaseError::Transient("the database did not wait for its stand-bys".to_owned()));
+            return Err(DatabaseError::Transient("the database did not wait for its standbys".to_owned()));
         }
         let Some(row) = row else { return Ok(CommitAttempt::Fenced) };
         let last: i64 = get(&row, 0)?;

@@ -46,7 +46,7 @@ async fn set_level(
     let rows = transaction.query("SELECT info FROM members", &[]).await?;
     let members: Option<Vec<MemberInfo>> =
         rows.iter().map(|row| serde_json::from_str(row.try_get(0).ok()?).ok()).collect();
-    let members = members.ok_or(StoreError::Corrupt("what a member says of itself").into());
+    let members = members.ok_or(StoreError::Corrupt("the record of a cluster member").into());
     if let Err(refusal) = members.and_then(|members| check_members(&members, level)) {
         return transaction.rollback().await.map(|()| Err(refusal));
     }

@@ -152,7 +152,9 @@ fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
     for ((id, info), is_draining) in ids.into_iter().zip(infos).zip(draining) {
         match serde_json::from_str(&info) {
             Ok(info) => members.insert(MemberId(id.unsigned_abs()), ClusterMember { info, is_draining }),
-            Err(error) => return Ok(Err(format!("what member {id} says of itself cannot be read: {error}"))),
+            Err(error) => {
+                return Ok(Err(format!("the record of cluster member {id} cannot be read: {error}")));
+            }
         };
     }
     let numbers: Vec<i32> = row.try_get(4)?;

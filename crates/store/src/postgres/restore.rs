@@ -73,7 +73,7 @@ impl RestoreRows {
                 StoredRow::Entry { id, .. } | StoredRow::Tail(id) => (*id, 0),
             };
             if id.0 > LOG_ID_MAX {
-                return Err(StoreError::Corrupt("the id of an entry is too great"));
+                return Err(StoreError::Corrupt("the id of an entry is too large"));
             }
             if owner.address.len() + bytes > KEY_BYTES_MAX {
                 return Err(StoreError::Corrupt("a key is too long"));

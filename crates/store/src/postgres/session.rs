@@ -190,7 +190,7 @@ impl PostgresSession {
             let result = match timeout(time, call(open)).await {
                 Ok(Ok(result)) => return Ok(result),
                 Ok(Err(error)) => Err(DatabaseError::from(&error)),
-                Err(_) => Err(DatabaseError::Unknown(format!("no answer within {} s", time.as_secs()))),
+                Err(_) => Err(DatabaseError::Unknown(format!("no response within {} s", time.as_secs()))),
             };
             // Unfinished work on the connection ends with it.
             if let Some(connection) = connection.take() {
@@ -286,7 +286,7 @@ async fn connect(
         Ok(connection)
     };
     let silent =
-        |_| Err(DatabaseError::Transient("the database cannot be reached: it does not answer".to_owned()));
+        |_| Err(DatabaseError::Transient("the database cannot be reached: it does not respond".to_owned()));
     match timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(silent) {
         Ok(connection) => {
             context.has_connected.store(true, Ordering::Relaxed);

@@ -33,9 +33,9 @@ fn directory_is_used_by_one_process() {
         let config = StoreConfig::new(engine, parent.path());
         let first = open_backend(&config).unwrap();
         let reader = first.reader();
-        assert!(failure(&config).ends_with("is in use by another process"));
+        assert!(failure(&config).contains("is in use by another process"));
         drop(first);
-        assert!(failure(&config).ends_with("is in use by another process"), "a reader has it open");
+        assert!(failure(&config).contains("is in use by another process"), "a reader has it open");
         drop(reader);
         open_backend(&config).unwrap();
     }
@@ -47,13 +47,15 @@ fn directory_belongs_to_one_engine_and_format() {
     let config = StoreConfig::new(StorageEngine::Fjall, parent.path());
     drop(open_backend(&config).unwrap());
     let other = StoreConfig::new(StorageEngine::Sled, parent.path());
-    assert!(failure(&other).ends_with("was made by the engine fjall, not sled"));
+    assert!(
+        failure(&other).ends_with("was created by the engine fjall, not sled; set store.engine to fjall")
+    );
     for (marker, reason) in [
         (
             r#"{"format":8,"engine":"fjall"}"#,
-            "format 8, where 2 to 7 are known; use a later version of this program",
+            "format 8, but only 2 to 7 are supported; use a later version of this program",
         ),
-        (r#"{"format":1,"engine":"fjall"}"#, "format 1, where 2 to 7 are known"),
+        (r#"{"format":1,"engine":"fjall"}"#, "format 1, but only 2 to 7 are supported"),
         ("{", "EOF while parsing an object at line 1 column 1"),
     ] {
         fs::write(parent.path().join("store.json"), marker).unwrap();

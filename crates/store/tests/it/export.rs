@@ -192,20 +192,23 @@ fn a_refused_import_leaves_nothing() {
 fn import_error_names_the_line() {
     let row = |row: &str| format!("{{\"stentor_export\":1}}\n{row}\n");
     for (text, expected) in [
-        ("".to_owned(), "this is no export"),
-        ("{\"stentor_export\":6}\n".to_owned(), "the export has version 6, where 1 to 5 are known"),
+        ("".to_owned(), "this is not a Stentor export"),
+        ("{\"stentor_export\":6}\n".to_owned(), "the export has version 6, but only 1 to 5 are supported"),
         (row(r#"{"secret":{"owner":"","base64":"Bwc="}}"#), "line 2: the secret is not 32 bytes in base64"),
         (
             row(r#"{"tail":{"kind":"u","owner":"a@b.org","id":-1}}"#),
-            "line 2: column 46 is not as in an export",
+            "line 2: column 46 does not match the export format",
         ),
         (
             row(r#"{"tail":{"kind":"ü","owner":"a@b.org","id":1}}"#),
-            "line 2: the kind of the owner is no letter",
+            "line 2: the kind of the owner is not a letter",
         ),
-        (row(r#"{"tail":{"kind":"u","owner":"a\u0000","id":1}}"#), "line 2: the owner has a NUL"),
-        (row(r#"{"entry":{"kind":"u","owner":"a","id":1,"base64":"?"}}"#), "line 2: its value is no base64"),
-        (row(r#"{"folder":{}}"#), "line 2: column 9 is not as in an export"),
+        (row(r#"{"tail":{"kind":"u","owner":"a\u0000","id":1}}"#), "line 2: the owner contains a NUL byte"),
+        (
+            row(r#"{"entry":{"kind":"u","owner":"a","id":1,"base64":"?"}}"#),
+            "line 2: its value is not valid base64",
+        ),
+        (row(r#"{"folder":{}}"#), "line 2: column 9 does not match the export format"),
         (row(r#"{"end":{"rows":0,"sha256":""}}"#), "the export is damaged"),
     ] {
         let error = restore(&mut MemoryBackend::new(), text.as_bytes()).unwrap_err().to_string();

@@ -305,5 +305,8 @@ fn password_and_certificate_are_checked() {
 fn shards_of_one_server_are_a_risk() {
     let server = MongoTestServer::shared();
     let risks = risks(&server.own_database().config()).unwrap();
-    assert!(risks.len() == 2 && risks.iter().all(|risk| risk.contains("1 of its 1 servers")), "{risks:?}");
+    assert!(
+        risks.len() == 2 && risks.iter().all(|risk| risk.contains("1 of its 1 data-bearing servers")),
+        "{risks:?}"
+    );
 }

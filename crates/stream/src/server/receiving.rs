@@ -368,12 +368,13 @@ impl ReceivingContext {
         let host = header.to.clone().or_else(|| self.settings.hosts.first());
         self.open(host.as_deref(), header.from.as_deref(), out);
         if !header.has_version {
-            let text = "Streams before XMPP 1.0 have no TLS.";
+            let text =
+                "Streams before XMPP 1.0 are not supported, because they have no TLS. Use version 1.0.";
             return Err(StreamError::new(StreamCondition::UnsupportedVersion).with_text(text));
         }
         if header.from.as_ref().is_some_and(|from| self.settings.rules.for_domain(from) == PeerRule::Blocked)
         {
-            let text = "This server does not speak with your domain.";
+            let text = "This server does not federate with your domain.";
             return Err(StreamError::new(StreamCondition::PolicyViolation).with_text(text));
         }
         let (verifier, proved) = match security {

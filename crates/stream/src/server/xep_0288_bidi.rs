@@ -58,7 +58,7 @@ pub(super) fn reject_key(element: &RawElement<'_>, out: &mut Vec<u8>) {
     let request = DialbackElement::parse(element)
         .filter(|request| request.kind == DialbackKind::Result && request.verdict.is_none());
     if let Some(DialbackElement { from, to, .. }) = request {
-        let text = "Connect for this domain.";
+        let text = "Open a separate connection for this domain.";
         let error = StanzaError::from(StanzaCondition::NotAllowed).with_text(text);
         let verdict = DialbackVerdict::Error(error);
         append(out, |out| dialback::write_verdict(DialbackKind::Result, &to, &from, None, &verdict, out));

@@ -34,7 +34,7 @@ impl ElementBuilder {
     #[must_use]
     pub fn new(name: &str, namespace: &str) -> Self {
         let mut builder = TreeBuilder::default();
-        debug_assert!(char_class::is_ncname(name), "{name:?} is no name");
+        debug_assert!(char_class::is_ncname(name), "{name:?} is not a valid element name");
         builder.open(name, namespace);
         Self { builder }
     }
@@ -43,7 +43,10 @@ impl ElementBuilder {
     #[must_use]
     pub fn attr(mut self, name: &str, value: impl AsRef<str>) -> Self {
         let (namespace, local) = name.strip_prefix("xml:").map_or(("", name), |local| (XML_NS, local));
-        debug_assert!(char_class::is_ncname(local) && name != "xmlns", "{name:?} is no attribute's name");
+        debug_assert!(
+            char_class::is_ncname(local) && name != "xmlns",
+            "{name:?} is not a valid attribute name"
+        );
         self.builder.set_attribute(namespace, local, value.as_ref());
         self
     }
@@ -51,7 +54,7 @@ impl ElementBuilder {
     /// Begins a child element. Everything until `close` is inside it.
     #[must_use]
     pub fn open(mut self, name: &str, namespace: &str) -> Self {
-        debug_assert!(char_class::is_ncname(name), "{name:?} is no name");
+        debug_assert!(char_class::is_ncname(name), "{name:?} is not a valid element name");
         self.builder.open(name, namespace);
         self
     }

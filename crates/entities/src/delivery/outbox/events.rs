@@ -60,7 +60,8 @@ impl ReliableDelivery {
             if self.outbox.events >= EVENTS_MAX || self.outbox.event_bytes >= EVENT_BYTES_MAX {
                 let name = &webhook.name;
                 effects.limit_reached(format!(
-                    "An event for the webhook {name} is dropped, since its queue has not stored earlier ones."
+                    "An event for the webhook {name} was dropped, because its queue has not stored the earlier \
+                     events yet. Check the load on the store."
                 ));
                 self.count_dropped_event(now, queue, effects);
                 continue;

@@ -46,23 +46,25 @@ impl ReliableDelivery {
         let remote = || own().filter(|entry| matches!(entry.target, EntityKey::Domain(_))).count();
         let same = || own().filter(|entry| entry.target == *target).count();
         let (limit, what) = match target {
-            _ if outbox.rejected >= REJECTED_MAX => (REJECTED_MAX, "errors wait for your acknowledgement"),
+            _ if outbox.rejected >= REJECTED_MAX => {
+                (REJECTED_MAX, "errors are waiting for your client's acknowledgement")
+            }
             EntityKey::Domain(_) if outbox.remote >= limits.outbox_max && remote() >= limits.outbox_max => {
-                (limits.outbox_max, "of your messages wait for other servers")
+                (limits.outbox_max, "of your messages are queued for other servers")
             }
             EntityKey::Domain(_) if outbox.remote >= REMOTE_MAX && same() >= REMOTE_MAX => {
-                (REMOTE_MAX, "of your messages wait for this domain")
+                (REMOTE_MAX, "of your messages are queued for this domain")
             }
             EntityKey::Domain(_) => return None,
             _ if outbox.message_count() - outbox.remote >= limits.outbox_max => {
-                (limits.outbox_max, "of your messages are under way")
+                (limits.outbox_max, "of your messages are still being delivered")
             }
             _ if outbox.bytes >= limits.outbox_bytes_max => {
-                (limits.outbox_bytes_max, "bytes of your messages are under way")
+                (limits.outbox_bytes_max, "bytes of your messages are still being delivered")
             }
             _ => return None,
         };
-        Some(format!("The limit is reached: {limit} {what}."))
+        Some(format!("The limit is reached: {limit} {what}. Try again later."))
     }
 
     /// True if so much is in flight that the sender should wait. There is still room for what several sessions have

@@ -154,7 +154,7 @@ impl DelegationView<'_> {
             self.pending.iter().filter(|pending| is_own(&pending.context.request) == is_own_request).count();
         let pending_max = if is_own_request { OWN_REQUESTS_MAX } else { OTHER_REQUESTS_MAX };
         if pending >= pending_max {
-            return Err(limit::full("requests that wait for a component", pending_max));
+            return Err(limit::full("pending requests to a component", pending_max));
         }
         self.last += 1;
         let id = format!("{DELEGATED_ID_PREFIX}{}-{}-{}", self.now.unix, self.last, self.jid());

@@ -176,7 +176,7 @@ impl PrivilegeView<'_> {
             return Err(StanzaCondition::Forbidden.into());
         }
         if self.pending.len() >= PENDING_MAX {
-            return Err(limit::full("open requests in a user's name", PENDING_MAX));
+            return Err(limit::full("pending requests on behalf of a user", PENDING_MAX));
         }
         self.last += 1;
         let number = self.last;

@@ -162,7 +162,10 @@ impl ConversationView<'_> {
         let has_archive = hosts.get(self.jid().domain()).is_some_and(|host| host.has_archive());
         let refused = |text: String| StanzaError::new(StanzaCondition::ServiceUnavailable).with_text(text);
         if !has_archive || !self.status().exists {
-            return Err(refused("The list of chats needs an archive, and this account has none.".to_owned()));
+            return Err(refused(
+                "The list of chats needs a message archive, which is not enabled for this account."
+                    .to_owned(),
+            ));
         }
         hosts.level.require(FormatLevel::V3, "The list of chats").map_err(|error| refused(error.to_string()))
     }
@@ -177,7 +180,8 @@ impl ConversationView<'_> {
             return self.keep_refused_marker(ReadMarker { with, id: id.into() });
         };
         if summary.marks.len() >= MARKERS_MAX {
-            self.out.limit_reached("Read marks arrive too fast, so a chat may stay unread in the list.");
+            self.out
+                .limit_reached("Read markers are arriving too fast, so a chat may stay unread in the list.");
             return;
         }
         summary.marks.push(ReadMarker { with, id: id.into() });

@@ -187,7 +187,8 @@ pub(super) fn add_forwarded(parent: ElementBuilder, entry: &LogEntry) -> Element
 /// Handles the API's request for a page of chats.
 pub(super) fn handle_api_request(view: &mut ConversationView<'_>, list: &ListChats) -> HandlerResult {
     let unknown = || {
-        StanzaError::new(StanzaCondition::BadRequest).with_text("`after` must be `next` of an earlier page")
+        StanzaError::new(StanzaCondition::BadRequest)
+            .with_text("`after` must be the `next` value of an earlier page")
     };
     let before =
         list.after.as_ref().map_or(Ok(LogId::END), |id| view.ids().decode(id).ok_or_else(unknown))?;

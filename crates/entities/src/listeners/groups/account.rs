@@ -114,8 +114,12 @@ fn check_update(
     let next = update.membership.as_ref();
     let is_full = next.is_some() && before.is_none() && account.groups.len() >= GROUPS_MAX;
     if is_full {
-        let text =
-            format!("An account can be in {GROUPS_MAX} groups, so {} has left {}.", account.jid(), update.id);
+        let text = format!(
+            "An account can be in at most {GROUPS_MAX} groups, so {} has left {}. Remove the account from \
+                 another group first.",
+            account.jid(),
+            update.id
+        );
         account.out.limit_reached(text);
     }
     if is_full || next.is_some_and(|next| Some(next.created) != account_created_at(query_result)) {
@@ -182,7 +186,8 @@ impl AccountGroupsView<'_> {
             let jid = self.jid();
             let limit = self.hosts().limits.roster_items_max;
             let text = format!(
-                "The roster of {jid} can have {limit} contacts, so it lacks {missing} of the group {label}."
+                "The roster of {jid} is limited to {limit} contacts, so it lacks {missing} of the group {label}. \
+                 Raise limits.roster_contacts_max."
             );
             self.notify_limit(&text);
         }

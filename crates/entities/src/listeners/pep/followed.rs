@@ -50,7 +50,8 @@ impl PepView<'_> {
         let is_changed = match interest.is {
             true if nodes.len() >= NODES_MAX && !nodes.contains(node.as_str()) => {
                 self.notify_limit(&format!(
-                    "Only {NODES_MAX} nodes can send you their last item when you come online."
+                    "At most {NODES_MAX} nodes can send you their last item when you come online. Unsubscribe from \
+                     nodes that you no longer need."
                 ));
                 false
             }

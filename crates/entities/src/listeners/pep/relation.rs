@@ -46,7 +46,8 @@ impl PepView<'_> {
         let nodes = &mut self.followed.readers.get_or_insert_default().nodes;
         if nodes.len() >= NODES_MAX && !nodes.contains(node.as_str()) {
             self.notify_limit(&format!(
-                "Only {NODES_MAX} nodes can end subscriptions when your roster changes."
+                "At most {NODES_MAX} nodes can cancel subscriptions automatically when your roster changes. At other \
+                 nodes, remove subscribers yourself."
             ));
         } else if nodes.insert(node.as_str().into()) {
             self.put_followed();

@@ -140,8 +140,9 @@ impl PepView<'_> {
         if self.hosts().is_clustered && granted_at.abs_diff(removed_at) <= CLOSE_MINUTES * 60_000 {
             let outcome = if is_revoked { "revoked" } else { "kept" };
             self.out.limit_reached(format!(
-                "{grantor} granted this name a permission within {CLOSE_MINUTES} minutes of its account's deletion. It \
-                 was {outcome} according to the clocks of two members. Check it if these clocks differ."
+                "{grantor} granted this username a permission within {CLOSE_MINUTES} minutes of the account's \
+                 deletion. The permission was {outcome}, based on the clocks of two cluster members. Check the \
+                 permission if their clocks differ."
             ));
         }
         is_revoked
@@ -173,7 +174,8 @@ impl PepView<'_> {
             self.change_rights(|rights| rights.services.insert(from.domain().into()));
         } else if self.rights.as_ref().is_some_and(|rights| rights.grantors.len() >= GRANTORS_MAX) {
             self.notify_limit(&format!(
-                "Your rights at the nodes of only {GRANTORS_MAX} accounts end with your account."
+                "If your account is deleted, your permissions are revoked automatically on the nodes of at most \
+                 {GRANTORS_MAX} accounts."
             ));
         } else if self.status().exists || !is_guest(self.jid()) {
             self.change_rights(|rights| rights.grantors.insert(from.as_str().into()));

@@ -52,7 +52,8 @@ impl PepView<'_> {
                     (who, _) if who == *self.jid() => return Ok(true),
                     (who, Some(NodeAffiliation::Owner | NodeAffiliation::Publisher)) => {
                         notes.push(
-                            "only an account itself publishes to its nodes, so this becomes a member"
+                            "only the account itself can publish to its PEP nodes, so this affiliation is changed to \
+                             member"
                                 .to_owned(),
                         );
                         (who, Some(NodeAffiliation::Member))
@@ -64,7 +65,7 @@ impl PepView<'_> {
                     .map_err(describe_error)?;
             }
             TransferRecord::Subscription { is_pending: true, .. } => {
-                return Err("nobody approves subscriptions to the nodes of an account".to_owned());
+                return Err("PEP nodes do not support approval of subscriptions".to_owned());
             }
             TransferRecord::Subscription { node, jid, .. } => {
                 let jid = Jid::parse(jid).map_err(invalid_address)?;

@@ -152,7 +152,8 @@ impl PepView<'_> {
             info.as_ref().map_or((NotifyInterests::default(), true), parse_interests);
         if !is_complete {
             let text = format!(
-                "The client {} asks for notifications of too many nodes. Only {INTERESTS_BYTES_MAX} bytes of names count.",
+                "The client {} requests notifications for too many nodes. Only the first {INTERESTS_BYTES_MAX} bytes \
+                 of node names are used.",
                 resource.jid
             );
             self.notify_limit(&text);

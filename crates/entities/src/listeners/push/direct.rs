@@ -69,13 +69,14 @@ impl PushRegistration {
             // Unlike the host itself, the domain with `pubsub.` may be an ordinary push service.
             let is_host = *self.service == *account.domain();
             if form.get("app").is_some() || (is_host && !hosts.push_apps.is_empty()) {
-                let text = "The server has no such app. The form must name one in the field app or service.";
+                let text = "This app is not configured on the server. Specify a configured app in the form field app \
+                     or service.";
                 return error(StanzaCondition::ItemNotFound, text);
             }
             return Ok(());
         };
         if form.id().is_none() {
-            let text = "The form names no device. It needs the field device_id, or endpoint for Web Push.";
+            let text = "The form specifies no device. Set the field device_id, or endpoint for Web Push.";
             return error(StanzaCondition::BadRequest, text);
         }
         if form.is_voip()

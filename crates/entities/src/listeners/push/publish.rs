@@ -130,7 +130,8 @@ impl PushView<'_> {
             client.waiting.clear();
             let service = &client.service;
             out.limit_reached(format!(
-                "The push service {service} has not accepted a notification in {ATTEMPTS_MAX} tries."
+                "The push service {service} has not accepted a notification after {ATTEMPTS_MAX} attempts. Check \
+                 that the service is reachable."
             ));
             self.store_registrations();
             return;

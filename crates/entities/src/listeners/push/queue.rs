@@ -85,7 +85,8 @@ impl PushView<'_> {
         if client.waiting.len() >= QUEUED_MAX {
             client.waiting.remove(0);
             out.limit_reached(format!(
-                "{QUEUED_MAX} push notifications wait for a device. The oldest was dropped."
+                "{QUEUED_MAX} push notifications are queued for a device, so the oldest was dropped. Check that its \
+                 push service is reachable."
             ));
         }
         if client.is_encrypted() {

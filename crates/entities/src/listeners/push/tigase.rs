@@ -102,7 +102,9 @@ fn parse_rooms(filter: ElementRef<'_>) -> Result<BTreeMap<String, Option<String>
             Some("always") => None,
             Some("mentioned") => Some(room.attribute("nick").unwrap_or_default().to_owned()),
             Some("never") => continue,
-            _ => return Err(bad_request("A room's allow must be always, mentioned or never.")),
+            _ => {
+                return Err(bad_request("The allow attribute of a room must be always, mentioned or never."));
+            }
         };
         rooms.insert(filter_address(room)?, nickname);
     }
@@ -128,7 +130,8 @@ impl TigaseOptions {
         let room_bytes: usize =
             rooms.map(|(room, nickname)| room.len() + nickname.as_ref().map_or(0, String::len)).sum();
         if room_bytes + options.muted.iter().map(String::len).sum::<usize>() > FILTER_BYTES_MAX {
-            let text = format!("The addresses in the filters may have {FILTER_BYTES_MAX} bytes.");
+            let text =
+                format!("The addresses in the filters can have at most {FILTER_BYTES_MAX} bytes in total.");
             return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
         }
         Ok((options != Self::default()).then_some(options))

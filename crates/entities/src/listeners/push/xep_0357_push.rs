@@ -155,7 +155,8 @@ pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>
                 || node.len() > NODE_BYTES_MAX;
             if is_too_long {
                 let text = format!(
-                    "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
+                    "the node can have at most {NODE_BYTES_MAX} bytes, and the options at most {OPTIONS_BYTES_MAX} \
+                     bytes"
                 );
                 return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
             }
@@ -284,7 +285,7 @@ impl PushView<'_> {
             || options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
         {
             return Err(format!(
-                "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
+                "the node can have at most {NODE_BYTES_MAX} bytes, and the options at most {OPTIONS_BYTES_MAX} bytes"
             ));
         }
         let resource = resource.clone().unwrap_or_else(|| format!("imported-{}", self.clients.len() + 1));

@@ -107,7 +107,9 @@ impl AbuseReportView<'_> {
         let target = EntityKey::User(host.clone());
         let filed = if self.hour == hour { self.filed } else { 0 };
         if filed >= REPORTS_PER_HOUR_MAX || self.delivery().is_full(&self.hosts().limits, &target) {
-            self.out.limit_reached("The account reports too fast, so a report is only in the log.");
+            self.out.limit_reached(
+                "The account is sending abuse reports too fast, so a report was only logged, not stored.",
+            );
             return;
         }
         self.hour = hour;

@@ -107,7 +107,9 @@ impl AccountListener for AccountScripts {
         // A message that will be retransmitted must not have been counted, or have caused an action.
         if may_repeat {
             let error = StanzaError::new(StanzaCondition::ResourceConstraint);
-            return FilterVerdict::Reject(error.with_text("Too many errors wait for your acknowledgement."));
+            return FilterVerdict::Reject(error.with_text(
+                "Too many errors are waiting for your client's acknowledgement. Try again later.",
+            ));
         }
         let decision =
             account.run(HookInvocation::new(&[hook], Some(message), account.hook_context(message.to())));
@@ -333,7 +335,10 @@ impl<'a> AccountScriptsView<'a> {
     fn store_claims(&mut self, json: &str) -> HandlerResult {
         let mut claims = stored::decode(json.as_bytes()).unwrap_or_default();
         if json.len() > CLAIMS_BYTES_MAX {
-            self.out.limit_reached(format!("Scripts get no claims of more than {CLAIMS_BYTES_MAX} bytes."));
+            self.out.limit_reached(format!(
+                "Token claims larger than {CLAIMS_BYTES_MAX} bytes are not passed to scripts. Put fewer \
+                 claims in the token."
+            ));
             claims = Value::Null;
         }
         if self.claims != claims {

@@ -280,7 +280,8 @@ impl AccountMucSubView<'_> {
         let is_full = old.is_none() && self.all.len() >= SUBSCRIPTIONS_MAX;
         if is_full {
             self.notify_limit(&format!(
-                "An account may subscribe to {SUBSCRIPTIONS_MAX} rooms. The subscription to {room} has ended."
+                "An account can subscribe to at most {SUBSCRIPTIONS_MAX} rooms, so the subscription to {room} was \
+                 cancelled. Unsubscribe from another room first."
             ));
         }
         if is_full || !self.status().exists {

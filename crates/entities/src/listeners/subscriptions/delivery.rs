@@ -209,7 +209,9 @@ impl AccountMucSubView<'_> {
             at = page.end.min(limit);
         }
         if has_lost {
-            self.notify_limit(&format!("Messages of {room} have left its history before you got them."));
+            self.notify_limit(&format!(
+                "Some messages in {room} were removed from its history before they could be delivered to you."
+            ));
         }
         at
     }

@@ -108,8 +108,9 @@ impl RoomMucSubView<'_> {
             return Ok(IqResponse::Deferred);
         }
         if !self.lifecycle().exists() {
-            return Err(StanzaError::new(StanzaCondition::NotAllowed)
-                .with_text("A temporary room needs an occupant."));
+            return Err(StanzaError::new(StanzaCondition::NotAllowed).with_text(
+                "A temporary room does not exist without occupants. Join the room before you subscribe.",
+            ));
         }
         let nodes = mucsub::parse_nodes(payload);
         let nick = address.resource();

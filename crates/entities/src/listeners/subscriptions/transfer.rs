@@ -27,10 +27,10 @@ impl RoomMucSubView<'_> {
         let address = self.jid().with_resource(nick).map_err(|_| "the nickname is invalid")?;
         self.check_subscriber(&user).map_err(|error| error.text.unwrap_or_default())?;
         if self.check_access(&user).is_err() {
-            return Err("the person is banned, or is no member of this members-only room".to_owned());
+            return Err("the user is banned, or is not a member of this members-only room".to_owned());
         }
         if self.is_nick_taken(address.resource(), &user) {
-            return Err("somebody else has the nickname".to_owned());
+            return Err("the nickname is already in use".to_owned());
         }
         let nodes = mucsub::nodes_by_name(nodes.iter().map(String::as_str));
         self.store_subscriber(&user, address.resource().to_owned(), nodes);

@@ -128,8 +128,8 @@ impl AccountTraceView<'_> {
                     _ if self.clients().iter().all(|client| client.session.is_none()) => {
                         "no client is connected"
                     }
-                    true => "a client was sent it, and has not acknowledged it",
-                    false => "no connected client takes it yet",
+                    true => "it was sent to a client, which has not acknowledged it",
+                    false => "no connected client is ready to receive it yet",
                 };
                 DeliveryState::Waiting(why.to_owned())
             });

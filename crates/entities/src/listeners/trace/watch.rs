@@ -121,7 +121,7 @@ impl AccountTraceView<'_> {
             }
             (ForwardOutcome::Rejected(error), None) => DeliveryState::Refused(describe_error(error, true)),
             _ if self.clients().is_empty() => {
-                DeliveryState::Refused("such a message is dropped if no client is there".into())
+                DeliveryState::Refused("this type of message is dropped if no client is connected".into())
             }
             _ => DeliveryState::Passed,
         }

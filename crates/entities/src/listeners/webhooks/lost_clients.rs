@@ -208,8 +208,8 @@ impl RoomView<'_, RoomWebhooks> {
         let first = if request.is_inclusive { position } else { position.next() };
         if self.history().has_evicted_since(first) {
             self.out.limit_reached(
-                "A client that was lost in a crash has missed more messages than the room's history holds. The older \
-                 ones get no room.message.offline event.",
+                "A client that was disconnected by a crash has missed more messages than the room's history holds. \
+                 No room.message.offline event is sent for the older messages.",
             );
         }
         let messages = self.history().since(first).map(|message| &message.stanza);

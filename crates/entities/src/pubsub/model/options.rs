@@ -103,9 +103,9 @@ const fn common_option(
 pub(super) const OPTIONS: &[OptionSpec] = &[
     common_option("title", OptionType::Text(TEXT_MAX), "", "A short name for the node"),
     common_option("description", OptionType::Text(DESCRIPTION_MAX), "", "A description of the node"),
-    common_option("type", OptionType::Text(TEXT_MAX), "", "The kind of data that is published here"),
-    common_option("language", OptionType::Language, "", "The language of what is published here"),
-    common_option("contact", OptionType::Jids, "", "Whom to ask"),
+    common_option("type", OptionType::Text(TEXT_MAX), "", "Type of the published data"),
+    common_option("language", OptionType::Language, "", "Language of the published items"),
+    common_option("contact", OptionType::Jids, "", "Contact addresses"),
     OptionSpec(
         "access_model",
         OptionType::OneOf(&["open", "presence", "roster", "whitelist"]),
@@ -117,7 +117,7 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
         "roster_groups_allowed",
         OptionType::Groups,
         "",
-        "Groups of the roster that may read, with the model roster",
+        "Roster groups that may read (for the access model roster)",
     ),
     OptionSpec(
         "publish_model",
@@ -126,18 +126,23 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
         "publishers",
         "Who may publish",
     ),
-    common_option("subscribe", OptionType::Boolean, "1", "Let people subscribe"),
+    common_option("subscribe", OptionType::Boolean, "1", "Allow subscriptions"),
     common_option("persist_items", OptionType::Boolean, "1", "Keep items"),
-    common_option("max_items", OptionType::Count(ITEMS_MAX), "1", "Items to keep"),
+    common_option("max_items", OptionType::Count(ITEMS_MAX), "1", "Maximum number of items"),
     common_option(
         "publish_node_full",
         OptionType::OneOf(&["retract-oldest", "discard-oldest", "reject"]),
         "",
         "What to do when the node is full",
     ),
-    common_option("max_payload_size", OptionType::Count(PAYLOAD_MAX), MAX, "Bytes of one item"),
+    common_option(
+        "max_payload_size",
+        OptionType::Count(PAYLOAD_MAX),
+        MAX,
+        "Maximum size of an item, in bytes",
+    ),
     common_option("deliver_notifications", OptionType::Boolean, "1", "Send notifications"),
-    common_option("deliver_payloads", OptionType::Boolean, "1", "Send items with their notifications"),
+    common_option("deliver_payloads", OptionType::Boolean, "1", "Include payloads in notifications"),
     common_option("notify_retract", OptionType::Boolean, "1", "Send a notification when items are removed"),
     common_option("notify_delete", OptionType::Boolean, "1", "Send a notification when the node is deleted"),
     common_option(
@@ -156,7 +161,7 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
         "itemreply",
         OptionType::OneOf(&["owner", "publisher"]),
         "",
-        "Whom items name as their publisher",
+        "Who is shown as the publisher of an item",
     ),
     common_option(
         "send_last_published_item",
@@ -169,7 +174,7 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
         OptionType::OneOf(&["headline"]),
         OptionType::OneOf(&["headline", "normal"]),
         "headline",
-        "The type of messages that carry notifications: normal ones wait for who is away",
+        "Message type of notifications (normal messages are stored for offline users)",
     ),
     common_option(
         "purge_offline",

@@ -81,18 +81,20 @@ impl PubSubError {
             Self::TooBig(what, max) => format!("{what} can have at most {max} bytes."),
             Self::Full(max, unit) => format!("This node can hold {max} {unit}. Delete some items first."),
             Self::QuotaExceeded(who, max, unit) => format!("{who} can have at most {max} {unit}."),
-            Self::Busy(max) => format!("{max} requests are waiting already. Try again in a few seconds."),
-            Self::TooManyIds(max) => format!("A request can name at most {max} items."),
+            Self::Busy(max) => format!("{max} requests are already pending. Try again in a few seconds."),
+            Self::TooManyIds(max) => {
+                format!("A request can specify at most {max} items. Split it into several requests.")
+            }
             Self::SeveralItems => "A request can publish only one item.".to_owned(),
             Self::BadOption(name, node_host) => options::describe_allowed_values(name, node_host)?,
             Self::TooManySubscriptions(who, max) => format!("{who} can have at most {max} subscriptions."),
             Self::TooManyNodes(max) => format!("An account can have {max} nodes here. Delete one first."),
             Self::RateLimited(max, unit, seconds) => {
-                format!("A node takes {max} {unit} in a minute. Try again in {seconds} seconds.")
+                format!("A node accepts at most {max} {unit} per minute. Try again in {seconds} seconds.")
             }
             Self::Backlogged(max, bytes) => format!(
-                "At most {max} notifications, or {bytes} bytes of them, can be under way. Try again in a few \
-                 seconds."
+                "At most {max} notifications, or {bytes} bytes of notifications, can be in flight. Try again in a \
+                 few seconds."
             ),
             _ => return None,
         })

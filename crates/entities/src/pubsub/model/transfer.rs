@@ -28,13 +28,13 @@ impl NodeConfig {
                 Ok(()) => {}
                 Err(NodeOptionError::AccessModel) => {
                     let _ = config.set(node_host, name, &["whitelist".to_owned()]);
-                    notes.push("its access model does not exist here, so it becomes whitelist".to_owned());
+                    notes.push("its access model is not supported, so it is changed to whitelist".to_owned());
                 }
                 Err(NodeOptionError::Value(..)) => {
-                    notes.push(format!("the value of {name} is not possible here"))
+                    notes.push(format!("the value of {name} is not supported"))
                 }
                 Err(NodeOptionError::Unknown | NodeOptionError::Collection) => {
-                    notes.push(format!("there is no option {name} here"))
+                    notes.push(format!("the option {name} is not supported"))
                 }
             }
         }

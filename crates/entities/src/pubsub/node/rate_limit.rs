@@ -31,7 +31,7 @@ impl PublishRateLimiter {
         }
         let count = self.counts.entry(who.clone()).or_default();
         if *count >= max {
-            return Err(PubSubError::RateLimited(max.into(), "items of each publisher", seconds));
+            return Err(PubSubError::RateLimited(max.into(), "items per publisher", seconds));
         }
         *count += 1;
         Ok(())
@@ -48,7 +48,7 @@ mod tests {
         let who = BareJid::parse("sensor@a.example").unwrap();
         let mut take = |monotonic| limiter.try_acquire(Now { monotonic, unix: 0 }, &who, 2);
         assert_eq!((take(60_000), take(70_000)), (Ok(()), Ok(())));
-        assert_eq!(take(75_500), Err(PubSubError::RateLimited(2, "items of each publisher", 45)));
+        assert_eq!(take(75_500), Err(PubSubError::RateLimited(2, "items per publisher", 45)));
         assert_eq!(take(120_000), Ok(()));
     }
 }

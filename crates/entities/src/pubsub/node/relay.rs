@@ -383,7 +383,7 @@ impl NodeRelay {
             || round.lagging.len().max(self.backlog.accounts().count()) >= ACCOUNTS_MAX
         {
             effects.limit_reached(format!(
-                "A relay's notifications wait for {to}, whose account does not respond."
+                "Relayed notifications for {to} are queued, because the account does not respond."
             ));
             return false;
         }

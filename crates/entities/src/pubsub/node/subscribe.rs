@@ -175,7 +175,10 @@ impl ServiceNode {
         let forms: Vec<Element> =
             pending.by_ref().take(PENDING_MAX).map(|(jid, _)| self.approval_form(jid)).collect();
         let note = pending.last().map(|_| {
-            let text = format!("Only {PENDING_MAX} requests are sent at once. Answer them, and ask again.");
+            let text = format!(
+                "Only {PENDING_MAX} requests are sent at once. Approve or deny them, then run the \
+                 command again."
+            );
             ElementBuilder::new("note", ns::COMMANDS).attr("type", "warn").text(&text).build()
         });
         for form in forms.iter() {
@@ -191,7 +194,7 @@ impl ServiceNode {
         let fields = [
             field("pubsub#node", "text-single", "Node", &*self.name),
             field("pubsub#subscriber_jid", "jid-single", "Subscriber", jid.as_str()),
-            field("pubsub#allow", "boolean", "Let this address subscribe to the node", "0"),
+            field("pubsub#allow", "boolean", "Allow this address to subscribe to the node", "0"),
         ];
         forms::write("form", AUTHORIZATION, fields)
     }

@@ -22,8 +22,8 @@ const PER_USER_MAX: usize = 200;
 const REJECTIONS_MAX: u32 = 1_000;
 const OPTIONS: &str = "http://jabber.org/protocol/pubsub#subscribe_options";
 /// The body of the first notification after a gap.
-const GAP_NOTICE: &str = "Earlier notifications of this node were left out, because too many were waiting for you. Read the \
-                   node's items to get them.";
+const GAP_NOTICE: &str = "Earlier notifications from this node were skipped, because too many were queued for you. Fetch the \
+     node's items to catch up.";
 
 /// A subscription.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -270,8 +270,9 @@ impl SubscriptionTable {
         {
             subscription.has_gap = has_gap;
             if has_gap {
-                effects
-                    .limit_reached(format!("Too many notifications wait for {jid}, so some are left out."));
+                effects.limit_reached(format!(
+                    "Too many notifications are queued for {jid}, so some were skipped."
+                ));
             }
             effects.put(SUBSCRIBERS, jid.as_str(), serde_json::json!(subscription).to_string());
         } else if has_gap && let Some(subscription) = self.relayed.get(jid).cloned() {

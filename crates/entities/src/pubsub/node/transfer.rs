@@ -82,7 +82,7 @@ impl Importer for ServiceNode {
                 effects.put(ITEMS, item::key(&self.name, &given.id), item.to_json());
                 self.items.insert(item.position, ItemHeader::from_item(&given.id, &item));
             }
-            _ => return Err("a node has no such data".to_owned()),
+            _ => return Err("this kind of data is not supported for a node".to_owned()),
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ pub(super) fn command_disco(payload: &Element, service: &str) -> Option<Element>
     let query = ElementBuilder::new("query", payload.namespace()).attr("node", name);
     if payload.namespace() == ns::DISCO_ITEMS {
         let item = query.open("item", ns::DISCO_ITEMS).attr("jid", service).attr("node", GET_PENDING);
-        let item = item.attr("name", "Subscriptions that wait for your approval").close();
+        let item = item.attr("name", "Subscriptions awaiting your approval").close();
         return Some(
             if name == ns::COMMANDS { item } else { ElementBuilder::new("query", ns::DISCO_ITEMS) }.build(),
         );

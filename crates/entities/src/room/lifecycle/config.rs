@@ -162,7 +162,7 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
     ),
     (
         "{urn:stentor:room-config:0}findnickname",
-        "Who wants a nickname that is taken gets one like it",
+        "Assign a similar nickname if the requested one is taken",
         FieldAccessor::Flag(|config| &mut config.finds_nicknames),
     ),
     (
@@ -173,7 +173,7 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
     ("muc#roomconfig_allowpm", "Who may send private messages", FieldAccessor::Senders),
     (
         "muc#roomconfig_maxusers",
-        "Occupants at most",
+        "Maximum number of occupants",
         FieldAccessor::Limit(|config| &mut config.occupants_max),
     ),
     (
@@ -183,7 +183,7 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
     ),
     (
         "{urn:stentor:room-config:0}presencemax",
-        "Occupants whom others see in a large room, beside moderators; 0: all",
+        "Maximum number of occupants shown in a large room, besides moderators (0: all)",
         FieldAccessor::Number(|config| &mut config.shown_max, VISIBLE_LIMIT),
     ),
     (
@@ -193,17 +193,17 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
     ),
     (
         "muc#roomconfig_publicroom",
-        "Listed for everybody",
+        "List the room publicly",
         FieldAccessor::Flag(|config| &mut config.is_public),
     ),
     (
         "muc#roomconfig_persistentroom",
-        "Stays when everybody has left",
+        "Persistent (keep the room when everyone has left)",
         FieldAccessor::Flag(|config| &mut config.is_persistent),
     ),
     (
         "muc#roomconfig_moderatedroom",
-        "Only who has voice may speak",
+        "Moderated (only occupants with voice may speak)",
         FieldAccessor::Flag(|config| &mut config.is_moderated),
     ),
     (
@@ -213,14 +213,14 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
     ),
     (
         "muc#roomconfig_passwordprotectedroom",
-        "A password is needed to enter",
+        "Require a password",
         FieldAccessor::Flag(|config| &mut config.is_password_protected),
     ),
     ("muc#roomconfig_roomsecret", "The password", FieldAccessor::Secret(|config| &mut config.password)),
     ("muc#roomconfig_whois", "Who sees the addresses of occupants", FieldAccessor::Whois),
     (
         "muc#maxhistoryfetch",
-        "Earlier messages shown on entering, at most",
+        "Maximum number of history messages sent on joining",
         FieldAccessor::Number(|config| &mut config.history_max, HISTORY_MAX),
     ),
     (
@@ -230,7 +230,7 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
     ),
     (
         "muc#roomconfig_forwardmentions",
-        "Members who are away get messages that mention them",
+        "Notify absent members when they are mentioned",
         FieldAccessor::Flag(|config| &mut config.forwards_mentions),
     ),
     (
@@ -240,12 +240,12 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
     ),
     (
         "{urn:stentor:room-config:0}archivedays",
-        "Days for which messages are archived; 0: as long as the server keeps them",
+        "Days to keep archived messages (0: as long as the server keeps them)",
         FieldAccessor::Number(|config| &mut config.archive_days, ARCHIVE_DAYS_MAX),
     ),
     (
         "{urn:stentor:room-config:0}subscribemembers",
-        "Members get the messages without entering (MucSub)",
+        "Members receive messages without joining (MucSub)",
         FieldAccessor::Flag(|config| &mut config.subscribes_members),
     ),
     (
@@ -416,7 +416,11 @@ impl RoomConfig {
             }
         }
         if config.is_password_protected && config.password.is_empty() {
-            return Err(not_acceptable("The room needs a password, and it is empty.".to_owned()));
+            return Err(not_acceptable(
+                "The room requires a password, but the password is empty. Set one, or turn \
+                 the requirement off."
+                    .to_owned(),
+            ));
         }
         Ok(config)
     }
@@ -431,16 +435,16 @@ impl RoomConfig {
             match FIELDS.iter().find(|(known, ..)| known == name) {
                 Some((.., value)) if value.set(&mut config, values).is_some() => {}
                 Some((.., value)) => notes.push(format!(
-                    "{name} keeps its default, since it accepts {}",
+                    "{name} keeps its default, because it only accepts {}",
                     value.describe_allowed_values()
                 )),
-                None => notes.push(format!("there is no option {name} here")),
+                None => notes.push(format!("the option {name} is not supported")),
             }
         }
         if config.is_password_protected && config.password.is_empty() {
             config.is_password_protected = false;
             config.is_members_only = true;
-            notes.push("its password cannot be used, so only members may enter".to_owned());
+            notes.push("its password cannot be used, so the room is made members-only".to_owned());
         }
         config
     }

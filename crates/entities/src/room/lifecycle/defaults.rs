@@ -40,7 +40,10 @@ pub(crate) fn apply_changes(
     for (name, value) in changes {
         let Some(field) = known.iter().find(|field| short_name(field.name) == name) else {
             let names: Vec<&str> = known.iter().map(|field| short_name(field.name)).collect();
-            return Err(format!("new rooms have no default for {name}; they have: {}", names.join(", ")));
+            return Err(format!(
+                "{name} is not a default setting for new rooms; use one of: {}",
+                names.join(", ")
+            ));
         };
         let values = match field.kind.ends_with("-multi") {
             true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),

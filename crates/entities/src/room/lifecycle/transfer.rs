@@ -72,7 +72,7 @@ impl Importer for Room {
             TransferRecord::Subject { at, xml } => {
                 let mut stanza =
                     Stanza::parse(xml).map_err(|_| "its XML, or an address in it, is invalid")?;
-                protocol::strip(&mut stanza).map_err(|_| "it is no message")?;
+                protocol::strip(&mut stanza).map_err(|_| "it is not a message")?;
                 self.check_imported(&mut stanza)?;
                 let set = Now { unix: if *at == 0 { now.unix } else { *at }, ..now };
                 self.subject = Some(RoomSubject::new(set, stanza_text(&stanza)));
@@ -169,7 +169,8 @@ impl Room {
         let (at, mut stanza) = parse_message(now, message, (&self.jid, archive), notes)?;
         self.check_imported(&mut stanza)?;
         if message.is_archived && archive == ArchiveRetention::Off {
-            notes.push("the room has no archive, so only its last messages stay, as history".to_owned());
+            notes
+                .push("the room has no archive, so only its latest messages are kept, as history".to_owned());
         }
         // Prosody does not store who wrote in an anonymous room. The room itself stands for an unknown author.
         let author = message.author.as_deref().and_then(|author| Jid::parse(author).ok());

@@ -60,8 +60,8 @@ impl Room {
             let messages = limits.outbox_max;
             let bytes = limits.outbox_bytes_max;
             let text = format!(
-                "The limit of private messages and invitations that wait in a room is {messages}, or {bytes} bytes. \
-                 Half of them may be for one other server."
+                "A room can queue at most {messages} private messages and invitations, or {bytes} bytes, and half of \
+                 that for any one remote server. Try again later."
             );
             return Err(StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text));
         }

@@ -61,7 +61,7 @@ impl Room {
     /// Checks the limit of pending retractions.
     pub(crate) fn check_retractions(&self) -> Result<(), StanzaError> {
         let is_retraction = |room_query: &RoomQuery| matches!(room_query, RoomQuery::Retraction(_));
-        self.queries.check_limit(is_retraction, "retractions that wait in a room", PENDING_MAX)
+        self.queries.check_limit(is_retraction, "pending retractions in a room", PENDING_MAX)
     }
 
     /// A moderator asks for the retraction of a message (3).

@@ -27,10 +27,13 @@ impl Room {
             let room = this.jid.clone();
             let nick = message.from().and_then(Jid::resource).unwrap_or_default();
             if this.is_nick_taken(nick, &room) {
-                return refused(StanzaCondition::Conflict, "somebody in the room has this nickname");
+                return refused(
+                    StanzaCondition::Conflict,
+                    "an occupant of the room already uses this nickname",
+                );
             }
             if !xep_0334_hints::is_storable(&message) {
-                return refused(StanzaCondition::NotAllowed, "a hint forbids to store the message");
+                return refused(StanzaCondition::NotAllowed, "a processing hint forbids storing the message");
             }
             message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
             user::strip_own(&mut message, &room);

@@ -111,7 +111,7 @@ impl Room {
         } else if self.archive_requests.len() < QUEUED_MAX {
             self.archive_requests.push_back(stanza.clone());
         } else {
-            return Err(limit::full("queries that wait in a room", QUEUED_MAX));
+            return Err(limit::full("pending queries in a room", QUEUED_MAX));
         }
         Ok(IqResponse::Deferred)
     }

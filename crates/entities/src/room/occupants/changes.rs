@@ -226,8 +226,8 @@ impl Room {
         }
         if self.presence_changes.forgotten_at > since {
             effects.limit_reached(format!(
-                "The limit of presence changes that a room repeats after a long takeover is {OLDER_MAX}. A client can \
-                 have a wrong list."
+                "After a long takeover, a room resends at most {OLDER_MAX} presence changes. A client may show an \
+                 outdated occupant list until it rejoins."
             ));
         }
     }

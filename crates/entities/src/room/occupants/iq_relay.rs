@@ -59,7 +59,7 @@ impl Room {
         {
             let error = limit::reached(
                 StanzaCondition::RecipientUnavailable,
-                "open requests to occupants",
+                "pending requests to occupants",
                 IN_FLIGHT_MAX,
             );
             self.hosts.reject(&oldest.request, error, effects);

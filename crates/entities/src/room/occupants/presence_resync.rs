@@ -53,7 +53,8 @@ impl PendingOccupantPresence {
             self.nicks.insert(nick.into());
         } else {
             effects.limit_reached(format!(
-                "The limit of nicknames whose presence a room repeats is {NICKS_MAX}. A client has a wrong list."
+                "A room resends the presence of at most {NICKS_MAX} nicknames. A client shows an outdated occupant \
+                 list until it rejoins."
             ));
         }
     }
@@ -102,7 +103,8 @@ impl Room {
         self.resend_pending_presence(effects);
         if !self.pending_presence.is_empty() {
             effects.limit_reached(format!(
-                "The limit of presence that a moving room repeats is {}. {} clients can have a wrong list.",
+                "A room that moves to another server resends at most {} presence stanzas. {} clients may show an \
+                 outdated occupant list until they rejoin.",
                 2 * PENDING_MAX,
                 self.pending_presence.clients.len()
             ));

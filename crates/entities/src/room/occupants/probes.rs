@@ -202,8 +202,8 @@ impl Room {
         let probes = &mut self.probes;
         if probes.blocked_retries >= BLOCKED_RETRIES_MAX || probes.blocked.len() >= DEFERRED_MAX {
             effects.limit_reached(format!(
-                "The limit of joins that wait until a reloaded room knows its occupants is {DEFERRED_MAX}, for \
-                 {BLOCKED_RETRIES_MAX} seconds. A join can be refused because of an occupant who has gone."
+                "While a reloaded room checks its occupants, at most {DEFERRED_MAX} joins are queued, for up to \
+                 {BLOCKED_RETRIES_MAX} seconds. A join may be refused because of an occupant who has already left."
             ));
             return false;
         }

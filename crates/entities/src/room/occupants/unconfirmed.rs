@@ -101,7 +101,7 @@ impl Room {
         for nick in changed {
             if unconfirmed.nicks.len() >= NICKS_MAX && !unconfirmed.nicks.contains_key(nick) {
                 effects.limit_reached(format!(
-                    "The limit of nicknames whose presence a room keeps for other servers is {NICKS_MAX}."
+                    "A room keeps the presence of at most {NICKS_MAX} nicknames for resending to other servers."
                 ));
             } else if unconfirmed.nicks.insert(nick.clone(), unconfirmed.last).is_none() {
                 effects.put(UNCONFIRMED, nick.as_ref(), "");

@@ -39,12 +39,12 @@ const HUE: &str = "hats#hue";
 
 /// The commands. Each has the end of its node, its name, and the names of its fields.
 const COMMANDS: &[(&str, &str, &[&str])] = &[
-    ("create", "Make or change a hat", &[TITLE, URI, HUE]),
+    ("create", "Create or update a hat", &[TITLE, URI, HUE]),
     ("destroy", "Remove a hat", &[URI]),
     ("list", "List the hats", &[]),
-    ("assign", "Give a hat to somebody", &[JID, URI]),
-    ("unassign", "Take a hat from somebody", &[JID, URI]),
-    ("list-assigned", "List who wears which hat", &[]),
+    ("assign", "Assign a hat to a user", &[JID, URI]),
+    ("unassign", "Remove a hat from a user", &[JID, URI]),
+    ("list-assigned", "List assigned hats", &[]),
 ];
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -123,7 +123,7 @@ impl RoomHats {
         let text = |field| {
             let text = form.value(field).map(str::trim).filter(|text| !text.is_empty());
             if text.is_some_and(|text| text.chars().count() > TEXT_MAX) {
-                Err(limit::reached(StanzaCondition::NotAcceptable, "characters in a text of a hat", TEXT_MAX))
+                Err(limit::reached(StanzaCondition::NotAcceptable, "characters in a hat's field", TEXT_MAX))
             } else {
                 Ok(text)
             }
@@ -202,7 +202,7 @@ impl RoomHats {
             }
             JID => FormField::new(name, "jid-single", "Address"),
             TITLE => FormField::new(name, "text-single", "Title"),
-            HUE => FormField::new(name, "text-single", "Colour, as an angle"),
+            HUE => FormField::new(name, "text-single", "Colour (hue angle)"),
             _ => FormField::new(name, "text-single", "URI"),
         });
         forms::write("form", FORM, fields.map(|field| FormField { is_required: field.name != HUE, ..field }))

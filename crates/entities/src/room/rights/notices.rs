@@ -109,7 +109,7 @@ impl Room {
             .iter()
             .map(Element::root)
             .fold(ElementBuilder::new("x", ns::MUC_USER), ElementBuilder::child);
-        let text = format!("The room {} has ended, and its messages are deleted.", self.jid);
+        let text = format!("The room {} was destroyed, and its messages were deleted.", self.jid);
         self.stored_notice(to, &x.build(), Some(&text))
     }
 

@@ -78,7 +78,7 @@ impl Room {
             let query = query.open("registered", ns::REGISTER).close();
             return query.open("username", ns::REGISTER).text(nick).close().build();
         }
-        let text = "Choose a nickname that nobody else may have in this room.";
+        let text = "Choose a nickname to reserve in this room.";
         let query = query.open("instructions", ns::REGISTER).text(text).close();
         let nick = FormField { is_required: true, ..FormField::new(NICK, "text-single", "Nickname") };
         query.child(forms::write("form", ns::MUC_REGISTER, [nick]).root()).build()

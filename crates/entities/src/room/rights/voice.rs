@@ -64,7 +64,7 @@ impl VoiceTable {
         if self.has_decision(user) || self.decisions.len() < DECISIONS_MAX {
             return Ok(());
         }
-        Err(limit::full("people whose voice a room remembers", DECISIONS_MAX))
+        Err(limit::full("users whose voice is remembered in a room", DECISIONS_MAX))
     }
 
     /// The room is no longer moderated. Everybody in it may speak.
@@ -226,7 +226,7 @@ impl Room {
             field("muc#role", "list-single", "Requested role", "participant"),
             field("muc#jid", "jid-single", "Address", jid),
             field("muc#roomnick", "text-single", "Nickname", visitor.nick()),
-            field("muc#request_allow", "boolean", "Give voice to this person?", "false"),
+            field("muc#request_allow", "boolean", "Grant voice to this person?", "false"),
         ];
         self.room_message(&forms::write("form", ns::MUC_REQUEST, fields))
     }

@@ -53,7 +53,7 @@ fn devices(user: &User, request: &IqRequest<'_>, records: &[StoredRecord]) -> Ve
         let name = match (&client.software, &client.device) {
             (Some(software), Some(device)) => format!("{software} on {device}"),
             (Some(name), None) | (None, Some(name)) => name.to_string(),
-            (None, None) => "an unknown program".to_owned(),
+            (None, None) => "an unknown client".to_owned(),
         };
         let is_connected = user.resources.iter().any(|resource| belongs_to(resource.name(), client));
         let device = DeviceSummary { id: id.to_string(), name, last_login: client.seen, is_connected };
@@ -105,7 +105,8 @@ fn remove(
     };
     let chosen = form.value(DEVICE).and_then(|id| devices.iter().find(|device| device.id == id));
     let id = chosen.map(|device| device.id.clone()).ok_or_else(|| command_error("bad-payload"))?;
-    let text = "The device has no access any more. Whoever knows the password can log in again: change it if the device is lost.";
+    let text = "The device no longer has access. Anyone who knows the password can log in again, so change the \
+         password if the device is lost.";
     let payload = completed(user, request, &note("info", text));
     // Responds first, because the requesting device may be the one that is removed.
     if let Some(index) = request.origin.client() {

@@ -185,7 +185,7 @@ fn admit(
     if known.as_ref().is_some_and(is_different_user) && !login.relinks {
         return with_clients(|user, request, records, effects| {
             if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(DisabledBy::Provider)) {
-                let reason = Some("the login provider has given its name to another person");
+                let reason = Some("the login provider has reassigned this username to another person");
                 disable_by(user, request.now, Some(DisabledBy::OtherPerson), reason, &records, effects);
             }
             respond_with(&IdentityMismatch {})
@@ -227,7 +227,8 @@ impl User {
         if !self.host.as_ref().is_some_and(|host| host.has_provider) {
             return Ok(());
         }
-        let text = "Another service has the accounts and passwords of this domain. Change yours there.";
+        let text = "The accounts and passwords of this domain are managed by another service. Change your \
+             password there.";
         Err(StanzaError::from(StanzaCondition::NotAllowed).with_text(text))
     }
 }

@@ -97,7 +97,7 @@ impl User {
         }
         let is_change =
             |continuation: &UserContinuation| matches!(continuation, UserContinuation::Password(_));
-        self.queries.check_limit(is_change, "changes of a password at once", CHANGES_MAX)?;
+        self.queries.check_limit(is_change, "concurrent password changes", CHANGES_MAX)?;
         if let Some(requester) = self.resources.get(index).map(|resource| resource.jid.clone()) {
             let change = Box::new(PasswordChange { requester, request: request.stanza.clone() });
             self.queries.derive_keys(UserContinuation::Password(change), password, effects);

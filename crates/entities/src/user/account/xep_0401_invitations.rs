@@ -119,7 +119,9 @@ fn decide(
                 .filter(|invitation| invitation.ends > now)
                 .count();
             if created >= INVITATIONS_OF_ACCOUNT_MAX {
-                let text = format!("{created} people whom you have invited have yet to come");
+                let text = format!(
+                    "you already have {created} unused invitations; wait until one is used or expires"
+                );
                 return Err(StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text));
             }
             create(now, &StoredInvitation::new(token, None, Some(contact), *ends), query_result, effects)?;
@@ -173,9 +175,8 @@ fn create(
     effects: &mut Effects,
 ) -> Result<(), StanzaError> {
     if is_reserved(now, invitation.name.as_deref(), query_result.first(), Some(invitation)) {
-        return Err(
-            StanzaError::new(StanzaCondition::Conflict).with_text("this name is promised to somebody else")
-        );
+        return Err(StanzaError::new(StanzaCondition::Conflict)
+            .with_text("this username is reserved by another invitation; choose a different one"));
     }
     for expired in
         InvitationIndex::Expiry.read(query_result.get(2)).iter().filter(|expired| expired.ends <= now)

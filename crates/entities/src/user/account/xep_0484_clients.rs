@@ -140,7 +140,8 @@ fn evict_one(user: &User, now: u64, records: &[StoredRecord], effects: &mut Effe
     if is_in_use(&client) {
         let name = client.device.or(client.software).unwrap_or_else(|| record.key.clone());
         let text = format!(
-            "The limit of devices of an account is {CLIENTS_MAX}. The device {name} needs the password at its next login."
+            "An account can have at most {CLIENTS_MAX} devices. The device {name} needs the password at its next \
+             login."
         );
         user.notify_limit(&text, effects);
     }

@@ -333,8 +333,10 @@ impl User {
             if !gets_broadcast && is_served {
                 let is_new = !resource.directed.as_ref().is_some_and(|directed| directed.contains(&to));
                 if is_new && !resource.add_directed(to, DIRECTED_MAX) {
-                    let text =
-                        format!("a client can direct presence to {DIRECTED_MAX} addresses, rooms included");
+                    let text = format!(
+                        "a client can send directed presence to at most {DIRECTED_MAX} addresses, including \
+                             rooms; leave a room first"
+                    );
                     let error = StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text);
                     return self.reject(index, &stanza, error, effects);
                 }

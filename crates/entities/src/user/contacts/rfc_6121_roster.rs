@@ -29,7 +29,10 @@ const GROUPS_MAX: usize = 64;
 impl User {
     /// The error for a new contact when the roster is full.
     pub(super) fn roster_full_error(&self) -> StanzaError {
-        let text = format!("the roster can have {} contacts", self.hosts.limits.roster_items_max);
+        let text = format!(
+            "the roster can have at most {} contacts; remove a contact first",
+            self.hosts.limits.roster_items_max
+        );
         StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
     }
 
@@ -111,7 +114,9 @@ impl User {
         item.is_listed |= shares.is_empty() || !groups.is_empty();
         item.set_groups(groups);
         if item.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES_MAX) {
-            return Err(limit_error(format!("the name of a contact may have {NAME_BYTES_MAX} bytes")));
+            return Err(limit_error(format!(
+                "the name of a contact can have at most {NAME_BYTES_MAX} bytes"
+            )));
         }
         // A component (XEP-0356) decides for its own addresses, so nobody has to approve.
         if request.from.domain() == item.jid.domain() && self.roster_privilege(request.stanza) == Some(true) {
@@ -216,7 +221,7 @@ fn groups(item: ElementRef<'_>) -> Result<Vec<Box<str>>, StanzaError> {
             return Err(limit_error(format!("the name of a group must have 1 to {NAME_BYTES_MAX} bytes")));
         }
         if groups.len() >= GROUPS_MAX {
-            return Err(limit_error(format!("a contact can be in {GROUPS_MAX} groups")));
+            return Err(limit_error(format!("a contact can be in at most {GROUPS_MAX} groups")));
         }
         if groups.contains(&name) {
             return Err(StanzaCondition::BadRequest.into());

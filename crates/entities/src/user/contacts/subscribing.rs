@@ -51,7 +51,7 @@ impl User {
             return self.reject(index, &stanza, self.roster_full_error(), effects);
         }
         if change.route && self.delivery.is_full(limits, &target) {
-            let text = "too many of your stanzas are still on their way";
+            let text = "too many of your stanzas are still being delivered; try again later";
             let error = StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text);
             return self.reject(index, &stanza, error, effects);
         }
@@ -100,11 +100,13 @@ impl User {
         let change = item.subscription.inbound(kind);
         if change.deliver && kind == SubscriptionType::Subscribe {
             if !item.is_visible() && self.roster.request_count() >= REQUESTS_MAX {
-                let text = format!("{REQUESTS_MAX} requests already wait for an answer of the recipient");
+                let text = format!(
+                    "the recipient already has {REQUESTS_MAX} pending subscription requests; try again later"
+                );
                 return self.reject_subscription(&stanza, text, effects);
             }
             if stanza.size() > REQUEST_BYTES_MAX {
-                let text = format!("a subscription request may have {REQUEST_BYTES_MAX} bytes");
+                let text = format!("a subscription request can have at most {REQUEST_BYTES_MAX} bytes");
                 return self.reject_subscription(&stanza, text, effects);
             }
             item.set_request(Some(text(&stanza)));

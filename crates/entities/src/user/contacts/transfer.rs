@@ -48,7 +48,7 @@ impl User {
     ) -> ImportResult {
         let mut item = RosterItem::new(BareJid::parse(&contact.jid).map_err(invalid_address)?);
         if item.jid == self.jid {
-            return Err("an account is not its own contact here".to_owned());
+            return Err("an account cannot be its own contact".to_owned());
         }
         let subscription =
             RosterSubscription::from_stored(contact.subscription(), contact.asks, contact.is_approved, false);
@@ -83,7 +83,7 @@ impl User {
         let mut item = self.roster.get(&jid).cloned().unwrap_or_else(|| RosterItem::new(jid));
         let before = item.subscription;
         if before.state.is_from() {
-            return Err("its sender has the subscription already".to_owned());
+            return Err("its sender is already subscribed".to_owned());
         }
         item.subscription =
             RosterSubscription::from_stored(before.attribute(), before.asks(), before.approved, true)

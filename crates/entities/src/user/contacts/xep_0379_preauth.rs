@@ -54,8 +54,8 @@ fn handle_add_token(user: &mut User, request: &IqRequest<'_>, effects: &mut Effe
     if user.add_preauth_token(request.now, token, ends, effects).is_err() {
         // An operator can invite any number of people. The host knows whose contacts their new accounts become.
         let text = format!(
-            "The limit of open invitations of an account is {TOKENS_MAX}. \
-             If a further guest has an account already, you get a contact request."
+            "An account can have at most {TOKENS_MAX} open invitations. If someone else that you invite already has \
+             an account, you will get a contact request to approve."
         );
         user.notify_limit(&text, effects);
     }

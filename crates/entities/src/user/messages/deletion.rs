@@ -212,7 +212,7 @@ pub(super) fn handle_purge(user: &mut User, request: &IqRequest<'_>, effects: &m
         [id] if id.is("id", PURGE_NS) => DeletionTarget::Message(id.text().trim().to_owned()),
         [jid] if jid.is("jid", PURGE_NS) => DeletionTarget::Chat(jid.text().trim().to_owned()),
         _ => {
-            let text = "Name either one chat in <jid/>, or one message in <id/>.";
+            let text = "Specify either one chat in <jid/>, or one message in <id/>.";
             return Err(StanzaError::new(StanzaCondition::FeatureNotImplemented).with_text(text));
         }
     };

@@ -232,7 +232,10 @@ impl User {
             // Without its session the resource counts as lost, so its client is reminded of its rooms.
             if let Some(session) = self.resources.get_mut(index).and_then(|resource| resource.session.take())
             {
-                let text = format!("your other clients are more than {DELIVERED_MAX} messages ahead");
+                let text = format!(
+                    "this client is more than {DELIVERED_MAX} messages behind your other clients; reconnect and \
+                     catch up from the archive"
+                );
                 let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
                 effects.send_to_session(session, ToSession::End(error));
             }

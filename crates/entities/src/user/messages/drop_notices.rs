@@ -47,15 +47,15 @@ impl DroppedKind {
     fn text(self, since: &str) -> String {
         match self {
             Self::Markers => format!(
-                "Your offline storage was full, so read markers and receipts from {since} on were dropped."
+                "Your offline storage was full, so read markers and receipts since {since} were dropped."
             ),
             Self::Archived => format!(
-                "Your offline storage was full, so some messages from {since} on were not delivered. Read them in \
-                 your message archive."
+                "Your offline storage was full, so some messages since {since} were not delivered. Read them in your \
+                 message archive."
             ),
             Self::Notifications => format!(
-                "Your offline storage was full, so PubSub notifications from {since} on were dropped for a device \
-                 that stayed offline. Read the items of its nodes to get them."
+                "Your offline storage was full, so PubSub notifications since {since} were dropped for a device that \
+                 stayed offline. Fetch the items of its nodes to catch up."
             ),
         }
     }

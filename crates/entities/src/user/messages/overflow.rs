@@ -33,7 +33,9 @@ impl User {
     pub(crate) fn inbox_full_error(&self) -> StanzaError {
         let messages = self.hosts.limits.offline_messages_max;
         let bytes = self.hosts.limits.offline_bytes_max;
-        let text = format!("at most {messages} messages with {bytes} bytes can wait for the recipient");
+        let text = format!(
+            "the recipient's offline storage is full (at most {messages} messages or {bytes} bytes); try again later"
+        );
         StanzaError::new(StanzaCondition::ServiceUnavailable).with_text(text)
     }
 

@@ -148,9 +148,9 @@ impl User {
         };
         let limit = match &target {
             target if !is_reliable || !is_of_client && *target == self.key => None,
-            EntityKey::Domain(_) if is_of_client && !self.has_capacity_for_error(0) => {
-                Some("Too many errors wait for your acknowledgement.".to_owned())
-            }
+            EntityKey::Domain(_) if is_of_client && !self.has_capacity_for_error(0) => Some(
+                "Too many errors are waiting for your client's acknowledgement. Try again later.".to_owned(),
+            ),
             target => self.delivery.reached_limit(&self.hosts.limits, target),
         };
         limit.map_or(Ok(target), |text| {

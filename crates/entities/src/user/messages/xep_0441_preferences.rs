@@ -98,7 +98,7 @@ pub(crate) fn preferences(user: &mut User, request: &IqRequest<'_>, effects: &mu
     if request.kind == IqType::Set {
         let given = ArchivePreferences::parse(&request.payload).ok_or(StanzaCondition::BadRequest)?;
         if given.always.len() + given.never.len() > ADDRESSES_MAX {
-            let text = format!("both lists together can have {ADDRESSES_MAX} addresses");
+            let text = format!("the two lists together can have at most {ADDRESSES_MAX} addresses");
             return Err(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text));
         }
         effects.put(STATE, PREFERENCES, stored::encode(&given));

@@ -90,8 +90,8 @@ impl User {
             self.schedule_self_pings(now, effects);
         } else {
             let text = format!(
-                "The limit of rooms on other servers that the server watches for your clients is {REMOTE_OCCUPANTS_MAX}. \
-                 After an outage, you have to enter {} again yourself.",
+                "The server monitors at most {REMOTE_OCCUPANTS_MAX} rooms on other servers for your clients. After \
+                 an outage, you have to rejoin {} yourself.",
                 address.bare()
             );
             self.notify_limit(&text, effects);

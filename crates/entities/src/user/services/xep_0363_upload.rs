@@ -127,7 +127,8 @@ fn slot(user: &mut User, request: &IqRequest<'_>) -> HandlerResult {
     }
     if !hosts.upload_space.admit(bytes, 0) {
         // 6: a temporary error, as for a quota.
-        let text = "The server has no room for this file. Try again later, or tell the administrator.";
+        let text = "The server does not have enough storage space for this file. Try again later, or tell the \
+             administrator.";
         return Err(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text));
     }
     let number = match user.client_of(request) {

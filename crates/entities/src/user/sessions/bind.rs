@@ -77,7 +77,10 @@ impl User {
 
     /// The error text for a client that is refused because the account has too many resources.
     pub(super) fn resource_limit_text(&self) -> String {
-        format!("an account can have {} clients connected", self.hosts.limits.resources_max)
+        format!(
+            "an account can have at most {} connected clients; disconnect another client first",
+            self.hosts.limits.resources_max
+        )
     }
 
     /// Makes room for one more resource, and returns whether there is room. If there are too many, the one whose

@@ -344,7 +344,7 @@ impl User {
         if is_full && !std::mem::replace(&mut management.is_overfull, true) {
             management.is_resumable = false;
             if let Some(session) = resource.session.take() {
-                let text = "too many stanzas wait for your acknowledgement";
+                let text = "too many stanzas are waiting for your client's acknowledgement";
                 let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
                 effects.send_to_session(session, ToSession::End(error));
             }

@@ -52,7 +52,7 @@ fn devices_without_a_token_are_forgotten_first() {
     );
     scenario.assert_received(A, &[]);
     logs_in(&mut scenario, "last", true);
-    scenario.assert_received(A, &[&notice("is 50. The device phone needs")]);
+    scenario.assert_received(A, &[&notice("at most 50 devices. The device phone needs")]);
     assert!(scenario.limits_reached.is_empty());
     scenario.closes(A);
     logs_in(&mut scenario, "later", true);
@@ -87,7 +87,7 @@ fn invitation_over_limit_evicts_no_earlier_one() {
     scenario.sends(A, &format!("<iq type='set' id='i' to='a.example'>{command}</iq>"));
     scenario.assert_received(A, &["<iq …type='error'…The limit of open invitations of an account is 1000.…"]);
     operator_request(&mut scenario, &format!("<expect xmlns='urn:xmpp:pars:0' token='new' ends='{ends}'/>"));
-    scenario.assert_received(A, &[&notice("invitations of an account is 1000")]);
+    scenario.assert_received(A, &[&notice("at most 1000 open invitations")]);
     let token = "<preauth xmlns='urn:xmpp:pars:0' token='t0'/>";
     scenario.sends(B, &format!("<presence to='{ALICE}' type='subscribe'>{token}</presence>"));
     assert!(scenario.take(B).concat().contains("type='subscribed'"));
@@ -105,7 +105,10 @@ fn remembered_rooms_limit_sends_notice() {
         "<presence to='den@rooms.a.example/ann'><x xmlns='http://jabber.org/protocol/muc'/></presence>",
     );
     assert!(
-        scenario.take(A).concat().contains("is 10000. If your account is removed, it stays a member of den@")
+        scenario
+            .take(A)
+            .concat()
+            .contains("at most 10000 rooms. If your account is deleted, it will remain a member of den@")
     );
 }
 
@@ -120,9 +123,10 @@ fn watched_rooms_limit_sends_notice() {
     scenario.sends_together(A, &(0..1_000).map(join).collect::<Vec<_>>());
     scenario.assert_received(A2, &[]);
     scenario.sends(A2, &join(1_000));
-    assert!(
-        scenario.take(A2).concat().contains("is 1000. After an outage, you have to enter 1000@there.example")
-    );
+    assert!(scenario.take(A2).concat().contains(
+        "at most 1000 rooms on other servers for your clients. After an \
+             outage, you have to rejoin 1000@there.example"
+    ));
 }
 
 /// XEP-0490 3.5: no client waits for the response to this publication.

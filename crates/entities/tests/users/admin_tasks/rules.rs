@@ -48,7 +48,7 @@ fn defaults_are_checked() {
         "all",
         "whois=all: The field \"Who sees the addresses of occupants\" accepts moderators, anyone.",
     );
-    check("roomsecret", "x", "new rooms have no default for roomsecret; they have: lang, ");
+    check("roomsecret", "x", "roomsecret is not a default setting for new rooms; use one of: lang, ");
 }
 
 #[test]

@@ -151,7 +151,7 @@ fn search_reaches_every_room() {
         assert!(found[..100].is_sorted_by_key(|room| 7 - users(room)), "{value}: {found:?}");
     }
     let mut refusal = |inner| harness.request(ALICE, &service(), "get", &search("q", "chat", inner));
-    assert!(refusal("<before/>").contains("can only be read forwards"));
+    assert!(refusal("<before/>").contains("Too many rooms match to page backwards"));
     assert!(refusal("<after>word wine wine x</after>").contains("item-not-found"));
 }
 

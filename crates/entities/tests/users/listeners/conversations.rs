@@ -316,7 +316,7 @@ fn list_is_private_and_ends_with_its_account() {
 #[test]
 fn list_needs_an_archive_and_level_3() {
     let mut scenario = Scenario::online(&[ALICE]);
-    assert!(inbox(&mut scenario, "").1.contains("needs an archive"));
+    assert!(inbox(&mut scenario, "").1.contains("needs a message archive"));
     let mut scenario = Scenario::archiving();
     scenario.hosts_mut().level = FormatLevel::V2;
     scenario.come_online(&[ALICE]);

@@ -286,7 +286,9 @@ fn full_roster_is_reported_and_filled_later() {
     scenario.come_online(&[ANNA, BERT, CARL]);
     sets_item(&mut scenario, ANNA, "<item jid='own@a.example'/>");
     sets(&mut scenario, "sales", false, &[ANNA, BERT, CARL]);
-    assert!(scenario.take(ANNA).concat().contains("can have 2 contacts, so it lacks 1 of the group SALES"));
+    assert!(
+        scenario.take(ANNA).concat().contains("is limited to 2 contacts, so it lacks 1 of the group SALES")
+    );
     assert_eq!(stored(&scenario, "sales").member("anna").unwrap().missing, 1);
     sets_item(&mut scenario, ANNA, "<item jid='own@a.example' subscription='remove'/>");
     let anna = people(&scenario, &[ANNA]);
@@ -432,7 +434,13 @@ fn group_never_takes_over_existing_room() {
     assert!(enters(&mut scenario, CARL));
     sets(&mut scenario, "sales", true, &[ANNA]);
     assert!(!stored(&scenario, "sales").head.has_room && !bookmarks(&mut scenario, ANNA).contains(ROOM));
-    assert_eq!(scenario.limits_reached, ["The group sales has no room: another room has its address."]);
+    assert_eq!(
+        scenario.limits_reached,
+        [
+            "The group sales has no room, because another room already uses its address. Delete that room to free \
+             the address."
+        ]
+    );
 }
 
 #[test]

@@ -201,7 +201,10 @@ fn retries_to_unresponsive_service_are_limited() {
     assert_eq!(scenario.take(SERVICE).len(), 8);
     assert_eq!(
         scenario.limits_reached,
-        [format!("The push service {SERVICE} has not accepted a notification in 8 tries.")]
+        [format!(
+            "The push service {SERVICE} has not accepted a notification after 8 attempts. Check that the service \
+             is reachable."
+        )]
     );
 }
 

@@ -113,7 +113,7 @@ fn report_marks_truncated_text() {
         JULIET,
         &block(&format!("<report xmlns='urn:xmpp:reporting:1' reason='{long}'>{id}</report>")),
     );
-    assert_eq!(scenario.take(ABUSE).concat().matches("x [cut after 128 bytes]").count(), 2);
+    assert_eq!(scenario.take(ABUSE).concat().matches("x [truncated after 128 bytes]").count(), 2);
 }
 
 #[test]

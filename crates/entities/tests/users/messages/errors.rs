@@ -174,6 +174,8 @@ fn unmanaged_stream_continues_without_room_for_errors() {
     let head = "<message to='bob@b.example/x' from='nobody@a.example' type='error' id='1'>";
     scenario.assert_received(
         B,
-        &[&format!("{head}<error type='wait'><resource-constraint …0 of your messages are under way…")],
+        &[&format!(
+            "{head}<error type='wait'><resource-constraint …0 of your messages are still being delivered…"
+        )],
     );
 }

@@ -167,6 +167,6 @@ fn account_is_told_when_old_notifications_are_dropped() {
     publishes(&mut scenario, HAMLET, "old", "a");
     scenario.advance_time(31 * 24 * 3_600);
     publishes(&mut scenario, HAMLET, "new", "a");
-    scenario.assert_received(PHONE, &["<message …PubSub notifications from 2023-11-14…were dropped…"]);
+    scenario.assert_received(PHONE, &["<message …PubSub notifications since 2023-11-14…were dropped…"]);
     assert!(scenario.limits_reached.concat().contains("Dropped: 1 (notifications)"));
 }

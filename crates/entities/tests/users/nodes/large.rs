@@ -109,7 +109,7 @@ fn relay_reports_gap_to_full_account() {
     scenario.dies(&relay());
     scenario.come_online(&[FRANCISCO]);
     assert_gap_reported_once(&mut scenario);
-    assert!(scenario.limits_reached.concat().contains("wait for francisco@b.example"));
+    assert!(scenario.limits_reached.concat().contains("queued for francisco@b.example"));
 }
 
 /// A durable node that notifies two subscribers itself. Francisco and Horatio fill its relay.
@@ -267,12 +267,12 @@ fn full_backlog_drops_the_oldest_and_reports_the_gap() {
         assert!(publishes(&mut scenario, HAMLET, "b", &text).concat().contains("type='result'"));
     }
     assert!(scenario.log_of(&relay()).len() < 300);
-    assert!(scenario.limits_reached.concat().contains("wait for francisco@b.example"));
+    assert!(scenario.limits_reached.concat().contains("queued for francisco@b.example"));
     scenario.unreachable = None;
     scenario.advance_time(5);
     let got = scenario.take(FRANCISCO);
-    assert!(got[0].contains("<item id='b'") && got[0].contains("were left out"));
-    assert!(!got[1].contains("were left out"));
+    assert!(got[0].contains("<item id='b'") && got[0].contains("were skipped"));
+    assert!(!got[1].contains("were skipped"));
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn relay_stores_no_backlog_below_its_format_level() {
     publishes_all(&mut scenario, "ab");
     scenario.advance_time(60);
     assert_eq!(scenario.log_of(&relay()), [""; 0]);
-    assert!(scenario.limits_reached.concat().contains("whose account does not respond"));
+    assert!(scenario.limits_reached.concat().contains("because the account does not respond"));
     scenario.unreachable = None;
     scenario.advance_time(10);
     assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["ab", "ab"]);

@@ -74,6 +74,6 @@ fn remote_subscriber_is_notified_of_gap() {
     for (id, reports_gap) in [("x", true), ("y", false)] {
         publishes(&mut scenario, HAMLET, id, id);
         let got = scenario.sent_to_remote().concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, reports_gap), "{got}");
+        assert_eq!((got.contains(&entry(id)), got.contains("were skipped")), (true, reports_gap), "{got}");
     }
 }

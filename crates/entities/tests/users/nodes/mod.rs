@@ -110,7 +110,7 @@ fn assert_gap_reported_once(scenario: &mut Scenario) {
         scenario.clear();
         publishes(scenario, HAMLET, id, id);
         let got = scenario.take(FRANCISCO).concat();
-        assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, reports_gap), "{got}");
+        assert_eq!((got.contains(&entry(id)), got.contains("were skipped")), (true, reports_gap), "{got}");
     }
 }
 

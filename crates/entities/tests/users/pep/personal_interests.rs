@@ -89,6 +89,9 @@ fn client_with_too_many_interests_gets_notice() {
             &nodes.iter().map(String::as_str).collect::<Vec<_>>(),
         );
         let got = scenario.take(ROMEO).concat();
-        assert_eq!((got.matches("<item ").count(), got.contains("Only 16384 bytes")), (200, is_notified));
+        assert_eq!(
+            (got.matches("<item ").count(), got.contains("Only the first 16384 bytes")),
+            (200, is_notified)
+        );
     }
 }

@@ -67,7 +67,7 @@ fn refusal_names_the_limit() {
     scenario.sends_together(A, &(1..=501).map(chat).collect::<Vec<_>>());
     scenario.assert_received(
         A,
-        &["<message …id='501'…<resource-constraint …500 of your messages wait for this domain…"],
+        &["<message …id='501'…<resource-constraint …500 of your messages are queued for this domain…"],
     );
 }
 

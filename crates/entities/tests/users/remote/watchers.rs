@@ -95,7 +95,7 @@ fn operator_learns_of_clients_beyond_the_limit() {
     scenario.lost(PeerDisconnect::Failed);
     let warns = |number: &usize| {
         let presence = format!("<presence from='{number}@capulet.example/x' to='romeo@montague.example'/>");
-        scenario.relay(&presence).iter().any(|effect| effect.ends_with("after its outage is 10000."))
+        scenario.relay(&presence).iter().any(|effect| effect.ends_with("for at most 10000 clients."))
     };
     assert_eq!((1..=10_000).find(warns), Some(10_000), "Juliet is the first");
 }

@@ -64,7 +64,7 @@ fn blocked_person_cannot_subscribe_or_add_somebody() {
         scenario.advance_time(30);
         scenario.assert_received(B, &[]);
         let carol = scenario.take(C).concat();
-        assert!(carol.contains("has ended") && !carol.contains("urn:stentor"), "{config:?}: {carol}");
+        assert!(carol.contains("was destroyed") && !carol.contains("urn:stentor"), "{config:?}: {carol}");
     }
 }
 

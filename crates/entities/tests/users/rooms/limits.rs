@@ -88,8 +88,8 @@ fn errors_name_the_limit() {
     let moderate = format!("<iq type='set' id='m' from='{A}' to='{R}'>{moderate}</iq>");
     let cases = [
         (status, 1, "bytes of presence in a room is 8192"),
-        (own, 257, "retractions that wait in a room is 256"),
-        (moderate, 1, "retractions that wait in a room is 256"),
+        (own, 257, "pending retractions in a room is 256"),
+        (moderate, 1, "pending retractions in a room is 256"),
     ];
     for (stanza, count, limit) in cases {
         // An isolated room gets no results for its store queries, so all retractions stay pending.

@@ -47,7 +47,7 @@ fn absent_member_learns_of_each_change_and_of_the_end() {
         "You are now an admin of the room R.",
         "You are no longer a member of the room R.",
         "You are now a member of the room R.",
-        "The room R has ended, and its messages are deleted.",
+        "The room R was destroyed, and its messages were deleted.",
     ];
     assert_eq!(bodies(&got), expected);
     assert!(got[1].contains("<item affiliation='admin'/><status code='101'/>"), "{got:#?}");
@@ -84,7 +84,7 @@ fn absent_subscriber_gets_one_notice_of_the_end() {
         destroys(&mut scenario);
         let mut got = bodies(&waiting(&mut scenario));
         got.retain(|text| !text.contains("a member"));
-        assert_eq!(got, ["The room R has ended, and its messages are deleted."]);
+        assert_eq!(got, ["The room R was destroyed, and its messages were deleted."]);
     }
 }
 
@@ -120,7 +120,7 @@ fn subscriber_gets_no_reason_from_a_blocked_owner() {
     scenario.clear();
     destroys(&mut scenario);
     let [bob, carol] = [B, C].map(|client| scenario.take(client).concat());
-    assert!(bob.contains("has ended") && bob.contains("<destroy/>") && !bob.contains("Over"), "{bob}");
+    assert!(bob.contains("was destroyed") && bob.contains("<destroy/>") && !bob.contains("Over"), "{bob}");
     assert!(carol.contains("<reason>Over</reason>") && !carol.contains("urn:stentor"), "{carol}");
 }
 

@@ -345,7 +345,7 @@ fn room_keeps_few_messages_for_an_absent_server() {
         scenario.sends(A, &private(id));
         Some(id).zip(scenario.take(A).into_iter().find(|got| got.contains("<resource-constraint ")))
     });
-    assert!(refused.is_some_and(|(id, error)| id == 500 && error.contains("that wait in a room is 1000")));
+    assert!(refused.is_some_and(|(id, error)| id == 500 && error.contains("can queue at most 1000 private messages")));
     let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'><invite to='tybalt@{THERE}'/></x>");
     scenario.sends(A, &format!("<message to='{R}'>{x}</message>"));
     assert!(scenario.take(A).concat().contains("<resource-constraint "));

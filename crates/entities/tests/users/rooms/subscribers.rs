@@ -431,7 +431,9 @@ fn subscriber_is_notified_of_expired_messages() {
     logs_in(&mut scenario, B);
     assert_eq!(
         texts(&mut scenario, B),
-        format!("[new] Messages of {R} have left its history before you got them.")
+        format!(
+            "[new] Some messages in {R} were removed from its history before they could be delivered to you."
+        )
     );
 }
 

@@ -104,7 +104,7 @@ fn backlog_outlives_its_webhook_for_a_day() {
         scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::MessageOffline])]);
         scenario.advance_time(3_600);
     }
-    assert!(scenario.limits_reached.concat().contains("no webhook backend for a day"));
+    assert!(scenario.limits_reached.concat().contains("webhook backend has not been configured for a day"));
     assert_eq!(scenario.receives(HOOK)[0]["data"]["count"], 3);
     scenario.come_online(&[JULIET]);
     sends_all(&mut scenario, 3..4);

@@ -23,7 +23,7 @@ pub(super) async fn inject(
         FaultKind::ClientBreak => ConnectionFault::Break,
         FaultKind::ClientHalfOpen => ConnectionFault::HalfOpen,
         FaultKind::ClientCrash => ConnectionFault::Crash,
-        _ => return inject_into(testbed.ok_or("the tool has not started this cluster")?, entry).await,
+        _ => return inject_into(testbed.ok_or("this tool did not start the cluster")?, entry).await,
     };
     traffic.cut_connections(fault, entry.at as usize / 100);
     pause(entry.duration).await;
@@ -100,7 +100,7 @@ async fn inject_into(testbed: &ChaosTestbed, fault: ScheduledFault) -> Result<()
             NetworkRule::both(NetworkEndpoint::Cluster, NetworkEndpoint::OtherServer, SLOW_NETWORK).into()
         }
         FaultKind::ClientBreak | FaultKind::ClientHalfOpen | FaultKind::ClientCrash | FaultKind::Several => {
-            return Err("it is no single fault of the testbed".to_owned());
+            return Err("it is not a single fault of the testbed".to_owned());
         }
     };
     network.apply_for(rules, duration).await;
@@ -111,7 +111,7 @@ async fn inject_into_database(
     testbed: &ChaosTestbed,
     ScheduledFault { kind, duration, .. }: ScheduledFault,
 ) -> Result<(), String> {
-    let impossible = || Err("this database cannot have it".to_owned());
+    let impossible = || Err("this database does not support the fault".to_owned());
     let nodes = match (&testbed.database, kind) {
         (TestbedDatabase::Single(postgres), FaultKind::DatabaseKill) => {
             return postgres.crash(duration).await;

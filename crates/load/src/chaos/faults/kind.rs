@@ -17,13 +17,13 @@ pub(crate) enum FaultKind {
     Freeze,
     /// A member moves its accounts to the others, stops, and starts again
     Drain,
-    /// All members do so, one after the other
+    /// All members drain and restart, one after the other
     RollingRestart,
     /// One more member joins, and leaves again
     JoinLeave,
     /// The members are split into two sides
     Partition,
-    /// A member hears the others, but they do not hear it
+    /// A member receives from the others, but cannot send to them
     PartitionOneWay,
     /// A member reaches the others, but not the database
     PartitionDatabase,
@@ -31,13 +31,13 @@ pub(crate) enum FaultKind {
     PartitionFlapping,
     /// All gossip is lost, and the links work
     GossipLoss,
-    /// The links between members take 200 ms
+    /// The links between members have 200 ms of latency
     SlowLinks,
     /// The database crashes, and starts again
     DatabaseKill,
     /// The database hangs (SIGSTOP)
     DatabaseFreeze,
-    /// The way to the database takes 100 ms
+    /// The database has 100 ms of network latency
     DatabaseSlow,
     /// The database crashes, and its synchronous standby takes over. Needs pg_basebackup and psql
     DatabaseFailover,
@@ -49,9 +49,9 @@ pub(crate) enum FaultKind {
     DatabaseSwitch,
     /// The synchronous standby gets kill -9. Needs --store
     StandbyKill,
-    /// It hangs (SIGSTOP). Needs --store
+    /// The synchronous standby hangs (SIGSTOP). Needs --store
     StandbyFreeze,
-    /// It is cut off from the other nodes. Needs --store
+    /// The standby is cut off from the other nodes. Needs --store
     StandbyCut,
     /// The members cannot reach the node of the database's primary. Needs --store
     RouterCut,
@@ -65,7 +65,7 @@ pub(crate) enum FaultKind {
     ClockBack,
     /// The connections of half of the clients break
     ClientBreak,
-    /// They break, and the server does not notice it
+    /// Client connections break, and the server does not notice
     ClientHalfOpen,
     /// Half of the clients crash, and log in anew without resuming their streams
     ClientCrash,
@@ -73,7 +73,7 @@ pub(crate) enum FaultKind {
     OtherServerKill,
     /// The network to the second server is cut
     OtherServerCut,
-    /// The way to the second server takes 200 ms
+    /// The second server has 200 ms of network latency
     OtherServerSlow,
     /// Three of the other faults at once
     Several,

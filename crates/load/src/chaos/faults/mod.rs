@@ -39,7 +39,7 @@ pub(crate) async fn execute(
         if clock.now() >= end {
             if let Some(testbed) = testbed {
                 let why = "because the faults before it took longer than planned";
-                testbed.add_remark(format!("{} was left out, {why}", entry.name()));
+                testbed.add_remark(format!("{} was skipped, {why}", entry.name()));
             }
             continue;
         }

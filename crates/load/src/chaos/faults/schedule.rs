@@ -45,7 +45,8 @@ impl ScheduledFault {
                 [at, name, duration] => (at, name, duration, None),
                 [at, name, duration, member] => (at, name, duration, Some(member)),
                 _ => return Err(
-                    "expected the second, the fault, its seconds and perhaps a member, such as: 10 kill 5 2"
+                    "expected the start second, the fault, its duration and optionally a member, such as: 10 kill 5 \
+                     2"
                         .to_owned(),
                 ),
             };

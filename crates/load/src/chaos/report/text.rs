@@ -54,7 +54,7 @@ impl fmt::Display for TextReport<'_> {
             let archived = verdict.lost_but_archived;
             let resent = verdict.doubled_by_sender;
             writeln!(out, "\n{archived} of the lost deliveries are in an archive that the client can read.")?;
-            writeln!(out, "{resent} of the doubles are of messages that their sender sent again.")?;
+            writeln!(out, "{resent} of the duplicates are of messages that their sender resent.")?;
         }
         writeln!(out, "\n{}", report.summary().replace(". ", ".\n"))?;
         if let Some(command) = &report.repeat {

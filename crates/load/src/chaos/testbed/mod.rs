@@ -90,7 +90,7 @@ impl ChaosTestbed {
     /// a server.
     pub(crate) async fn start(spec: &TestbedSpec, clock: RunClock) -> Result<(Self, TargetServers), String> {
         let no_faketime =
-            "the faults of clocks need libfaketime; install it, for example with apt-get install libfaketime";
+            "clock faults need libfaketime; install it, for example with apt-get install libfaketime";
         let faketime = spec.shifts_clocks.then(|| server::find_faketime().ok_or(no_faketime)).transpose()?;
         let folder = std::env::temp_dir().join(format!("stentor-chaos-{:08x}", system_random()? as u32));
         let guard = CleanupGuard::new(folder, spec.script.as_deref())?;

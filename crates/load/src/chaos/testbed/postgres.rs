@@ -203,7 +203,7 @@ impl TestbedPostgres {
             "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync' AND state = 'streaming'";
         while self.sql(primary, query).await?.trim() == "0" {
             if began.elapsed() > PROCESS_TIMEOUT {
-                return Err(format!("the standby does not follow:\n{}", process::tail(&self.log())));
+                return Err(format!("the standby is not replicating:\n{}", process::tail(&self.log())));
             }
             pause(200).await;
         }

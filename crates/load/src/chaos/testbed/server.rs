@@ -144,7 +144,11 @@ impl TestbedServer {
 
     fn exit_reason(&self) -> Option<String> {
         let status = self.process.borrow_mut().as_mut()?.status()?;
-        Some(format!("{} ended by itself with {status}:\n{}", self.name, process::tail(&self.file("log"))))
+        Some(format!(
+            "{} exited unexpectedly with {status}:\n{}",
+            self.name,
+            process::tail(&self.file("log"))
+        ))
     }
 
     /// Waits until clients can log in.
@@ -153,7 +157,7 @@ impl TestbedServer {
         while !matches!(timeout(Duration::from_secs(5), is_ready(self.http)).await, Ok(Ok(true))) {
             if began.elapsed() > PROCESS_TIMEOUT {
                 return Err(format!(
-                    "{} does not get ready:\n{}",
+                    "{} did not become ready:\n{}",
                     self.name,
                     process::tail(&self.file("log"))
                 ));
@@ -190,7 +194,7 @@ impl TestbedServer {
     pub(crate) async fn cut_power(&self, duration: Millis) -> Result<(), String> {
         let _lock = self.fault_lock().await;
         let disk = self.disk.as_ref().ok_or("the server has no disk of its own")?;
-        let mut process = self.process.take().ok_or("the server does not run")?;
+        let mut process = self.process.take().ok_or("the server is not running")?;
         process.signal(Signal::STOP);
         disk.cut_power(process.terminate()).await?;
         pause(duration).await;

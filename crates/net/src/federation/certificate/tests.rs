@@ -144,8 +144,8 @@ fn expired_or_client_certificate_is_refused() {
     let usages: [(&str, Vec<Usage>, Result<(), &str>); 5] = [
         ("for servers", vec![Usage::ServerAuth], Ok(())),
         ("for both", vec![Usage::ClientAuth, Usage::ServerAuth], Ok(())),
-        ("for clients", vec![Usage::ClientAuth], Err("not for servers")),
-        ("for mail", vec![Usage::EmailProtection], Err("not for servers")),
+        ("for clients", vec![Usage::ClientAuth], Err("not valid for server authentication")),
+        ("for mail", vec![Usage::EmailProtection], Err("not valid for server authentication")),
         ("for whatever", vec![], Ok(())),
     ];
     for (case, usage, expected) in usages {
@@ -168,7 +168,7 @@ fn any_path_to_a_trusted_ca_is_accepted() {
     let unknown_ca = new_ca("Stranger", None, |_| {});
     let intermediate = new_ca("Between", Some(&root), |_| {});
     let roots = root_store(&[&root]);
-    let untrusted = Err("not signed by an authority");
+    let untrusted = Err("not signed by a CA");
     let names = || vec![dns("example.org")];
     let served = leaf(&intermediate, names(), |_| {});
     check("with its issuer", &roots, &[&served, &intermediate.certificate], "example.org", Ok(()));

@@ -21,19 +21,19 @@ use tokio_rustls::TlsStream;
 /// Why a connection was refused.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LinkAcceptError {
-    #[error("too many connections wait for their greeting")]
+    #[error("too many connections have not completed their handshake")]
     TooMany,
-    #[error("it sent no greeting in time")]
+    #[error("its handshake timed out")]
     Timeout,
     #[error("TLS with it failed: {0}")]
     Tls(io::Error),
     #[error("its connection ended: {0}")]
     Lost(io::Error),
-    #[error("its greeting cannot be read: {0}")]
+    #[error("its handshake cannot be read: {0}")]
     NoHello(WireError),
-    #[error("its certificate is not that of the member {0:?}")]
+    #[error("its certificate is not valid for the cluster member {0:?}")]
     Name(Box<str>),
-    #[error("{1} (it says that it is {0:?})")]
+    #[error("{1} (it claims to be {0:?})")]
     Refused(Box<str>, HandshakeError),
 }
 

@@ -51,7 +51,8 @@ pub(in crate::cluster) async fn run(
             match stream.get_mut().0.attach(socket) {
                 Ok(()) => link_driver.serve(*stream, connection).await,
                 Err(error) => {
-                    tracing::warn!(member = member.0, %error, "could not move a member's connection to another thread");
+                    tracing::warn!(member = member.0, %error, "could not move a cluster member's connection to \
+                         another thread");
                     link_driver.on_disconnected(Some(connection));
                 }
             }
@@ -137,7 +138,7 @@ impl LinkDriver {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(error) => {
-                    tracing::debug!(member = self.member.0, %error, "a link's connection is over");
+                    tracing::debug!(member = self.member.0, %error, "a connection to a cluster member ended");
                     self.on_disconnected(Some(connection));
                     return;
                 }

@@ -37,10 +37,10 @@ impl Clone for ClusterCertificates {
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterTlsError {
     /// The name is not a valid DNS label.
-    #[error("{0:?} cannot name a member: use letters, digits and hyphens, at most 63")]
+    #[error("{0:?} is not a valid name for a cluster member: use at most 63 letters, digits and hyphens")]
     Name(String),
     /// The member's certificate is missing, or has another name.
-    #[error("the member's certificate is not for {0}: issue one with this DNS name")]
+    #[error("the cluster member's certificate is not for {0}: issue one with this DNS name")]
     OtherName(String),
     /// The CA, the certificate or the key cannot be used.
     #[error("the cluster's certificates cannot be used: {0}")]

@@ -104,7 +104,7 @@ fn existing_account_keeps_its_data_not_its_password() {
     for change in ["<username>juliet</username><password>x</password>", "<remove/>"] {
         juliet
             .send(&format!("<iq type='set' id='1'><query xmlns='jabber:iq:register'>{change}</query></iq>"));
-        assert_contains(&juliet.read_until("</error>"), "Another service has the accounts");
+        assert_contains(&juliet.read_until("</error>"), "are managed by another service");
     }
     for command in [
         "user passwd J --password x",

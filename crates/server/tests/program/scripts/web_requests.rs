@@ -73,7 +73,7 @@ fn timeout_gets_the_configured_verdict() {
     let mut romeo = online(&server, ROMEO);
     install(&server, &example("moderation"), &settings(&service, "answer_seconds_max = 1"));
     juliet.send(&chat(ROMEO, "hang 1"));
-    juliet.read_until("A rule could not be checked.");
+    juliet.read_until("A server rule could not be checked.");
     install(
         &server,
         &example("moderation"),

@@ -130,7 +130,7 @@ impl User {
     pub(super) fn record_leaving(&mut self, effects: &mut Effects) {
         if self.rooms.remote_occupants.pending_leaves.len() >= REMOTE_OCCUPANTS_MAX {
             effects.limit_reached(format!(
-                "The limit of rooms on other servers that an account has left and still checks is {REMOTE_OCCUPANTS_MAX}."
+                "The server keeps checking at most {REMOTE_OCCUPANTS_MAX} remote rooms that an account has left."
             ));
         }
         let open = self

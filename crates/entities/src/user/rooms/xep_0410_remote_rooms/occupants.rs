@@ -119,8 +119,8 @@ impl RemoteOccupants {
         }
         self.is_nick_limit_reported = true;
         Some(format!(
-            "The limit of occupants that the server remembers in your rooms on other servers is {NICKS_MAX}. \
-             After an outage, these rooms can show people who have left."
+            "The server tracks at most {NICKS_MAX} occupants in your rooms on other servers. After an outage, these \
+             rooms may show people who have left, until you rejoin."
         ))
     }
 
