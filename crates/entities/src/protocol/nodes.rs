@@ -100,6 +100,10 @@ elements! { RELATION;
 }
 
 elements! { LAST_ITEMS;
-    /// From a client's account to a contact: the client wants the last items of these nodes.
-    LastItemsRequest = "last-items" { nodes: Vec<Box<str>> = TextChildren("node", LAST_ITEMS) }
+    /// From a client's account to a contact: the client wants the last items of these nodes. With
+    /// `includes_subscribed`, which the previous release ignores, also those of the nodes to which it has subscribed.
+    LastItemsRequest = "last-items" {
+        includes_subscribed: bool = FlagAttribute("subscribed", "1"),
+        nodes: Vec<Box<str>> = TextChildren("node", LAST_ITEMS),
+    }
 }

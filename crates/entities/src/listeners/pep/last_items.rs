@@ -2,6 +2,9 @@
 //!
 //! The client's own [`User`](crate::user::User) knows which nodes the client is interested in. It sends one request to each contact, and
 //! to the account itself, which clients do not see. Each of them responds with the notifications for the client.
+//!
+//! A client that comes online also gets the last items of the nodes to which it has subscribed (XEP-0060 8.2,
+//! `on_sub_and_presence`). The same request asks for them, so that the client gets no item twice.
 
 use super::{PepView, parse_node, parse_nodes, query, query_all};
 use crate::RouteTarget;
@@ -11,52 +14,69 @@ use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::{NAME_MAX, NodeRecord, event};
 use crate::stanza::xep_0203_delay;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOrigin, query_then};
+use std::collections::BTreeSet;
 use stentor_engine::QueryResult;
-use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza};
+use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
 
 /// If an account has more nodes than this, only those that a client wants are read.
 const READ_ALL_MAX: u32 = 32;
+/// The id of each request. An error with this id is not for the client, which has not sent the request.
+pub(super) const REQUEST_ID: &str = LastItemsRequest::NAMESPACE;
 
 impl PepView<'_> {
     /// Requests the last items of these nodes from all contacts, and from the account itself. `had` names the accounts
-    /// and nodes whose last items the client has already.
+    /// and nodes whose last items the client has already. `is_initial` is true if the client has just come online.
     pub(super) fn request_all_last_items(
         &mut self,
-        index: usize,
+        client: &Jid,
         nodes: &[&str],
         had: &[(BareJid, Box<str>)],
+        is_initial: bool,
     ) {
+        let followed = if is_initial { self.followed_accounts() } else { BTreeSet::new() };
         let has_some = |contact: &BareJid| had.iter().any(|(other, _)| other == contact);
-        let all = self.roster().subscriptions().chain([self.jid()]).cloned();
-        let (partly, wholly): (Vec<_>, Vec<_>) = all.partition(has_some);
-        self.request_last_items(index, wholly, nodes);
-        for account in partly {
-            let is_missing =
-                |node: &&str| !had.iter().any(|(other, had)| *other == account && **had == **node);
+        let contacts = self.roster().subscriptions().chain([self.jid()]);
+        let others = contacts.filter(|contact| !followed.contains(*contact)).cloned();
+        let (partly, wholly): (Vec<_>, Vec<_>) = others.partition(has_some);
+        self.request_last_items(client, &wholly, nodes, false);
+        for account in partly.iter().chain(&followed) {
+            let is_missing = |node: &&str| !had.iter().any(|(other, had)| other == account && **had == **node);
             let missing: Vec<&str> = nodes.iter().copied().filter(is_missing).collect();
-            self.request_last_items(index, vec![account], &missing);
+            self.request_last_items(client, std::slice::from_ref(account), &missing, followed.contains(account));
+        }
+    }
+
+    /// Requests the last items of subscribed nodes for a client without capabilities. For another client, they are
+    /// requested once its interests are known.
+    pub(super) fn on_initial_presence(&mut self, presence: &Stanza) {
+        let followed: Vec<BareJid> = self.followed_accounts().into_iter().collect();
+        if !followed.is_empty()
+            && !presence.has_child("c", ns::CAPS)
+            && let Some(client) = presence.from()
+        {
+            self.request_last_items(client, &followed, &[], true);
         }
     }
 
     /// A contact has allowed the user to see its presence, and with it its nodes.
     pub(crate) fn on_subscribed_to_contact(&mut self, contact: &BareJid) {
         for index in 0..self.clients().len() {
-            if self.clients().get(index).is_some_and(|resource| resource.presence.is_some())
+            let available = self.clients().get(index).filter(|resource| resource.presence.is_some());
+            if let Some(client) = available.map(|resource| resource.jid.to_jid())
                 && let Some(interests) = self.interests(index)
             {
                 let nodes: Vec<&str> = interests.iter().map(AsRef::as_ref).collect();
-                self.request_last_items(index, vec![contact.clone()], &nodes);
+                self.request_last_items(&client, std::slice::from_ref(contact), &nodes, false);
             }
         }
     }
 
     /// Requests the last items of these nodes from these accounts.
-    fn request_last_items(&mut self, index: usize, accounts: Vec<BareJid>, nodes: &[&str]) {
-        if nodes.is_empty() {
+    fn request_last_items(&mut self, client: &Jid, accounts: &[BareJid], nodes: &[&str], includes_subscribed: bool) {
+        if nodes.is_empty() && !includes_subscribed {
             return;
         }
-        let Some(resource) = self.clients().get(index) else { return };
-        let request = last_items_request(resource.jid.clone().into(), nodes);
+        let request = last_items_request(client.clone(), nodes, includes_subscribed);
         for contact in accounts.iter().map(BareJid::to_jid) {
             if matches!(self.hosts().resolve(&contact), RouteTarget::Entity(_)) {
                 self.send_copy(&request, contact);
@@ -66,20 +86,26 @@ impl PepView<'_> {
 }
 
 /// The request of a client for the last items of the nodes in which it is interested.
-fn last_items_request(client: Jid, nodes: &[&str]) -> Stanza {
-    let wanted = LastItemsRequest { nodes: nodes.iter().map(|&node| node.into()).collect() };
-    Stanza::iq(IqType::Get, "last-items").with_from(client).with(&wanted.to_element())
+fn last_items_request(client: Jid, nodes: &[&str], includes_subscribed: bool) -> Stanza {
+    let wanted = LastItemsRequest { includes_subscribed, nodes: nodes.iter().map(|&node| node.into()).collect() };
+    Stanza::iq(IqType::Get, REQUEST_ID).with_from(client).with(&wanted.to_element())
 }
 
 /// Responds with the last items of these nodes, for a client that has come online.
 pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
-    if account.usage.nodes == 0 || !account.sees_presence(request.from) {
+    if account.usage.nodes == 0 {
+        return Ok(HandlerResponse::Deferred);
+    }
+    let LastItemsRequest { includes_subscribed, nodes: mut wanted } = request.decode()?;
+    if !account.sees_presence(request.from) {
+        wanted.clear();
+    }
+    wanted.retain(|name| name.len() <= NAME_MAX);
+    if wanted.is_empty() && !includes_subscribed {
         return Ok(HandlerResponse::Deferred);
     }
     account.start_maintenance();
-    let LastItemsRequest { nodes: mut wanted } = request.decode()?;
-    wanted.retain(|name| name.len() <= NAME_MAX);
-    let reads_all = account.usage.nodes <= READ_ALL_MAX;
+    let reads_all = includes_subscribed || account.usage.nodes <= READ_ALL_MAX;
     let each = wanted.iter().map(|name| query(name));
     let queries = if reads_all { vec![query_all(account.usage)] } else { each.collect() };
     let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
@@ -92,8 +118,9 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
                     .collect()
             }
         };
+        let is_requester = |subscriber: &str| subscriber == request.from.as_str() || subscriber == request.from.bare();
         nodes.retain(|(name, node)| {
-            wanted.contains(name)
+            (wanted.contains(name) || includes_subscribed && node.subscribers().any(is_requester))
                 && node.count > 0
                 && node.config.sends_last_on_presence()
                 && account.check_access(node, request.from).is_ok()
@@ -128,7 +155,7 @@ impl PepView<'_> {
     /// Sends the last items to a client of a contact on another server. That server cannot ask for them.
     pub(crate) fn send_last_items(&mut self, client: &Jid, nodes: &[&str]) {
         if !nodes.is_empty() {
-            let request = last_items_request(client.clone(), nodes).with_to(self.jid());
+            let request = last_items_request(client.clone(), nodes, false).with_to(self.jid());
             self.handle_iq(RequestOrigin::Server, IqTarget::Account, &request);
         }
     }

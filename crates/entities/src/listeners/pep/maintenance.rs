@@ -1,5 +1,6 @@
 //! Background maintenance of all nodes of an account. It revokes the rights of removed accounts ([`super::rights`]),
-//! and deletes expired items (XEP-0060 8.2, `pubsub#item_expire`).
+//! ends subscriptions after roster changes ([`super::lost_access`]), and deletes expired items
+//! (XEP-0060 8.2, `pubsub#item_expire`).
 //!
 //! Pending work is stored in records. So if the user entity is lost, the work is done with the next request to a node.
 //! It is serialized with the requests that change nodes.
@@ -33,7 +34,7 @@ impl PepView<'_> {
 
     fn is_maintenance_due(&self, now: Now) -> bool {
         let PepUsage { nodes, is_announced, expires, .. } = self.usage;
-        self.rights.as_ref().is_some_and(|rights| rights.has_revoked())
+        self.rights.as_ref().is_some_and(|rights| rights.needs_maintenance())
             || nodes > 0 && (!is_announced || expires.is_some_and(|expires| expires <= now.unix))
     }
 
@@ -51,11 +52,15 @@ impl PepView<'_> {
     /// Brings the rights at all nodes up to date.
     fn update_rights(&mut self, nodes: &mut [(Box<str>, NodeRecord)]) {
         let revoked = self.take_revoked();
+        let is_recheck_due = self.set_recheck_due(false);
         for (name, node) in &mut *nodes {
             let mut is_changed = false;
             for user in &revoked {
                 is_changed |= node.remove_user(user);
             }
+            if is_recheck_due {
+ is_changed |= self.end_unauthorized_subscriptions(name, node);
+}
             if is_changed {
                 self.put_node(name, Some(node.bytes), node);
             }

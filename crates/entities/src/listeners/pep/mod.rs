@@ -4,6 +4,7 @@
 mod followed;
 mod last_items;
 mod listener;
+mod lost_access;
 mod maintenance;
 mod notify;
 mod owner;
@@ -30,6 +31,7 @@ use crate::pubsub::model::{NAME_MAX, NodeConfig, NodeRecord, OwnerRelation, PubS
 use crate::user::collection::STATE;
 use crate::user::{HandlerResult, IqRequest, query_then};
 use followed::FollowedNodes;
+use lost_access::ChangingContact;
 use publish_tracker::PublishTracker;
 use rights::NodeGrants;
 use serde::{Deserialize, Serialize};
@@ -66,6 +68,8 @@ pub(crate) struct PepListener {
     /// Set once a client has published at a service.
     publish_tracker: Option<Box<PublishTracker>>,
     rights: Option<Box<NodeGrants>>,
+    /// Contacts whose roster items change in the current event.
+    changing_contacts: Vec<ChangingContact>,
     /// Clients of contacts on other servers.
     contact_clients: ContactClients,
 }

@@ -107,7 +107,8 @@ impl PepView<'_> {
         }
     }
 
-    fn notification(&mut self, event: &Element) -> Stanza {
+    /// A notification with this event, without `to`.
+    pub(super) fn notification(&mut self, event: &Element) -> Stanza {
         let mut stanza = Stanza::message(MessageType::Headline).with_from(self.jid());
         self.event_count += 1;
         stanza.set_id(Some(&format!("{:x}-{:x}", self.now.unix, self.event_count)));
@@ -154,6 +155,10 @@ impl PepView<'_> {
             return FilterStep::Continue;
         }
         let event = stanza.child("event", ns::PUBSUB_EVENT);
+        // The end of a subscription concerns the subscriber, whatever its clients are interested in.
+        if event.as_ref().is_some_and(|event| event.child("subscription", ns::PUBSUB_EVENT).is_some()) {
+            return FilterStep::Continue;
+        }
         let Some(node) = event.as_ref().and_then(event::node_name) else { return FilterStep::Continue };
         let Some(SubscribedAddresses { is_last, addresses }) = SubscribedAddresses::from_stanza(stanza)
         else {

@@ -63,6 +63,7 @@ pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
         let config = node.config.submit(NodeHost::Account, &form).map_err(PubSubError::from)?;
         // If the node has too many items for it, the next publication removes the oldest.
         node.config = config;
+        account.end_unauthorized_subscriptions(&name, &mut node);
         account.put_node(&name, Some(node.bytes), &node);
         if node.count > 0 && node.config.expiry().is_some() {
             account.schedule_expiry(request.now.unix);
@@ -168,6 +169,7 @@ pub(crate) fn affiliations(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerRes
             }
         }
         account.announce_rights(&new);
+        account.end_unauthorized_subscriptions(&name, &mut node);
         account.put_node(&name, Some(node.bytes), &node);
         match (changes::error(request.stanza, &name, "affiliation", &refused, limit), request.origin.client())
         {

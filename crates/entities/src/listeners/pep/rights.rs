@@ -41,6 +41,12 @@ pub(super) struct NodeGrants {
     services: BTreeSet<Box<str>>,
     /// Removed accounts that the records of this one's nodes may still name. They may read nothing meanwhile.
     revoked: BTreeSet<Box<str>>,
+    /// True if subscribers may have lost access through a change of the roster. The previous release ignores it.
+    #[serde(default, rename = "recheck", skip_serializing_if = "std::ops::Not::not")]
+    is_recheck_due: bool,
+    /// True if the account has subscribed to one of its own nodes. The previous release ignores it.
+    #[serde(default, rename = "own", skip_serializing_if = "std::ops::Not::not")]
+    is_own_subscriber: bool,
     /// The accounts that were notified again of their affiliations since this one was loaded.
     #[serde(skip)]
     notified: BTreeSet<BareJid>,
@@ -52,9 +58,9 @@ impl NodeGrants {
         stored::decode(value)
     }
 
-    /// True if the records of nodes may still name a removed account.
-    pub(super) fn has_revoked(&self) -> bool {
-        !self.revoked.is_empty()
+    /// True if the records of nodes may still name a removed account, or a subscriber without access.
+    pub(super) fn needs_maintenance(&self) -> bool {
+        !self.revoked.is_empty() || self.is_recheck_due
     }
 
     /// True if this bare JID is a removed account that the records of nodes may still name.
@@ -87,6 +93,28 @@ impl PepView<'_> {
             !revoked.is_empty()
         });
         revoked
+    }
+
+    /// Stores whether the access of all subscribers has to be checked. Returns the previous value.
+    pub(super) fn set_recheck_due(&mut self, is_due: bool) -> bool {
+        let mut was_due = false;
+        self.change_rights(|rights| {
+            was_due = std::mem::replace(&mut rights.is_recheck_due, is_due);
+            was_due != is_due
+        });
+        was_due
+    }
+
+    /// Stores that the account has subscribed to one of its own nodes.
+    pub(super) fn record_own_subscription(&mut self) {
+        self.change_rights(|rights| !std::mem::replace(&mut rights.is_own_subscriber, true));
+    }
+
+    /// The local accounts to whose nodes this one may have subscribed.
+    pub(super) fn followed_accounts(&self) -> BTreeSet<BareJid> {
+        let Some(rights) = &self.rights else { return BTreeSet::new() };
+        let grantors = rights.grantors.iter().filter_map(|grantor| BareJid::parse(grantor).ok());
+        grantors.chain(rights.is_own_subscriber.then(|| self.jid().clone())).collect()
     }
 
     /// The message that notifies another account of this server that it has a right here. `None` for anybody else.

@@ -31,6 +31,9 @@ pub(crate) fn subscribe(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult
                 account.check_outbox()?;
                 account.announce_rights(&BTreeSet::from([who.to_bare()]));
             }
+            if who.to_bare() == *account.jid() {
+                account.record_own_subscription();
+            }
         } else {
             node.unsubscribe(who.as_str())
                 .map_err(|rejection| account.rejection_error(request.from, rejection))?;

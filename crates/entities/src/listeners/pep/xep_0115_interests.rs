@@ -122,7 +122,8 @@ impl PepView<'_> {
         let PendingCapsRequest { held, has_overflowed, .. } =
             *capabilities.request.take().unwrap_or_default();
         let client = self.clients().get(index).filter(|resource| resource.presence.is_some())?.jid.to_jid();
-        let needs_all = !std::mem::replace(&mut self.client_data(index)?.is_greeted, true) || has_overflowed;
+        let is_initial = !std::mem::replace(&mut self.client_data(index)?.is_greeted, true);
+        let needs_all = is_initial || has_overflowed;
         let mut delivered = Vec::new();
         for (node, mut stanza) in held.into_iter().filter(|(node, _)| wants(&interests, node)) {
             stanza.set_to(Some(client.clone()));
@@ -136,7 +137,7 @@ impl PepView<'_> {
         // Without earlier interests, the client has got its last items from the previous user.
         let is_new = |node: &&str| needs_all || before.as_ref().is_some_and(|before| !wants(before, node));
         let added: Vec<&str> = interests.iter().map(AsRef::as_ref).filter(is_new).collect();
-        self.request_all_last_items(index, &added, &delivered);
+        self.request_all_last_items(&client, &added, &delivered, is_initial);
         Some(())
     }
 

@@ -6,7 +6,7 @@
 use super::{PepView, xep_0049_private_storage as private};
 use crate::listeners::pep;
 use crate::protocol::nodes::SetBookmark;
-use crate::pubsub::model::{NodeConfig, event, item};
+use crate::pubsub::model::{NodeConfig, NodeRecord, event, item};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
 use std::collections::BTreeSet;
 use stentor_engine::QueryResult;
@@ -27,6 +27,9 @@ pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// The id of the item with the complete list (XEP-0048 4.1).
 pub(super) const CURRENT: &str = "current";
+
+/// An item of the node, and its id.
+type Bookmark = (Box<str>, item::ItemRecord);
 
 /// Continues with the complete list.
 type BookmarkListCallback = fn(&mut PepView<'_>, &IqRequest<'_>, &Element) -> HandlerResult;
@@ -74,12 +77,12 @@ pub(crate) fn notify_legacy_clients(
 
 /// Changes a bookmark for the server. One that exists is not replaced. The request must have exclusive access.
 pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmark) -> HandlerResult {
-    let id: Box<str> = room.into();
-    let Some(name) = name else { return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true) };
-    let query = item::query(BOOKMARKS, &id);
-    let new = ElementBuilder::new("conference", BOOKMARKS).attr("name", name);
-    let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-        let new = match (item::parse_item(query_result.first()).and_then(|item| item.payload()), old_name) {
+    with_bookmarks(move |_, _, _, items| {
+        let existing = find_bookmark(&items, &room);
+        let id: Box<str> = existing.map_or_else(|| room.as_str().into(), |(id, _)| id.clone());
+        let Some(name) = name else { return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true) };
+        let new = ElementBuilder::new("conference", BOOKMARKS).attr("name", name);
+        let new = match (existing.and_then(|(_, item)| item.payload()), old_name) {
             (None, None) => new.attr("autojoin", "true"),
             (Some(old), Some(name)) if old.attribute("name") == Some(&name) => {
                 let new = match old.attribute("autojoin") {
@@ -99,8 +102,31 @@ pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmar
                 notify_legacy_clients(account, request, BOOKMARKS, HandlerResponse::Empty)
             }),
         )
+    })
+}
+
+/// Reads the node of the bookmarks and its items, and continues with them.
+fn with_bookmarks(
+    with: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, Option<NodeRecord>, Vec<Bookmark>) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+        let node = pep::parse_node(query_result.first());
+        let count = node.as_ref().map_or(0, |node| node.count);
+        let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+            with(account, request, node, item::parse_items(BOOKMARKS, query_result.into_iter().next()))
+        };
+        let all = if count == 0 { Vec::new() } else { vec![item::query_all(BOOKMARKS, count)] };
+        query_then(all, next)
     };
-    query_then(vec![query], next)
+    query_then(vec![pep::query(BOOKMARKS)], next)
+}
+
+/// The bookmark of a room. Clients choose the ids of items, so these need not be normalized addresses.
+fn find_bookmark<'a>(items: &'a [Bookmark], room: &str) -> Option<&'a Bookmark> {
+    items.iter().find(|(id, _)| **id == *room).or_else(|| {
+        let room = Jid::parse(room).ok()?;
+        items.iter().find(|(id, _)| Jid::parse(id).is_ok_and(|other| other == room))
+    })
 }
 
 /// Reads all rooms, and the other content of the list.
@@ -123,7 +149,7 @@ fn with_list(with: BookmarkListCallback) -> HandlerResult {
 }
 
 /// The list of all rooms, with its other content (5.3.1).
-fn list(rest: Option<&Element>, items: &[(Box<str>, item::ItemRecord)]) -> Element {
+fn list(rest: Option<&Element>, items: &[Bookmark]) -> Element {
     let mut list = ElementBuilder::new("storage", OLD);
     for (jid, item) in items {
         // A room that cannot be read is left out, so that clients still see the others.
@@ -149,34 +175,31 @@ fn copy_common_fields(mut room: ElementBuilder, from: ElementRef<'_>, namespace:
 /// Stores a complete list. Changed rooms are published or retracted one by one (5.3.2). The request must have
 /// exclusive access.
 pub(crate) fn store_list(list: Element, with: BookmarkListCallback) -> HandlerResult {
-    let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-        let node = pep::parse_node(query_result.first());
-        let count = node.as_ref().map_or(0, |node| node.count);
-        let next =
-            move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-                let items = item::parse_items(BOOKMARKS, query_result.into_iter().next());
-                let changes = changes(&list, &items);
-                account.change_items(request, BOOKMARKS, node, &items, changes)?;
-                let others = list.children().filter(|child| !child.is("conference", OLD));
-                let others = others.fold(ElementBuilder::new("storage", OLD), ElementBuilder::child);
-                private::put(&others.build(), &mut account.out);
-                account.notify_list(request, &list);
-                with(account, request, &list)
-            };
-        let all = if count == 0 { Vec::new() } else { vec![item::query_all(BOOKMARKS, count)] };
-        query_then(all, next)
-    };
-    query_then(vec![pep::query(BOOKMARKS)], next)
+    with_bookmarks(move |account, request, node, items| {
+        let changes = changes(&list, &items);
+        account.change_items(request, BOOKMARKS, node, &items, changes)?;
+        let others = list.children().filter(|child| !child.is("conference", OLD));
+        let others = others.fold(ElementBuilder::new("storage", OLD), ElementBuilder::child);
+        private::put(&others.build(), &mut account.out);
+        account.notify_list(request, &list);
+        with(account, request, &list)
+    })
 }
 
 /// The changes that a list makes: rooms with their payloads, and rooms that are missing in it.
-fn changes(list: &Element, items: &[(Box<str>, item::ItemRecord)]) -> pep::publish::ItemChanges {
-    let rooms = || list.children().filter(|child| child.is("conference", OLD));
+fn changes(list: &Element, items: &[Bookmark]) -> pep::publish::ItemChanges {
     let mut changes = pep::publish::ItemChanges::new();
     let mut named = BTreeSet::new();
-    for room in rooms() {
-        let Some(jid) = room.attribute("jid").and_then(|jid| Jid::parse(jid).ok()) else { continue };
-        let before = items.iter().find(|(id, _)| **id == *jid.as_str()).and_then(|(_, item)| item.payload());
+    let mut has_unreadable = false;
+    for room in list.children().filter(|child| child.is("conference", OLD)) {
+        let address = room.attribute("jid").unwrap_or_default();
+        let Ok(jid) = Jid::parse(address) else {
+            has_unreadable = true;
+            continue;
+        };
+        let existing = find_bookmark(items, address);
+        let id: Box<str> = existing.map_or_else(|| jid.as_str().into(), |(id, _)| id.clone());
+        let before = existing.and_then(|(_, item)| item.payload());
         let new = copy_common_fields(ElementBuilder::new("conference", BOOKMARKS), room, BOOKMARKS);
         // 4.3: data from other clients stay.
         let kept = before
@@ -184,14 +207,14 @@ fn changes(list: &Element, items: &[(Box<str>, item::ItemRecord)]) -> pep::publi
             .flat_map(Element::children)
             .filter(|child| !matches!(child.name(), "nick" | "password"));
         let new = kept.fold(new, ElementBuilder::child).build();
-        if before.as_ref() != Some(&new) && named.insert(jid.as_str().to_owned()) {
-            changes.push((jid.as_str().into(), Some(item::serialize_payload(new.root()))));
+        let is_first = named.insert(id.clone());
+        if is_first && before.as_ref() != Some(&new) {
+            changes.push((id, Some(item::serialize_payload(new.root()))));
         }
-        named.insert(jid.as_str().to_owned());
     }
     // If a room of the list cannot be read, no missing room is removed.
-    if named.len() == rooms().count() {
-        let gone = items.iter().filter(|(id, _)| !named.contains(&**id));
+    if !has_unreadable {
+        let gone = items.iter().filter(|(id, _)| !named.contains(id));
         changes.extend(gone.map(|(id, _)| (id.clone(), None)));
     }
     changes
@@ -229,6 +252,23 @@ mod tests {
         let list = list(None, &items);
         assert_eq!(list.children().count(), 2);
         assert_eq!(changes(&list, &items), Vec::new());
+    }
+
+    #[test]
+    fn bookmark_is_found_by_any_spelling_of_its_room() {
+        let items = items(&[("Team@c.example", ORCHARD.1), ORCHARD]);
+        let renamed = "<conference xmlns='urn:xmpp:bookmarks:1' name='T'/>";
+        for room in ["Team@c.example", "team@c.example", "TEAM@c.example"] {
+            let changes_with = |other: &str| {
+                let list = format!("<storage xmlns='{OLD}'><conference jid='{room}' name='T'/>{other}</storage>");
+                changes(&Element::parse(&list, "").unwrap(), &items)
+            };
+            let mut expected: pep::publish::ItemChanges = vec![("Team@c.example".into(), Some(renamed.into()))];
+            assert_eq!(changes_with("<conference/>"), expected);
+            // A room that is listed twice does not prevent the removal of another.
+            expected.push((ORCHARD.0.into(), None));
+            assert_eq!(changes_with("<conference jid='team@c.example'/>"), expected);
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! XEP-0163 4.3: explicit subscriptions to an account's nodes, and bookmark notifications for old clients.
 
 use super::personal_nodes::{
-    JULIET, PUBSUB, ROMEO, comes_online_with_interests, contacts_scenario, events, is_result, publish,
+    JULIET, PARIS, PUBSUB, ROMEO, comes_online_with_interests, contacts_scenario, events, is_result, publish,
 };
 use crate::Scenario;
 
@@ -120,4 +120,77 @@ fn many_bookmarks_are_stored_at_once() {
     scenario.sends_together(JULIET, &(0..1_000).map(room).collect::<Vec<_>>());
     let refused = scenario.take(JULIET).into_iter().filter(|got| !got.contains("type='result'"));
     assert_eq!(refused.collect::<Vec<_>>(), [""; 0]);
+}
+
+/// XEP-0060 14.3
+#[test]
+fn subscriber_without_access_loses_the_subscription() {
+    let by_owner = |kind: &str, verb: &str| {
+        format!("<iq type='{kind}' id='o'><pubsub xmlns='{PUBSUB}#owner'>{verb}</pubsub></iq>")
+    };
+    let in_group = |group: &str| {
+        let item = format!("<item jid='romeo@b.example'><group>{group}</group></item>");
+        format!("<iq type='set' id='g'><query xmlns='jabber:iq:roster'>{item}</query></iq>")
+    };
+    let outcast = "<affiliations node='n'><affiliation jid='romeo@b.example' affiliation='outcast'/></affiliations>";
+    let whitelist = "<configure node='n'><x xmlns='jabber:x:data' type='submit'>\
+        <field var='pubsub#access_model'><value>whitelist</value></field></x></configure>";
+    let changes = [
+        (by_owner("set", outcast), true),
+        (by_owner("set", whitelist), true),
+        (in_group("Enemies"), true),
+        ("<presence type='unsubscribed' to='romeo@b.example'/>".to_owned(), true),
+        (in_group("Family"), false),
+    ];
+    for (change, is_ended) in changes {
+        let mut scenario = contacts_scenario();
+        scenario.sends(JULIET, &in_group("Friends"));
+        let options = [("access_model", "roster"), ("roster_groups_allowed", "Friends</value><value>Family")];
+        scenario.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &options));
+        subscribes(&mut scenario, ROMEO, "romeo@b.example");
+        scenario.clear();
+        scenario.sends(JULIET, &change);
+        let got = events(&mut scenario, ROMEO).concat();
+        assert_eq!(got.contains("subscription='none'"), is_ended, "{change}: {got}");
+        scenario.sends(JULIET, &by_owner("get", "<subscriptions node='n'/>"));
+        let got = scenario.take(JULIET).concat();
+        assert_eq!(got.contains("subscription='subscribed'"), !is_ended, "{change}: {got}");
+    }
+}
+
+/// XEP-0060 8.2: for a contact, a non-contact and the owner, with and without capabilities.
+#[test]
+fn subscriber_who_comes_online_gets_the_last_item_once() {
+    for (when, count) in [("on_sub_and_presence", 1), ("on_sub", 0)] {
+        for client in [ROMEO, PARIS, JULIET] {
+            let mut scenario = contacts_scenario();
+            let options = [("access_model", "open"), ("send_last_published_item", when)];
+            scenario.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &options));
+            let account = crate::scenario::bare(client);
+            subscribes(&mut scenario, client, account.as_str());
+            scenario.sends(client, "<presence type='unavailable'/>");
+            scenario.clear();
+            scenario.sends(client, "<presence/>");
+            assert_eq!(events(&mut scenario, client).len(), count, "{client} {when}");
+            for interest in ["n", "other"] {
+                let device = format!("{account}/{interest}");
+                comes_online_with_interests(&mut scenario, &device, &[interest]);
+                assert_eq!(events(&mut scenario, &device).len(), count, "{device} {when}");
+            }
+        }
+    }
+}
+
+#[test]
+fn blocked_subscriber_gets_no_error_at_login() {
+    let mut scenario = contacts_scenario();
+    scenario.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &[("access_model", "open")]));
+    subscribes(&mut scenario, PARIS, "paris@b.example");
+    let block = "<block xmlns='urn:xmpp:blocking'><item jid='paris@b.example'/></block>";
+    scenario.sends(JULIET, &format!("<iq type='set' id='b'>{block}</iq>"));
+    scenario.sends(PARIS, "<presence type='unavailable'/>");
+    scenario.clear();
+    scenario.sends(PARIS, "<presence/>");
+    let got = scenario.take(PARIS);
+    assert!(got.iter().all(|stanza| stanza.starts_with("<presence")), "{got:?}");
 }
