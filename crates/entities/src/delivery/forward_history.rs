@@ -5,7 +5,7 @@ use super::ReliableDelivery;
 use crate::lazy_box::LazyBox;
 use crate::stored;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
     Collection, Effects, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome, InjectedBugs, LogId,
     StoredRecord,
@@ -62,6 +62,11 @@ impl ReliableDelivery {
     /// True if there are records of [`SEEN`].
     pub(crate) fn has_history(&self) -> bool {
         !self.forward_history.last.is_empty() || self.inbound_streams.stored().next().is_some()
+    }
+
+    /// The senders whose last forward is remembered.
+    pub(crate) fn known_senders(&self) -> BTreeSet<&BareJid> {
+        self.forward_history.last.keys().collect()
     }
 
     /// Like [`Self::rewrite_after_erase`], but also writes the records of [`SEEN`] again.

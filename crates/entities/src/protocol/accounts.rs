@@ -141,6 +141,12 @@ pub fn is_account_notice(call: &Stanza) -> bool {
     call.children().any(|child| child.namespace == NOTICES)
 }
 
+elements! { super::DOMAINS;
+    /// From an account that is erased with its domain, to a sender: settle the confirmed messages now. It needs format
+    /// level 4.
+    SettleRequest = "settle" {}
+}
+
 elements! { "urn:stentor:hidden:1";
     /// In presence to an account: a client of it that must not get the presence.
     HiddenResource = "hidden" { resource: String = "from" }

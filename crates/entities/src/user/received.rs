@@ -70,6 +70,7 @@ const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     (ANY, User::handle_occupant_signal),
     (ANY | ROOM_LOG, User::watch_remote_rooms),
     (MESSAGE, User::handle_domain_reachable),
+    (MESSAGE, User::handle_settle_request),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::First, received, effects)),
     (ANY | ROOM_LOG, User::apply_guards),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::Guarded, received, effects)),

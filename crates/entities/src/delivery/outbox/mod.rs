@@ -132,10 +132,10 @@ impl OutboxEntry {
 
 /// True if the recipient that has accepted this stanza might not recognise it as a duplicate. Another server never does.
 /// An address without an account accepts presence, errors and headlines without a record, so a duplicate could reach an
-/// account that is created there later.
+/// account that is created there later. The same holds for a node that does not exist.
 fn needs_prompt_settling(target: &EntityKey, stanza: &Stanza) -> bool {
     match target {
-        EntityKey::Domain(_) => true,
+        EntityKey::Domain(_) | EntityKey::Node(_) => true,
         EntityKey::User(_) => {
             stanza.kind() != StanzaKind::Message
                 || matches!(stanza.message_type(), MessageType::Error | MessageType::Headline)

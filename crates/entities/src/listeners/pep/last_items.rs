@@ -40,9 +40,15 @@ impl PepView<'_> {
         let (partly, wholly): (Vec<_>, Vec<_>) = others.partition(has_some);
         self.request_last_items(client, &wholly, nodes, false);
         for account in partly.iter().chain(&followed) {
-            let is_missing = |node: &&str| !had.iter().any(|(other, had)| other == account && **had == **node);
+            let is_missing =
+                |node: &&str| !had.iter().any(|(other, had)| other == account && **had == **node);
             let missing: Vec<&str> = nodes.iter().copied().filter(is_missing).collect();
-            self.request_last_items(client, std::slice::from_ref(account), &missing, followed.contains(account));
+            self.request_last_items(
+                client,
+                std::slice::from_ref(account),
+                &missing,
+                followed.contains(account),
+            );
         }
     }
 
@@ -72,7 +78,13 @@ impl PepView<'_> {
     }
 
     /// Requests the last items of these nodes from these accounts.
-    fn request_last_items(&mut self, client: &Jid, accounts: &[BareJid], nodes: &[&str], includes_subscribed: bool) {
+    fn request_last_items(
+        &mut self,
+        client: &Jid,
+        accounts: &[BareJid],
+        nodes: &[&str],
+        includes_subscribed: bool,
+    ) {
         if nodes.is_empty() && !includes_subscribed {
             return;
         }
@@ -87,7 +99,8 @@ impl PepView<'_> {
 
 /// The request of a client for the last items of the nodes in which it is interested.
 fn last_items_request(client: Jid, nodes: &[&str], includes_subscribed: bool) -> Stanza {
-    let wanted = LastItemsRequest { includes_subscribed, nodes: nodes.iter().map(|&node| node.into()).collect() };
+    let wanted =
+        LastItemsRequest { includes_subscribed, nodes: nodes.iter().map(|&node| node.into()).collect() };
     Stanza::iq(IqType::Get, REQUEST_ID).with_from(client).with(&wanted.to_element())
 }
 
@@ -118,7 +131,8 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
                     .collect()
             }
         };
-        let is_requester = |subscriber: &str| subscriber == request.from.as_str() || subscriber == request.from.bare();
+        let is_requester =
+            |subscriber: &str| subscriber == request.from.as_str() || subscriber == request.from.bare();
         nodes.retain(|(name, node)| {
             (wanted.contains(name) || includes_subscribed && node.subscribers().any(is_requester))
                 && node.count > 0

@@ -57,7 +57,7 @@ impl AccountListener for PepListener {
                 if presence.presence_type() == PresenceType::Available =>
             {
                 account.send_presence_to_nodes(presence);
-account.on_initial_presence(presence);
+                account.on_initial_presence(presence);
             }
             AccountFact::PresenceSent(client) => _ = account.discover_interests(client),
             AccountFact::Unavailable => account.forget_contacts(),
@@ -65,9 +65,9 @@ account.on_initial_presence(presence);
             AccountFact::PresenceReceived(presence) => account.on_contact_presence(presence),
             AccountFact::DomainReachable(domain) => account.mark_contacts_suspect(domain),
             AccountFact::RosterChanging(contact) => {
- account.before_relation_change(contact);
- account.record_changing_contact(contact);
-}
+                account.before_relation_change(contact);
+                account.record_changing_contact(contact);
+            }
             // XEP-0163 4.3.4: new subscribers get the last items too.
             AccountFact::Subscribed(contact) => account.on_subscribed_to_contact(contact),
             AccountFact::Approved(contact) => account.send_last_to_contact(contact),
@@ -76,9 +76,9 @@ account.on_initial_presence(presence);
             AccountFact::NodesReplaced(records) => account.clear_nodes(records),
             AccountFact::ImportBatchEnd => account.store_imported_node(),
             AccountFact::EventEnd { .. } => {
- account.notify_nodes();
- account.check_changed_contacts();
-}
+                account.notify_nodes();
+                account.check_changed_contacts();
+            }
             AccountFact::Retiring if !account.is_idle() => {
                 account.with_publish_tracker(|tracker, _, out| tracker.store(out))
             }
@@ -97,7 +97,11 @@ account.on_initial_presence(presence);
                 FilterStep::Continue => account.handle_node_message(stanza),
                 done => done,
             },
-            (FilterStage::Last, StanzaKind::Iq) if stanza.is_error() && stanza.id() == Some(last_items::REQUEST_ID) => FilterStep::CONSUMED,
+            (FilterStage::Last, StanzaKind::Iq)
+                if stanza.is_error() && stanza.id() == Some(last_items::REQUEST_ID) =>
+            {
+                FilterStep::CONSUMED
+            }
             (FilterStage::Last, StanzaKind::Iq) => {
                 account.record_node_response(stanza);
                 FilterStep::Continue

@@ -59,8 +59,8 @@ impl PepView<'_> {
                 is_changed |= node.remove_user(user);
             }
             if is_recheck_due {
- is_changed |= self.end_unauthorized_subscriptions(name, node);
-}
+                is_changed |= self.end_unauthorized_subscriptions(name, node);
+            }
             if is_changed {
                 self.put_node(name, Some(node.bytes), node);
             }

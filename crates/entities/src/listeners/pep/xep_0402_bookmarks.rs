@@ -107,14 +107,17 @@ pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmar
 
 /// Reads the node of the bookmarks and its items, and continues with them.
 fn with_bookmarks(
-    with: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, Option<NodeRecord>, Vec<Bookmark>) -> HandlerResult + Send + 'static,
+    with: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, Option<NodeRecord>, Vec<Bookmark>) -> HandlerResult
+    + Send
+    + 'static,
 ) -> HandlerResult {
     let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
         let node = pep::parse_node(query_result.first());
         let count = node.as_ref().map_or(0, |node| node.count);
-        let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-            with(account, request, node, item::parse_items(BOOKMARKS, query_result.into_iter().next()))
-        };
+        let next =
+            move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+                with(account, request, node, item::parse_items(BOOKMARKS, query_result.into_iter().next()))
+            };
         let all = if count == 0 { Vec::new() } else { vec![item::query_all(BOOKMARKS, count)] };
         query_then(all, next)
     };
@@ -260,10 +263,12 @@ mod tests {
         let renamed = "<conference xmlns='urn:xmpp:bookmarks:1' name='T'/>";
         for room in ["Team@c.example", "team@c.example", "TEAM@c.example"] {
             let changes_with = |other: &str| {
-                let list = format!("<storage xmlns='{OLD}'><conference jid='{room}' name='T'/>{other}</storage>");
+                let list =
+                    format!("<storage xmlns='{OLD}'><conference jid='{room}' name='T'/>{other}</storage>");
                 changes(&Element::parse(&list, "").unwrap(), &items)
             };
-            let mut expected: pep::publish::ItemChanges = vec![("Team@c.example".into(), Some(renamed.into()))];
+            let mut expected: pep::publish::ItemChanges =
+                vec![("Team@c.example".into(), Some(renamed.into()))];
             assert_eq!(changes_with("<conference/>"), expected);
             // A room that is listed twice does not prevent the removal of another.
             expected.push((ORCHARD.0.into(), None));

@@ -4,20 +4,22 @@
 //! outbox. Its erasure has three stages, and each waits until the outbox is empty:
 //!
 //! 1. Senders at other hosts get an error for each message that no client has received. Subscriptions end.
-//! 2. The account is removed, which notifies its rooms and nodes.
+//! 2. The account is removed, which notifies its rooms and nodes. Senders at other hosts settle their messages to it.
 //! 3. The data that these notifications have left is erased.
 
 use super::access::AccessScope;
 use crate::domains::closed_error;
 use crate::erasure;
+use crate::protocol::InternalElement;
+use crate::protocol::accounts::SettleRequest;
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, ROSTER};
 use crate::user::contacts::Roster;
 use crate::user::messages::Inbox;
 use crate::user::received::{FilterStep, ReceivedStanza};
-use stentor_engine::{CommandReply, Effects, ForwardOutcome, Now, StoreWrite};
+use stentor_engine::{CommandReply, Effects, EntityKey, FormatLevel, ForwardOutcome, Now, StoreWrite};
 use stentor_xmpp::{
-    BareJid, IqType, MessageType, PresenceType, Stanza, StanzaKind, StreamCondition, StreamError,
+    BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaKind, StreamCondition, StreamError,
 };
 
 /// A record of [`ACCOUNT`] between the second and the third stage. It keeps the address in the store's list of
@@ -73,6 +75,7 @@ impl User {
         }
         if self.remove(now, effects) == CommandReply::Done {
             effects.put(ACCOUNT, LEAVING, "{\"v\":1}");
+            self.request_settling(now, effects);
             return CommandReply::Exists;
         }
         effects.write(StoreWrite::Erase);
@@ -81,6 +84,37 @@ impl User {
         self.settled = Vec::new();
         self.delivery.preserve_tail(effects);
         CommandReply::Done
+    }
+
+    /// Asks the senders at other hosts to settle the messages that this account has confirmed. The erasure keeps no
+    /// record of them, so a retransmission after a crash could reach a new account once the domain is added again.
+    fn request_settling(&mut self, now: Now, effects: &mut Effects) {
+        if self.hosts.level < FormatLevel::V4 {
+            return;
+        }
+        let mut requests = Vec::new();
+        for sender in self.delivery.known_senders() {
+            if sender.local().is_some()
+                && !self.hosts.share_host(sender.domain(), self.jid.domain())
+                && let Some(account @ EntityKey::User(_)) = self.hosts.entity_of(&sender.to_jid())
+            {
+                requests.push((account, SettleRequest {}.to_message(&self.jid, sender)));
+            }
+        }
+        self.delivery.post_all(now, requests, effects);
+    }
+
+    /// Handles the request of an account that is being erased. Its confirmation waits for the write.
+    pub(crate) fn handle_settle_request(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        if !received.stanza.from().is_some_and(Jid::is_bare) || !SettleRequest::is_in(received.stanza) {
+            return FilterStep::Continue;
+        }
+        self.write_settled_sent(received.now, effects);
+        FilterStep::CONSUMED
     }
 
     /// Notifies the contacts by reliable delivery, so that the next owner of the domain inherits no subscription.

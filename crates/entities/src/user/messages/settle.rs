@@ -101,7 +101,7 @@ impl User {
     }
 
     /// Removes settled entries of sent messages.
-    fn write_settled_sent(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn write_settled_sent(&mut self, now: Now, effects: &mut Effects) {
         let settled = self.delivery.take_settled(now, effects);
         self.remove_entries(now, settled, effects);
     }

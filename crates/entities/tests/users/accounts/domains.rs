@@ -146,3 +146,20 @@ fn other_tenants_count_as_non_contacts() {
     scenario.sends("alice@a.example/z", &message("bob@b.example", "host"));
     scenario.assert_received(BOB, &["<message…<body>host</body>…"]);
 }
+
+#[test]
+fn retransmitted_message_does_not_reach_a_domain_that_was_added_again() {
+    let mut scenario = new_scenario(&[ANNA, BOB]);
+    scenario.sends(BOB, &message("anna@t.example", "old"));
+    scenario.assert_received(ANNA, &["<message…<body>old</body>…"]);
+    scenario.closes(ANNA);
+    scenario.stores_domain("t.example", REMOVING);
+    erases(&mut scenario, "anna@t.example");
+    scenario.assert_received(BOB, &[]);
+    scenario.stores_domain("t.example", DomainState::Open);
+    scenario.restarts();
+    scenario.come_online(&[ANNA]);
+    scenario.wakes_all();
+    let got = scenario.take(ANNA).concat();
+    assert!(!got.contains("<body>old</body>"), "{got}");
+}

@@ -136,3 +136,16 @@ fn open_node_approves_pending_subscribers() {
         reads(&mut scenario, FRANCISCO, non_contact);
     }
 }
+
+/// A deleted node keeps no record of a report, so a retransmission would end subscriptions at the next node of its name.
+#[test]
+fn confirmed_roster_report_is_not_kept_for_retransmission() {
+    let mut scenario = with_node(&[("access_model", "roster"), ("roster_groups_allowed", "Friends")]);
+    scenario.befriends(HAMLET, HORATIO);
+    has_groups(&mut scenario, "horatio@a.example", "Friends");
+    subscribes(&mut scenario, HORATIO);
+    has_groups(&mut scenario, "horatio@a.example", "Servants");
+    assert!(scenario.take(HORATIO).concat().contains("subscription='none'"));
+    let log = scenario.log("hamlet@a.example").concat();
+    assert!(!log.contains("urn:stentor:relation"), "{log}");
+}

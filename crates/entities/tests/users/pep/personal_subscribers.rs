@@ -132,8 +132,10 @@ fn subscriber_without_access_loses_the_subscription() {
         let item = format!("<item jid='romeo@b.example'><group>{group}</group></item>");
         format!("<iq type='set' id='g'><query xmlns='jabber:iq:roster'>{item}</query></iq>")
     };
-    let outcast = "<affiliations node='n'><affiliation jid='romeo@b.example' affiliation='outcast'/></affiliations>";
+    let outcast =
+        "<affiliations node='n'><affiliation jid='romeo@b.example' affiliation='outcast'/></affiliations>";
     let whitelist = "<configure node='n'><x xmlns='jabber:x:data' type='submit'>\
+        <field var='FORM_TYPE' type='hidden'><value>http://jabber.org/protocol/pubsub#node_config</value></field>\
         <field var='pubsub#access_model'><value>whitelist</value></field></x></configure>";
     let changes = [
         (by_owner("set", outcast), true),
