@@ -12,7 +12,7 @@ from xml.etree.ElementTree import Element
 
 from generator import CLIENTS, DISCO, MUC, PUBSUB, Session, Step
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts/scale.d"))
+sys.path.extend(str(Path(__file__).resolve().parents[2] / "scripts" / folder) for folder in ("scale.d", "compare.d"))
 from client import Client
 
 # isort: split
