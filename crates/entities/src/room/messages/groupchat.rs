@@ -70,8 +70,9 @@ impl Room {
         }
         // The room may just have removed the sender for this reason.
         self.check_server_bans(&from.to_bare(), self.affiliation_of(from))?;
-        // 17.2: a locked room does not exist yet for anybody but its creator.
-        let is_locked = matches!(self.lifecycle, RoomLifecycle::Locked);
+        // 17.2: a locked room does not exist yet for anybody but its creator. 7.5 has no such exception for
+        // private messages.
+        let is_locked = matches!(self.lifecycle, RoomLifecycle::Locked) && stanza.to().is_some_and(Jid::is_bare);
         Err(if is_locked { StanzaCondition::ItemNotFound } else { StanzaCondition::NotAcceptable }.into())
     }
 

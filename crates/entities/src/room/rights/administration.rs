@@ -145,6 +145,7 @@ impl Room {
         };
         self.check_owner_remains(&changes)?;
 
+        let had_occupants = !self.occupants.is_empty();
         let sender = self.participant(from);
         let actor_nick = sender.as_ref().map(Participant::nick);
         let actor = self.actor(from, actor_nick);
@@ -176,7 +177,9 @@ impl Room {
                 MucAdminChange::Affiliation { user, to } => self.affiliate(now, &user, to, actor, effects),
             }
         }
-        self.shut_down_if_abandoned(now, effects);
+        if had_occupants {
+            self.shut_down_if_abandoned(now, effects);
+        }
         Ok(IqResponse::Deferred)
     }
 

@@ -262,3 +262,14 @@ fn one_request_gets_each_list_once() {
     administers(&mut scenario, B, "get", "<item affiliation='member'/><item affiliation='owner'/>");
     scenario.assert_received(B, &[&refused(B, "forbidden")]);
 }
+
+#[test]
+fn ban_does_not_end_an_empty_temporary_room() {
+    let mut scenario = room(&[], &[]);
+    scenario.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
+    super::configures(&mut scenario, A, &[("persistentroom", "0")]);
+    administers(&mut scenario, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
+    scenario.clear();
+    scenario.sends(B, &join("bob"));
+    scenario.assert_received(B, &["<presence …type='error'…<forbidden …"]);
+}

@@ -157,3 +157,11 @@ fn occupant_reads_missed_messages() {
 fn discovers_room() -> String {
     format!("<iq type='get' id='d' to='{R}'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>")
 }
+
+#[test]
+fn private_message_of_an_outsider_to_a_locked_room_is_not_acceptable() {
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.sends(A, &join("ann"));
+    scenario.sends(B, &format!("<message to='{R}/ann' type='chat'><body>Hi</body></message>"));
+    scenario.assert_received(B, &["<message …type='error'…<not-acceptable …"]);
+}
