@@ -1,5 +1,6 @@
 //! Tests XEP-0288: one stream for both directions.
 
+use stentor_xmpp::StreamCondition;
 use stentor_stream::server::{
     InitiatingAction, InitiatingStream, PeerRejection, PeerRule, PeerStreamProgress, StreamPurpose,
 };
@@ -32,6 +33,8 @@ fn stream_becomes_bidirectional_after_authentication() {
 
 const HEADER: &str = "<stream:stream xmlns='jabber:server' xmlns:db='jabber:server:dialback' \
      xmlns:stream='http://etherx.jabber.org/streams' from='montague.example' id='1' version='1.0'>";
+/// The id of a stanza that the caller of the stream refuses.
+const REFUSED_ID: &str = "refused";
 const MECHANISMS: &str =
     "<mechanisms xmlns='urn:ietf:params:xml:ns:xmpp-sasl'><mechanism>EXTERNAL</mechanism></mechanisms>";
 
@@ -54,6 +57,10 @@ fn check(feature: &str, sent: &str, expected: &[&str]) -> String {
     let mut actions = Vec::new();
     while let PeerStreamProgress::Action(action) = stream.receive(&mut input, &mut out) {
         actions.push(match action {
+            InitiatingAction::Stanza(stanza) if stanza.id() == Some(REFUSED_ID) => {
+                stream.fail(PeerRejection::Unreadable(StreamCondition::HostGone.into()), &mut out);
+                continue;
+            }
             InitiatingAction::Stanza(stanza) => format!("{} came", stanza.id().unwrap_or("?")),
             InitiatingAction::Rejected(PeerRejection::Unreadable(error)) => error.condition.name().to_owned(),
             InitiatingAction::Ready { .. } => "ready".to_owned(),
@@ -86,4 +93,12 @@ fn peer_may_send_only_for_the_verified_domain_pair() {
         out.contains("to='rooms.montague.example' type='error'"),
         "another pair has a connection of its own: {out}"
     );
+}
+
+#[test]
+fn refused_stanza_ends_the_stream_before_later_ones() {
+    let message = |id: &str| format!("<message id='{id}' from='{RECEIVING}' to='{INITIATING}'/>");
+    let sent = ["1", REFUSED_ID, "2"].map(message).concat();
+    let out = check("<bidi xmlns='urn:xmpp:features:bidi'/>", &sent, &["ready", "1 came", "host-gone"]);
+    assert!(out.contains("<host-gone") && out.ends_with("</stream:stream>"), "{out}");
 }
