@@ -14,6 +14,8 @@ class Difference:
     lines: str = "$^"
     # A pattern for something that only Stentor sends. A step in which it does so is not compared.
     only_stentor_sends: str = "$^"
+    # A pattern for the XML of an earlier step, without which the lines are not explained.
+    after: str = ""
     # True if Stentor then has other data than its peers, so that the rest of the session is not compared.
     is_lasting: bool = False
 
@@ -50,6 +52,17 @@ REQUIRED_BY_SPECIFICATIONS = [
                r"^room archive: .* / \S+muc#user}x: extra"),
     Difference("Each message and presence of an occupant has its occupant id (XEP-0421 4).",
                r"occupant-id\[\*]: extra"),
+    Difference("The sender of a blocked message gets an error (XEP-0191 3.3).",
+               r"^chat: .*: peers nothing, Stentor service-unavailable", after="<block "),
+    Difference("A room that is still locked does not exist yet (XEP-0045 7.2.10, 17.2).",
+               r"^(groupchat|subject): .*: peers not-acceptable, Stentor item-not-found"
+               r"|^room list: .* / item\[ROOM]: missing"),
+    Difference("Unavailable presence of somebody who is not in a room is ignored (XEP-0045 17.3).",
+               r"^(leave|unavailable): SELF/this gets response: peers item-not-found, Stentor nothing"),
+    Difference("Each granted role is announced, and a new moderator gets the real addresses (XEP-0045 9.6, 7.2.4).",
+               r"^room role: \S+ gets presence:normal from ROOM/nick: extra"),
+    Difference("A withdrawn contact request changes no roster item, so there is no roster push (RFC 6121 3.3.3).",
+               r"^unsubscribe: OTHER/client gets iq:set from OTHER: missing", after="type='subscribe'"),
     Difference("A request breaks two rules, and the specification has an error for each.",
                r"^groupchat to an occupant: .*: peers not-acceptable, Stentor bad-request"
                r"|^(pep|node) subscribe somebody else: .*: peers item-not-found, Stentor bad-request"),
@@ -60,6 +73,15 @@ REQUIRED_BY_SECURITY_RULES = [
                r"^pep (items of another|subscribe|unsubscribe): .*, Stentor service-unavailable"),
     Difference("A service does not list the nodes that only a whitelist may read.",
                r"^node list: .* / item\[NODE]: missing"),
+    Difference("An invitation does not show its author's real address where only moderators may see it.",
+               r"^invite: .* / invite / @from: peers SELF/this, Stentor ROOM/nick"),
+    Difference("An invitation does not reach somebody who has blocked its author, or who is banned from the room.",
+               r"^invite: (\S+ gets message:invite from ROOM: missing"
+               r"|.*: peers nothing, Stentor (forbidden|item-not-found))", after="<block |'outcast'"),
+    Difference("Only those whom a room admits can read its archive. A locked room admits only its owner.",
+               r"^room archive: SELF/this gets response: peers result, Stentor forbidden"),
+    Difference("Only its former owners can take the address of a destroyed room, for 30 days.",
+               only_stentor_sends=r"\bgone=\("),
     Difference("Only an account's owner can publish to its nodes.",
                r"^pep affiliate: .*: peers result, Stentor feature-not-implemented"),
     Difference("A client that is not available stays hidden when it sends unavailable presence.",
@@ -81,6 +103,10 @@ REQUIRED_BY_EARLIER_RELEASES = [
                r"^room info: .* / feature\[.*: extra"),
     Difference("A room's notices to its occupants are marked so that nobody stores them (XEP-0334).",
                r"gets message:other from ROOM / \S+no-store: extra"),
+    Difference("Absent members are notified when their room is destroyed.",
+               r"^room destroy: \S+ gets message:body from ROOM: extra"),
+    Difference("Admins and owners can change roles without joining the room.",
+               r"^room role: SELF/this gets response: peers not-allowed, Stentor result"),
     Difference("Somebody who is not in a room is notified when their affiliation changes.",
                r"^room affiliate: \S+ gets message:\w+ from ROOM: extra"),
 ]

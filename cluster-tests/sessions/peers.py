@@ -142,14 +142,17 @@ def differences(session: Session, played: list[Transcript]) -> Iterator[tuple[in
     """For each step that can be compared: its number, its known differences, and a line for each other one. An area is
     left out once the servers have not accepted the same changes in it."""
     diverged_areas = set()
+    earlier_xml = ""
     for number, (step, *observed) in enumerate(zip(steps_of(session), *played, strict=False), 1):
+        possible = [known for known in DIFFERENCES if re.search(known.after, earlier_xml)]
+        earlier_xml += step.xml
         if area(step) in diverged_areas:
             continue
         ours = written(observed[-1])
-        found: list[Difference | str] = [known for known in DIFFERENCES if re.search(known.only_stentor_sends, ours)]
+        found: list[Difference | str] = [known for known in possible if re.search(known.only_stentor_sends, ours)]
         if not found:
             lines = (f"{step.name}: {from_senders_view(line, step.client)}" for line in compare("", *observed))
-            found = [next((known for known in DIFFERENCES if re.search(known.lines, line)), line) for line in lines]
+            found = [next((known for known in possible if re.search(known.lines, line)), line) for line in lines]
         yield number, found
         if not step.is_read and len({is_accepted(step, tree) for tree in observed}) > 1:
             diverged_areas.add(area(step))

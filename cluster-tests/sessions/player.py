@@ -174,7 +174,7 @@ class Play:
             if not self.is_of_other_play(child) and child.tag != "{jabber:x:data}option":
                 subtree = self.tree(child)
                 label = name_of(child) if child.tag.startswith(namespace + "}") else child.tag
-                names = [] if label == "error" else IDENTITIES
+                names = [] if label in ("error", "actor") else IDENTITIES
                 identity = next((subtree[f"@{name}"] for name in names if f"@{name}" in subtree), None)
                 add(tree, f"{label}[{identity}]" if identity else label, subtree)
         if name_of(element) == "items":

@@ -72,7 +72,8 @@ impl Room {
         self.check_server_bans(&from.to_bare(), self.affiliation_of(from))?;
         // 17.2: a locked room does not exist yet for anybody but its creator. 7.5 has no such exception for
         // private messages.
-        let is_locked = matches!(self.lifecycle, RoomLifecycle::Locked) && stanza.to().is_some_and(Jid::is_bare);
+        let is_locked =
+            matches!(self.lifecycle, RoomLifecycle::Locked) && stanza.to().is_some_and(Jid::is_bare);
         Err(if is_locked { StanzaCondition::ItemNotFound } else { StanzaCondition::NotAcceptable }.into())
     }
 

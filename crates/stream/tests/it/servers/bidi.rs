@@ -1,9 +1,9 @@
 //! Tests XEP-0288: one stream for both directions.
 
-use stentor_xmpp::StreamCondition;
 use stentor_stream::server::{
     InitiatingAction, InitiatingStream, PeerRejection, PeerRule, PeerStreamProgress, StreamPurpose,
 };
+use stentor_xmpp::StreamCondition;
 
 use super::pair::{INITIATING, RECEIVING, run_pair, secret};
 
