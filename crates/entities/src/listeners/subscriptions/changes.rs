@@ -81,6 +81,10 @@ impl RoomMucSubView<'_> {
         let users: Vec<_> = users.into_iter().filter(|user| self.all.all().contains_key(user)).collect();
         let ended: Vec<_> =
             users.into_iter().filter_map(|user| Some((self.all.remove(&user)?, user))).collect();
+        if ended.is_empty() {
+            return;
+        }
+        let mut ends = self.take_unconfirmed_ends();
         for (subscriber, user) in ended {
             let last_readable = self.end_check(&user).unwrap_or(self.last_message());
             let last = self.lifecycle().exists().then_some(last_readable);
@@ -100,8 +104,10 @@ impl RoomMucSubView<'_> {
             {
                 message.push(&SubscriptionActor { jid: actor.clone() }.to_element());
             }
-            self.post([(EntityKey::User(user), message)]);
+            self.post([(EntityKey::User(user.clone()), message)]);
+            ends.insert(user, self.delivery().tail());
         }
+        self.unconfirmed_ends = ends;
     }
 
     /// Ends all subscriptions.
@@ -190,7 +196,9 @@ impl RoomMucSubView<'_> {
             return;
         }
         let last = self.last_message();
-        if self.end_check(&user).is_some_and(|notified| notified < last) {
+        let has_missed = self.end_check(&user).is_some_and(|notified| notified < last);
+        // The notice must not overtake the end of an earlier subscription. The next poll takes its place.
+        if has_missed && !self.unconfirmed_ends.contains_key(&user) {
             let notice = RoomLogTailNotice { id: last }.to_message(self.jid(), &user);
             self.out.relay(EntityKey::User(user), notice);
         }

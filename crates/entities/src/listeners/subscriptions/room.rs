@@ -7,7 +7,7 @@ use super::transfer;
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::{
     DeclineSubscription, NS, PendingMember, PendingSubscription, RoomLogPosition, RoomLogTailAck,
-    RoomLogTailNotice, SubscriberCheck, TransientEventMarker,
+    RoomLogTailNotice, RoomSubscriptionEnd, SubscriberCheck, TransientEventMarker,
 };
 use crate::room::collection::ROOM;
 use crate::room::{
@@ -40,6 +40,8 @@ pub(crate) struct RoomMucSub {
     /// The subscribers about whom changed scripts have not decided yet, each with the last message before the change.
     /// They are sent nothing meanwhile.
     pub(super) unchecked: BTreeMap<BareJid, LogId>,
+    /// The accounts that may not know yet that a subscription has ended, each with the outbox entry that tells them.
+    pub(super) unconfirmed_ends: BTreeMap<BareJid, LogId>,
     is_polling: bool,
 }
 
@@ -77,6 +79,7 @@ impl RoomListener for RoomMucSub {
     fn on_fact(room: &mut RoomMucSubView<'_>, fact: RoomFact<'_>) {
         match fact {
             RoomFact::Loaded => {
+                room.recover_unconfirmed_ends();
                 room.apply_auto_subscribe(None, true);
                 if room.lifecycle().exists()
                     && !room.all.all().is_empty()
@@ -111,7 +114,7 @@ impl RoomListener for RoomMucSub {
             RoomFact::ImportDiscarded => room.unsubscribe_all(ChangeNotice::None),
             RoomFact::Logged { by, said } => {
                 let position = RoomLogPosition { after: said.after, id: said.id, by: by.clone() };
-                room.send_all(said.stanza.clone().with(&position.to_element()), |_, _| true);
+                room.send_logged(said.stanza.clone().with(&position.to_element()));
                 room.schedule_poll(POLL_INTERVAL);
             }
             RoomFact::TransientSent(message) => {
@@ -200,6 +203,33 @@ impl RoomMucSubView<'_> {
     pub(super) fn put_progress(&mut self) {
         let record = stored::encode(&self.progress);
         self.out.put(ROOM, PROGRESS_RECORD, record);
+    }
+
+    /// Restores [`RoomMucSub::unconfirmed_ends`] from the outbox.
+    fn recover_unconfirmed_ends(&mut self) {
+        let entries = self.delivery().outbox_entries();
+        let ends: BTreeMap<BareJid, LogId> = entries
+            .filter(|entry| RoomSubscriptionEnd::is_in(entry.stanza))
+            .map(|entry| (entry.target.jid().clone(), entry.id))
+            .collect();
+        if !ends.is_empty() {
+            self.unconfirmed_ends = ends;
+        }
+    }
+
+    /// Removes [`RoomMucSub::unconfirmed_ends`], and returns those that are still unconfirmed.
+    pub(super) fn take_unconfirmed_ends(&mut self) -> BTreeMap<BareJid, LogId> {
+        let mut ends = std::mem::take(&mut self.unconfirmed_ends);
+        ends.retain(|_, id| self.delivery().outbox_entry(*id).is_some());
+        ends
+    }
+
+    /// Sends the notice of a new message. It must not overtake the end of an earlier subscription, because the account
+    /// would then read the messages between the two subscriptions. Such an account learns of the message by a poll.
+    fn send_logged(&mut self, notice: Stanza) {
+        let ends = self.take_unconfirmed_ends();
+        self.send_all(notice, |user, _| !ends.contains_key(user));
+        self.unconfirmed_ends = ends;
     }
 
     /// Sends a stanza to the accounts that `predicate` selects. The copies for one cluster member become one frame.

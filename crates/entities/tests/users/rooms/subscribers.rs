@@ -400,6 +400,26 @@ fn renewed_subscription_skips_the_messages_in_between() {
     assert_eq!(texts(&mut scenario, B), "[1] [2] [3]");
 }
 
+/// The end of the first subscription is delayed, also beyond the loss of the room.
+#[test]
+fn notice_does_not_overtake_the_end_of_an_earlier_subscription() {
+    for is_room_lost in [false, true] {
+        let mut scenario = new_scenario();
+        scenario.unreachable = Some(key(BOB));
+        administers(&mut scenario, A, "set", "<item nick='bob' role='none'/>");
+        speaks(&mut scenario, &["secret"]);
+        scenario.sends(A, &request(&format!("jid='{BOB}' nick='bob'"), &["messages"]));
+        if is_room_lost {
+            scenario.room_dies(R);
+            scenario.wakes_room(R);
+        }
+        scenario.unreachable = None;
+        speaks(&mut scenario, &["1"]);
+        scenario.advance_time(30);
+        assert_eq!(texts(&mut scenario, B), "[1]");
+    }
+}
+
 #[test]
 fn renewed_subscription_at_level_3_reports_undelivered_messages() {
     let mut scenario = subscribed_with_gaps(FormatLevel::V3);
