@@ -2,10 +2,10 @@
 //! the data that is not imported.
 
 use crate::error::Result;
-use crate::history::{ImportHistory, ImportHistoryCache};
+use crate::history::{SourceOrigin, ImportHistory, ImportHistoryCache};
 use crate::limits::PIECE_BYTES_MAX;
 use crate::report::MigrationReport;
-use crate::spool::{ImportSpool, PiecePlacement, owner_key, rank, stable_hash, to_json};
+use crate::spool::{ImportSpool, PiecePlacement, owner_key, rank, to_json};
 use crate::xml::{self, CLIENT, INVALID, STANZA_IDS, serialize};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,6 +13,7 @@ use rusqlite::{OptionalExtension, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha1::{Digest, Sha1};
+use std::collections::BTreeSet;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -331,11 +332,11 @@ impl<'a> ImportCollector<'a> {
         Ok(())
     }
 
-    /// Removes the records that are redundant or have no owner, once all sources are read. `origin` names the sources.
-    pub(crate) fn finish(mut self, origin: &str) -> Result<(ImportSpool, MigrationReport)> {
+    /// Removes the records that are redundant or have no owner, once all sources are read. `sources` has their names.
+    pub(crate) fn finish(mut self, sources: &BTreeSet<String>) -> Result<(ImportSpool, MigrationReport)> {
         // The rooms of a host may come from a server of their own, whose run must not remove the accounts.
         let has_accounts = matches!(self.spool.owner_after(None)?, Some(TransferOwner::Account(_)));
-        self.spool.origin = stable_hash(&format!("{origin} {has_accounts}"));
+        self.spool.origin = SourceOrigin::new(sources, has_accounts);
         let database = &self.spool.database;
         let [data, files, own_avatar, settings] = [
             format!("rank NOT IN ({}, {})", rank::LAST_LOGOUT, rank::FILES),

@@ -1,11 +1,50 @@
 //! The state of earlier imports. A second run skips their messages, and finds the owners that the sources have removed.
 
 use crate::error::Result;
-use crate::spool::{ImportSpool, owner_key, rank, to_json};
+use crate::limits::COMBINED_SOURCES_MAX;
+use crate::spool::{ImportSpool, owner_key, rank, stable_hash, to_json};
 use rusqlite::{OptionalExtension, params};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use stentor_transfer::{ImportedOwner, TransferOwner};
+
+/// The name of Prosody's groups file among the sources.
+pub(crate) const GROUPS_FILE: &str = "prosody-groups";
+
+/// Identifies the sources of a run. See [`stentor_transfer::ImportManifest::origin`].
+#[derive(Debug, Default)]
+pub(crate) struct SourceOrigin {
+    /// The hash of the sources.
+    pub hash: u64,
+    /// The hash with the groups file added or removed. That file has no accounts, so the old server is the same.
+    equivalent: u64,
+    /// The hashes of runs with some or all of the sources. This run has read everything that they have.
+    included: Vec<u64>,
+}
+
+impl SourceOrigin {
+    pub(crate) fn new(sources: &BTreeSet<String>, has_accounts: bool) -> Self {
+        let hash_of = |names: &BTreeSet<String>| {
+            let names: Vec<&str> = names.iter().map(String::as_str).collect();
+            stable_hash(&format!("{} {has_accounts}", names.join(" ")))
+        };
+        let groups_file = BTreeSet::from([GROUPS_FILE.to_owned()]);
+        let mut subsets = vec![sources | &groups_file];
+        let optional = sources.difference(&groups_file).take(COMBINED_SOURCES_MAX);
+        for name in optional.chain(&groups_file) {
+            let mut without = subsets.clone();
+            for subset in &mut without {
+                subset.remove(name);
+            }
+            subsets.append(&mut without);
+        }
+        Self {
+            hash: hash_of(sources),
+            equivalent: hash_of(&(sources ^ &groups_file)),
+            included: subsets.iter().map(hash_of).collect(),
+        }
+    }
+}
 
 /// The server's information about earlier imports, for a second run.
 pub trait ImportHistory {
@@ -94,11 +133,13 @@ impl<'a> ImportHistoryCache<'a> {
 }
 
 impl ImportSpool {
-    /// Gives a row to each owner that came from these sources, and is no longer in them.
+    /// Gives a row to each owner that came from some or all of these sources, and is no longer in them.
     pub(crate) fn record_absent(&self) -> Result {
         let sql = "INSERT INTO pieces (owner, rank, hash) SELECT owner, ?, 0 FROM known \
                    WHERE origin = ? AND NOT EXISTS (SELECT 1 FROM pieces WHERE owner = known.owner)";
-        self.database.execute(sql, params![rank::ABSENT, self.origin.cast_signed()])?;
+        for origin in &self.origin.included {
+            self.database.execute(sql, params![rank::ABSENT, origin.cast_signed()])?;
+        }
         Ok(())
     }
 
@@ -106,6 +147,10 @@ impl ImportSpool {
     pub(crate) fn imported_owner(&self, owner: &TransferOwner) -> Result<Option<ImportedOwner>> {
         let mut select = self.database.prepare_cached("SELECT json FROM known WHERE owner = ?")?;
         let json = select.query_row([owner_key(owner)], |row| row.get(0)).optional()?;
-        Ok(json.and_then(|json: String| serde_json::from_str(&json).ok()))
+        let mut known: Option<ImportedOwner> = json.and_then(|json: String| serde_json::from_str(&json).ok());
+        if let Some(known) = known.as_mut().filter(|known| known.contents.origin == self.origin.equivalent) {
+            known.contents.origin = self.origin.hash;
+        }
+        Ok(known)
     }
 }

@@ -44,3 +44,6 @@ pub(crate) const FILES_LISTED_MAX: usize = 4_000;
 pub(crate) const PARSER_BATCH_BYTES: usize = 128 << 10;
 /// The age from which the time of a file shows each further change. Some file systems count in steps of two seconds.
 pub(crate) const STABLE_FILE_AGE: Duration = Duration::from_secs(3);
+
+/// The number of sources whose combinations a run recognises as the sources of earlier runs. Each doubles the work.
+pub(crate) const COMBINED_SOURCES_MAX: usize = 6;

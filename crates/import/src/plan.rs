@@ -167,7 +167,7 @@ impl<'a> OwnerImportPlan<'a> {
         let sql = "SELECT hash FROM fingerprints WHERE owner = ?";
         let fingerprint =
             locked.database.prepare_cached(sql)?.query_row([&key], |row| row.get(0)).optional()?;
-        let origin = locked.origin;
+        let origin = locked.origin.hash;
         let fingerprint = fingerprint.map(i64::cast_unsigned);
         drop(locked);
         let mut credentials = None;

@@ -2,6 +2,7 @@
 
 use crate::collector::ImportCollector;
 use crate::error::{MigrationError, Result};
+use crate::history::GROUPS_FILE;
 use crate::limits::STABLE_FILE_AGE;
 use crate::sql::{SourceDatabase, SqliteSource};
 use crate::{ImportHistory, ImportSpool, MigrationReport, ejabberd, prosody, xep_0227};
@@ -51,7 +52,7 @@ impl SourceFormat {
         match self {
             Self::ProsodyFolder => "prosody-folder".to_owned(),
             Self::ProsodySql => "prosody-sql".to_owned(),
-            Self::ProsodyGroups => "prosody-groups".to_owned(),
+            Self::ProsodyGroups => GROUPS_FILE.to_owned(),
             Self::EjabberdDump => "ejabberd-dump".to_owned(),
             Self::EjabberdSql => "ejabberd-sql".to_owned(),
             Self::Xep0227 | Self::Export => path.display().to_string(),
@@ -145,7 +146,7 @@ pub fn read(
             ejabberd::read_uploads(folder, &collector)?;
         }
     }
-    collector.finish(&Vec::from_iter(origin).join(" "))
+    collector.finish(&origin)
 }
 
 /// The paths in a folder, in the order of their names.

@@ -2,6 +2,7 @@
 //! since that has no name.
 
 use crate::archives::{MessageBatch, RowCache, SpoolLocation};
+use crate::history::SourceOrigin;
 use crate::error::{MigrationError, Result};
 use rusqlite::{Connection, OptionalExtension, params};
 use siphasher::sip::SipHasher13;
@@ -41,8 +42,7 @@ pub struct ImportSpool {
     pub(crate) database: Connection,
     pub(crate) added: Cell<i64>,
     pub(crate) message_batch: RefCell<MessageBatch>,
-    /// See [`stentor_transfer::ImportManifest::origin`].
-    pub(crate) origin: u64,
+    pub(crate) origin: SourceOrigin,
 }
 
 /// How a record is put into the spool.
@@ -205,7 +205,7 @@ impl ImportSpool {
     pub fn new() -> Result<Self> {
         let database = Connection::open("")?;
         database.execute_batch(SCHEMA)?;
-        Ok(Self { database, added: Cell::new(0), message_batch: RefCell::default(), origin: 0 })
+        Ok(Self { database, added: Cell::new(0), message_batch: RefCell::default(), origin: SourceOrigin::default() })
     }
 
     /// The number of records that were added, also those that became part of another.

@@ -407,3 +407,26 @@ fn emptied_directory_account_is_reported() {
     let report = run(&server, "import", &[], &source);
     assert_eq!(names(&report, "changed", "no other data for it"), &json!(["romeo@example.org"]));
 }
+
+#[test]
+fn removed_accounts_are_found_when_sources_are_added() {
+    let server = CheckedServer::start(&[]);
+    let path = |name: &str| format!("example%2eorg/accounts/{name}.dat");
+    let paths = ["juliet", "romeo", "nurse", "paris"].map(path);
+    let source = folder_with(&server, &paths.each_ref().map(|path| (path.as_str(), KEYS)));
+    let groups = server.folder().join("groups.txt");
+    fs::write(&groups, "[Family]\njuliet@example.org\n").unwrap();
+    run(&server, "import", &[], &source);
+
+    fs::remove_file(source.join(path("romeo"))).unwrap();
+    run(&server, "import", &[source.to_str().unwrap()], &groups);
+    assert!(is_disabled(&server, "romeo"));
+
+    // Another server's data may be among the sources now, so the account is only reported.
+    fs::remove_file(source.join(path("nurse"))).unwrap();
+    let other = server.folder().join("other.xml");
+    let host = "<host jid='example.org'><user name='friar' password='d'/></host>";
+    fs::write(&other, format!("<server-data xmlns='urn:xmpp:pie:0'>{host}</server-data>")).unwrap();
+    let report = run(&server, "import", &[source.to_str().unwrap()], &other);
+    assert!(names(&report, "left_out", "other sources").to_string().contains("nurse@"), "{report}");
+}
