@@ -5,6 +5,7 @@ use crate::room::occupants::stamp;
 use crate::room::{Room, RoomFact};
 use crate::stanza::xep_0334_hints;
 use crate::submission::StanzaSubmission;
+use crate::transfer::Importer;
 use crate::user;
 use stentor_engine::{CommandReply, Effects, Now};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, ns};
@@ -38,6 +39,7 @@ impl Room {
             message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
             user::strip_own(&mut message, &room);
             stamp(&mut message, &this.occupant_id_key.occupant_id(&room));
+            this.record_use(effects);
             let id = this.delivery.next_id(now.unix);
             let message = this.publish(now, id, &room, message, effects);
             this.emit_fact(now, RoomFact::MessageHandled(&message), effects);

@@ -430,3 +430,15 @@ fn removed_accounts_are_found_when_sources_are_added() {
     let report = run(&server, "import", &[source.to_str().unwrap()], &other);
     assert!(names(&report, "left_out", "other sources").to_string().contains("nurse@"), "{report}");
 }
+
+#[test]
+fn room_with_a_post_outlasts_its_source() {
+    let server = CheckedServer::start(&[]);
+    let source = prosody(&server, 3);
+    run(&server, "import", &[], &source);
+    wait_until_listed(&server, 5);
+    server.run_json(&["room", "post", HALL, "Herald", "written here"]);
+    fs::remove_file(source.join("rooms%2eexample%2eorg/config/hall.dat")).unwrap();
+    assert_eq!(names(&run(&server, "import", &[], &source), "left_out", "used here"), &json!([HALL]));
+    assert!(server.run_json(&["room", "history", HALL]).to_string().contains("written here"));
+}
