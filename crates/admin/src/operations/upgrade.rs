@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::FormatLevel;
 use stentor_store::FormatLevelError;
 
-use crate::cli::table;
+use crate::cli::{CliError, CliSession, table};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget,
@@ -56,9 +56,16 @@ impl UpgradeReport {
         Self { level, newest_level, is_finished: level == newest_level, members }
     }
 
-    /// Returns a line with the format level and the operator's next step.
-    fn advice(&self) -> String {
+    /// Returns a line with the format level and the operator's next step. `installed_level` is the newest level of the
+    /// program that prints it, which can be newer than the running server.
+    fn advice(&self, installed_level: u16) -> String {
         let Self { level, newest_level, members, .. } = self;
+        if *newest_level < installed_level {
+            return format!(
+                "format level {level}: this server still runs an older version. Restart it, then run \
+                 `stentor cluster upgrade finish`"
+            );
+        }
         let below = |level: u16| {
             let members = members.iter().filter(|member| member.highest_level < level);
             Some(members.map(|member| &*member.name).collect::<Vec<_>>().join(", "))
@@ -97,7 +104,7 @@ impl Operation for Status {
         };
         let rows: Vec<_> = report.members.iter().map(row).collect();
         let mut lines = if rows.is_empty() { Vec::new() } else { table(&["MEMBER", "READS LEVELS"], &rows) };
-        lines.push(report.advice());
+        lines.push(report.advice(FormatLevel::NEWEST.number()));
         lines
     }
 }
@@ -144,7 +151,17 @@ impl Operation for Finish {
     }
 
     fn format_output(&self, report: &UpgradeReport) -> Vec<String> {
-        vec![report.advice()]
+        vec![report.advice(FormatLevel::NEWEST.number())]
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        // An older server knows nothing of this program's level, and would report success.
+        let status = cli_session.call(&Status {})?;
+        let installed_level = FormatLevel::NEWEST.number();
+        if status.newest_level < installed_level {
+            return Err(CliError::new(ControlErrorKind::Conflict, status.advice(installed_level)));
+        }
+        cli_session.call_and_print(&self).map(drop)
     }
 }
 
@@ -177,7 +194,8 @@ mod tests {
             };
             let members = ('a'..).zip(highest).map(member).collect();
             let report = UpgradeReport { level, newest_level: 2, is_finished: level == 2, members };
-            assert_eq!(report.advice(), expected);
+            assert_eq!(report.advice(2), expected);
+            assert!(report.advice(3).contains("still runs an older version"));
         }
     }
 }
