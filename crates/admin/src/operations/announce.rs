@@ -79,6 +79,9 @@ impl Operation for Announce {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AnnouncementReport> {
         let scope = context.scope(self.host.as_ref(), caller)?;
+        if let Some(domain) = &scope {
+            context.require_open(domain)?;
+        }
         let text = validate_text("an announcement", &self.text)?;
         let admin_command = AdminCommand::Announce(Announcement::new(
             text,

@@ -84,7 +84,7 @@ pub enum AnnouncementOutcome {
     Sent,
     /// It had accepted the message before.
     Repeated,
-    /// It has no session.
+    /// It has no session, or its domain is closed.
     Offline,
     /// Its inbox is full.
     Refused,

@@ -244,6 +244,8 @@ fn closed_domain_refuses_and_keeps_its_data() {
     assert!(juliet.read_until("This domain is closed.").contains("id='meanwhile'"));
     assert!(enter_room(&mut juliet, "hall@rooms.a.example").contains("<recipient-unavailable"));
     assert_fails(&server, "user add new@a.example --password secret-word", "a.example is not open");
+    assert_fails(&server, "announce meanwhile --host a.example", "a.example is not open");
+    assert_succeeds(&server, "announce meanwhile");
     drop(juliet);
 
     let server = server.kill_and_restart();

@@ -44,9 +44,9 @@ pub(in crate::user) fn welcome(user: &mut User, now: Now, effects: &mut Effects)
     }
 }
 
-/// Delivers an announcement, unless the account has already received it.
+/// Delivers an announcement, unless the account has already received it, or its domain is closed.
 pub(super) fn receive(user: &User, announcement: Announcement) -> HandlerResult {
-    if announcement.is_for_online && user.resources.is_empty() {
+    if user.is_closed || announcement.is_for_online && user.resources.is_empty() {
         return json_response(&AnnouncementOutcome::Offline);
     }
     let next = move |user: &mut User,
