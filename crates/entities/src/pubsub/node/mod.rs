@@ -341,6 +341,7 @@ impl ServiceNode {
             return CommandReply::Exists;
         }
         effects.write(StoreWrite::Erase);
+        self.receipts = None;
         self.delivery = self.delivery.reset();
         if self.creation.is_none() {
             self.delivery.preserve_tail(effects);

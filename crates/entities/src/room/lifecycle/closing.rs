@@ -49,6 +49,7 @@ impl Room {
             return CommandReply::Exists;
         }
         effects.write(StoreWrite::Erase);
+        self.receipts = None;
         self.lifecycle = RoomLifecycle::Vacant;
         self.delivery = self.delivery.reset();
         self.delivery.preserve_tail(effects);

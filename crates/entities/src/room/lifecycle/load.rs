@@ -249,6 +249,7 @@ impl Room {
     pub(crate) fn erase(&mut self, now: Now, effects: &mut Effects) {
         let people = self.people_with_data();
         effects.write(StoreWrite::Erase);
+        self.receipts = None;
         self.imported = None;
         self.affiliations = AffiliationTable::default();
         self.history = RoomHistory::default();

@@ -19,6 +19,7 @@ impl User {
     /// Erases everything in the store but the outbox and the records of senders.
     pub(crate) fn erase_stored(&mut self, effects: &mut Effects) {
         effects.write(StoreWrite::Erase);
+        self.receipts = None;
         // A guest's name is never used again.
         if stentor_xmpp::is_guest(&self.jid) {
             self.delivery.rewrite_after_erase(effects);

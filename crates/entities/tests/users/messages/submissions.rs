@@ -1,7 +1,7 @@
 //! Stanzas that a backend submits with an idempotency key.
 
 use crate::scenario::Scenario;
-use stentor_engine::CommandReply;
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entities::submission::StanzaSubmission;
 
 const A: &str = "alice@a.example";
@@ -21,6 +21,11 @@ fn concurrent_duplicate_submission_writes_nothing() {
     assert!(matches!(submit(&mut scenario, "k"), CommandReply::Exists));
     assert!(matches!(submit(&mut scenario, "other"), CommandReply::Response(_)));
     assert_eq!(scenario.take(B).len(), 2);
+
+    // A new account of the same name inherits no receipt.
+    assert_eq!(scenario.command(A, EntityCommand::RemoveAccount), CommandReply::Done);
+    scenario.account(A);
+    assert!(matches!(submit(&mut scenario, "k"), CommandReply::Response(_)));
 }
 
 /// A script sends its messages from the address of the host.
