@@ -1,6 +1,7 @@
 //! `stentor domain`: adds, lists, closes and removes domains while the server runs. Only a caller with rights for the
 //! whole server may change them.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use clap::Args;
@@ -83,6 +84,10 @@ impl Operation for Add {
             ));
         }
         let mut domains: Vec<_> = self.domains.into_iter().map(|domain| domain.0).collect();
+        let mut seen = BTreeSet::new();
+        if let Some(repeated) = domains.iter().find(|domain| !seen.insert(String::clone(domain))) {
+            return Err(ControlError::bad_request(format!("{repeated} is listed twice; name each domain once")));
+        }
         let addition =
             DomainAddition { domains: &domains, profile: &profile.name, tenant: self.tenant.as_deref() };
         context.catalog_sync.add(addition).await?;

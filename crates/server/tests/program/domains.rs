@@ -199,7 +199,7 @@ fn invalid_commands_change_nothing() {
     let before = server.run_json(&["domain", "list"]);
     for (command, expected) in [
         ("domain add b.example a.example", "a.example is already a domain of this server"),
-        ("domain add b.example b.example", "b.example is already a domain of this server"),
+        ("domain add b.example b.example", "b.example is listed twice"),
         ("domain add example.org", "example.org is already a domain of this server"),
         ("domain add rooms.a.example", "rooms.a.example belongs to a.example"),
         ("domain add upload.example.org", "upload.example.org belongs to example.org"),
