@@ -44,9 +44,10 @@ impl Operation for Grant {
 
     fn target(&self) -> OperationTarget {
         let domain = self.domain.as_deref().map(String::as_str);
-        domain
-            .into_iter()
-            .fold(OperationTarget::account(&self.jid), OperationTarget::with_domain)
+        // The first domain gets the audit entry. It names the role's domain, which another tenant must not see.
+        OperationTarget::domain(domain.unwrap_or_else(|| self.jid.domain()))
+            .with_domain(self.jid.domain())
+            .with_subject(&self.jid)
             .detail(self.role.describe_with_domain(domain))
     }
 
@@ -134,7 +135,9 @@ impl Operation for List {
                 .await?;
             for jid in &listed {
                 let Some(grant) = context.role_grant(jid).await? else { continue };
-                if grant.since < context.domain_start_time(grant.domain.as_deref()).await? {
+                let domains = caller.domain.as_ref().zip(grant.domain.as_ref());
+                let is_for_other_domain = domains.is_some_and(|(own, granted)| own != granted);
+                if is_for_other_domain || grant.since < context.domain_start_time(grant.domain.as_deref()).await? {
                     continue;
                 }
                 let since = AdminContext::timestamp(grant.since);

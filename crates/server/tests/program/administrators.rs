@@ -135,3 +135,22 @@ fn deletion_in_an_app_is_audited_under_both_names() {
     drop(juliet);
     console.stop(&[]);
 }
+
+#[test]
+fn role_in_another_domain_is_hidden_from_the_tenant() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    domains::change_file(server, |text| text + domains::PROFILE);
+    assert_succeeds(server, "reload");
+    domains::add(server, "secret.example", "");
+    let token = console.run("token create test --role administer --domain example.org", "token");
+    assert_succeeds(server, &format!("admin add {JULIET} --role administer --domain secret.example"));
+    wait_for("the entry", || {
+        server.run_json(&["audit", "--domain", "secret.example"]).to_string().contains(JULIET)
+    });
+    for operation in ["admin.list", "audit"] {
+        let response = call_api(&console, &token, operation, &json!({}));
+        assert!(response.contains("entries") && !response.contains("secret.example"), "{response}");
+    }
+    console.stop(&[]);
+}
