@@ -250,6 +250,15 @@ pub(super) fn open_read_only(config: &Config) -> Result<Store, CliError> {
         return Ok(open(config)?.with_secret(secret));
     }
     let lane = LaneId { member: MemberId(0), lane: 0 };
-    let backend = open_shared(config)?.backend(lane).map_err(|error| unavailable(&error))?;
-    Ok(Store::from_backend(backend).map_err(|error| unavailable(&error))?.with_secret(secret))
+    let database = open_shared(config)?;
+    // The first server stores a secret. A restore may store only rows.
+    let has_secret = database.stored_secret().map_err(|error| unavailable(&error))?.is_some();
+    let backend = database.backend(lane).map_err(|error| unavailable(&error))?;
+    let store = Store::from_backend(backend).map_err(|error| unavailable(&error))?;
+    if !has_secret && store.read_all() == (0, None) {
+        store.close();
+        let message = "the database is empty, and no server has used it: check the settings in [store]";
+        return Err(CliError::new(ControlErrorKind::NotFound, message));
+    }
+    Ok(store.with_secret(secret))
 }

@@ -245,6 +245,11 @@ fn password_file_works_both_trimmed_and_verbatim() {
     let postgres = TestDatabase::postgres();
     let folder = initialised();
     let settings = postgres.settings(folder.path());
+    // Only a database that a server has used can be backed up.
+    let mut server = ServerProcess::spawn(stentor(folder.path(), &["serve"]).envs(settings.clone()));
+    server.wait_for("ready");
+    assert!(run(folder.path(), &["stop"]).status.success());
+    assert_eq!(server.wait_for_exit(), Some(0));
     let file = folder.path().join("password");
     let line = format!("\"{}\" ", std::fs::read_to_string(&file).expect("it is there"));
     std::fs::write(&file, format!("{line}\n")).expect("written");
@@ -348,4 +353,17 @@ fn database_that_could_lose_writes_is_reported() {
     let mut server = ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], &[]));
     let log = format!("{:?}", server.events_until("ready"));
     assert!(log.contains("could lose acknowledged messages") && log.contains("fsync is off"), "{log}");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn unused_database_is_not_backed_up() {
+    let postgres = TestDatabase::postgres();
+    let folder = initialised();
+    for arguments in [["backup", "kept"], ["store", "check"]] {
+        let refused = on(&postgres, folder.path(), &arguments, &[]).output().expect("it runs");
+        let error = String::from_utf8_lossy(&refused.stderr);
+        assert!(!refused.status.success() && error.contains("no server has used it"), "{error}");
+    }
+    assert!(!folder.path().join("kept").exists());
 }
