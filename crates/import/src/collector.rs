@@ -2,7 +2,7 @@
 //! the data that is not imported.
 
 use crate::error::Result;
-use crate::history::{SourceOrigin, ImportHistory, ImportHistoryCache};
+use crate::history::{ImportHistory, ImportHistoryCache, SourceOrigin};
 use crate::limits::PIECE_BYTES_MAX;
 use crate::report::MigrationReport;
 use crate::spool::{ImportSpool, PiecePlacement, owner_key, rank, to_json};
@@ -13,9 +13,8 @@ use rusqlite::{OptionalExtension, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha1::{Digest, Sha1};
-use std::collections::BTreeSet;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::SystemTime;
 use stentor_transfer::{

@@ -27,6 +27,8 @@ pub struct OwnerImportPlan<'a> {
     pub credentials: Option<TransferCredentials>,
     /// True if the archive no longer has the last messages of the earlier run.
     pub has_lost_archive: bool,
+    /// True if a group has a member that no earlier run has imported, or that was deleted here since.
+    pub has_new_member: bool,
     /// A hash of all records, and of the revision that they renew.
     pub source: String,
     /// The numbers of archived and of offline messages that are left out, because an earlier one has their id.
@@ -169,6 +171,12 @@ impl<'a> OwnerImportPlan<'a> {
             locked.database.prepare_cached(sql)?.query_row([&key], |row| row.get(0)).optional()?;
         let origin = locked.origin.hash;
         let fingerprint = fingerprint.map(i64::cast_unsigned);
+        let mut has_new_member = false;
+        if let Some((TransferRecord::Group(group), _)) = &last {
+            for member in group.members.keys() {
+                has_new_member |= locked.imported_owner(&TransferOwner::Account(member.clone()))?.is_none();
+            }
+        }
         drop(locked);
         let mut credentials = None;
         if let Some((record, hash)) = last {
@@ -195,6 +203,7 @@ impl<'a> OwnerImportPlan<'a> {
             known,
             credentials,
             has_lost_archive,
+            has_new_member,
             source,
             duplicates,
             rows,

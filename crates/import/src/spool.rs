@@ -2,8 +2,8 @@
 //! since that has no name.
 
 use crate::archives::{MessageBatch, RowCache, SpoolLocation};
-use crate::history::SourceOrigin;
 use crate::error::{MigrationError, Result};
+use crate::history::SourceOrigin;
 use rusqlite::{Connection, OptionalExtension, params};
 use siphasher::sip::SipHasher13;
 use std::cell::{Cell, RefCell};
@@ -205,7 +205,12 @@ impl ImportSpool {
     pub fn new() -> Result<Self> {
         let database = Connection::open("")?;
         database.execute_batch(SCHEMA)?;
-        Ok(Self { database, added: Cell::new(0), message_batch: RefCell::default(), origin: SourceOrigin::default() })
+        Ok(Self {
+            database,
+            added: Cell::new(0),
+            message_batch: RefCell::default(),
+            origin: SourceOrigin::default(),
+        })
     }
 
     /// The number of records that were added, also those that became part of another.

@@ -137,7 +137,9 @@ impl Operation for List {
                 let Some(grant) = context.role_grant(jid).await? else { continue };
                 let domains = caller.domain.as_ref().zip(grant.domain.as_ref());
                 let is_for_other_domain = domains.is_some_and(|(own, granted)| own != granted);
-                if is_for_other_domain || grant.since < context.domain_start_time(grant.domain.as_deref()).await? {
+                if is_for_other_domain
+                    || grant.since < context.domain_start_time(grant.domain.as_deref()).await?
+                {
                     continue;
                 }
                 let since = AdminContext::timestamp(grant.since);

@@ -86,7 +86,9 @@ impl Operation for Add {
         let mut domains: Vec<_> = self.domains.into_iter().map(|domain| domain.0).collect();
         let mut seen = BTreeSet::new();
         if let Some(repeated) = domains.iter().find(|domain| !seen.insert(String::clone(domain))) {
-            return Err(ControlError::bad_request(format!("{repeated} is listed twice; name each domain once")));
+            return Err(ControlError::bad_request(format!(
+                "{repeated} is listed twice; name each domain once"
+            )));
         }
         let addition =
             DomainAddition { domains: &domains, profile: &profile.name, tenant: self.tenant.as_deref() };

@@ -240,3 +240,16 @@ fn groups_are_imported_and_exported() {
     stop(one);
     stop(other);
 }
+
+#[test]
+fn account_that_is_imported_again_returns_to_its_group() {
+    let server = CheckedServer::start(&[]);
+    let accounts = [ANNA.to_owned(), BERT.to_owned()];
+    let file = format!("[Sales]\n{ANNA}\n{BERT}\n");
+    import_prosody(&server, &accounts, &file);
+    wait_for("the contact", || contacts(&server, BERT) == 1);
+    run_json(&server, &format!("user delete {BERT}"));
+    import_prosody(&server, &accounts, &file);
+    wait_for("the contact is back", || contacts(&server, BERT) == 1);
+    stop(server);
+}

@@ -84,7 +84,9 @@ impl OwnerDiff {
             false => now.is_empty(),
         };
         let changed = before.keys().chain(now.keys()).filter(|kind| before.get(kind) != now.get(kind));
-        let changed: BTreeSet<TransferRecordKind> = changed.copied().collect();
+        let mut changed: BTreeSet<TransferRecordKind> = changed.copied().collect();
+        // A membership ends with its account, so an account that is imported again needs its groups again.
+        changed.extend(plan.has_new_member.then_some(TransferRecordKind::Last));
         let has_other_password = is_account && changed.contains(&TransferRecordKind::Last);
         if known.is_used {
             // The previous release dropped the digests at the first use. Without them, the person may be another one.
