@@ -43,10 +43,10 @@ impl RetainedData {
     /// Drops what the history no longer refers to.
     fn drop_unused(&mut self, tree: &impl AbstractTree) {
         self.memtables.retain(|memtable| Arc::strong_count(memtable) > 1);
-        if tree.version_free_list_len() == 0 {
-            let outdated = self.versions.len().saturating_sub(1);
-            self.versions.drain(..outdated);
-        }
+        // The history has the newest versions. Under constant load it may never shrink to the current one alone.
+        let history_length = tree.version_free_list_len() + 1;
+        let outdated = self.versions.len().saturating_sub(history_length);
+        self.versions.drain(..outdated);
     }
 }
 

@@ -138,6 +138,23 @@ fn merged_tables_are_deleted_once_no_snapshot_needs_them() {
 }
 
 #[test]
+fn merged_tables_do_not_accumulate_while_snapshots_overlap() {
+    const MERGES: usize = 16;
+    let folder = tempfile::tempdir().unwrap();
+    let table = open(folder.path()).table;
+    let mut snapshot = table.view();
+    for _ in 0..MERGES {
+        drop(std::mem::replace(&mut snapshot, table.view()));
+        put(&table, b"key", b"value".to_vec());
+        flush(&table);
+        table.opened().as_ref().unwrap().rows.major_compact().unwrap();
+        cleanup::clean_up(&table.0.opened);
+    }
+    let files = salvage::tables(&folder.path().join("rows")).unwrap();
+    assert!(files.len() < MERGES, "{files:?}");
+}
+
+#[test]
 fn cached_heads_are_dropped_when_their_owners_stop_writing() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = open(folder.path());
