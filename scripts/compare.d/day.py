@@ -126,7 +126,6 @@ def measure_server(server: Any, sizes: DaySizes) -> dict[str, Any]:
     server.add_accounts(sizes.users + MESH_USERS + sizes.idle_users)
     server.settle_database()
     with server.running():
-        server.finish_start()
         database = [server.postgres.pid()] if server.postgres else []
         own = [pid for pid in server.pids() if pid not in database]
         usage.wait_until_quiet(own + database, QUIET_SECONDS_MAX)

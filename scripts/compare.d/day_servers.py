@@ -105,9 +105,6 @@ class DayServer:
     def awaited_ports(self) -> list[int]:
         return [self.port, self.tls_port, self.web_port]
 
-    def finish_start(self) -> None:
-        """Called once the server accepts connections."""
-
     def pids(self) -> list[int]:
         """Those of the server, and last that of its database."""
         pids: list[int] = super().pids()  # type: ignore[misc]
@@ -221,10 +218,6 @@ class StentorDay(DayServer, Stentor):
         if result.returncode:
             sys.exit(f"stentor {' '.join(words)}: {result.stderr}")
 
-    def finish_start(self) -> None:
-        # A restored store has the format level of its backup. A new store would have the highest one.
-        self.control("cluster", "upgrade", "finish")
-
     def rows(self, count: int, credentials: str, contact: str) -> Iterator[str]:
         yield from super().rows(count, credentials, contact)
         for mesh in self.history.meshes():
@@ -269,9 +262,6 @@ class StentorClusterDay(DayServer, StentorClusterKept):
 
     def push_options(self) -> list[str]:
         return list(self.members[0].push_options())
-
-    def finish_start(self) -> None:
-        self.members[0].finish_start()
 
 
 def folder_bytes(folder: Path) -> int:

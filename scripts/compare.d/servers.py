@@ -2,17 +2,20 @@
 
 import base64
 import contextlib
+import functools
 import hashlib
 import hmac
 import itertools
 import json
 import os
 import pwd
+import re
 import shutil
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -265,7 +268,8 @@ class Stentor(Server):
         return [self.options.stentor, "serve", "--config", str(self.folder / "stentor.toml")]
 
     def add_accounts(self, count):
-        # A backup made by hand, and restored.
+        # A backup made by hand, and restored. Its version gives the store the format level of a new installation.
+        header = json.dumps({"stentor_export": newest_backup_version(self.options.stentor)}) + "\n"
         stored_key, server_key = map(in_base64, stretched())
         credentials = json.dumps({"v": 1, "SHA-256": {
             "salt": in_base64(SALT.encode()), "iterations": ITERATIONS, "stored_key": stored_key,
@@ -275,7 +279,7 @@ class Stentor(Server):
         file = self.folder / "accounts.export"
         with open(file, "wb") as out:
             digest, rows = hashlib.sha256(), -1
-            for text in itertools.chain(['{"stentor_export": 1}\n'], self.rows(count, credentials, contact)):
+            for text in itertools.chain([header], self.rows(count, credentials, contact)):
                 line = text.encode()
                 digest.update(line)
                 out.write(line)
@@ -315,6 +319,21 @@ class StentorThreads(Stentor):
     name = "Stentor, 7 threads"
     more = "[runtime]\nthreads = 7\n"
     is_compared = False
+
+
+@functools.cache
+def newest_backup_version(program: str) -> int:
+    """The newest version of backups that a `stentor` restores. It names that version when it refuses a later one."""
+    with tempfile.TemporaryDirectory() as folder:
+        config, backup = Path(folder, "stentor.toml"), Path(folder, "backup")
+        config.write_text(f'data = "{folder}/data"\n[[host]]\ndomain = "{DOMAIN}"\n')
+        backup.write_text('{"stentor_export": 9999}\n')
+        command = [program, "restore", str(backup), "--config", str(config)]
+        error = subprocess.run(command, capture_output=True, text=True, check=False).stderr
+    versions = re.search(r"where 1 to (\d+) are known", error)
+    if not versions:
+        sys.exit(f"{program} does not say which versions of backups it restores: {error}")
+    return int(versions[1])
 
 
 def stretched():

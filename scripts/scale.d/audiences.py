@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 
 import usage
-from bench import Bench, Failed, clean, faults, run
+from bench import Bench, Failed, clean, faults
 from client import Client
 from database import Database
 from deployment import SOURCES, Deployment
@@ -47,7 +47,6 @@ class Audience:
         self.cluster = Deployment(bench, Database(bench, ending, {"shared_buffers": "1GB"}), sizes.members)
         self.cluster.seed("--accounts", self.total + CHATTING + 1, "--active", 0, "--quiet")
         ending.enter_context(self.cluster.running())
-        run(*self.cluster.members[1].command("cluster", "upgrade", "finish"))
         self.owner = Client(self.cluster.members[1].server, f"load{self.total + CHATTING}")
         self.generators: list[Generator] = []
 

@@ -18,7 +18,7 @@ from database import Database
 
 # isort: split
 from clusters import SLOTS
-from servers import DOMAIN, PASSWORD, Stentor, free_port, own
+from servers import DOMAIN, PASSWORD, Stentor, free_port, newest_backup_version, own
 
 WAIT_SECONDS = 90
 # The server lets an address have only a few logins at a time, and a crowd has many addresses.
@@ -114,6 +114,8 @@ class Deployment:
     def seed(self, *options: object) -> None:
         """Fills the empty database. The options are those of `stentor-load seed`."""
         seed = [self.bench.load, "seed", "-", "--domain", DOMAIN, "--password", PASSWORD, "--keys", "sha-256"]
+        format_level = newest_backup_version(self.bench.stentor) - 1
+        seed += ["--format-level", str(format_level)]
         with self.database.filling(), child([*seed, *map(str, options)], stdout=subprocess.PIPE) as seeding:
             restore = self.members[0].command("restore", "-")
             result = subprocess.run(restore, stdin=seeding.stdout, capture_output=True, text=True, check=False)

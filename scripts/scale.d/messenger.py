@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
 import usage
-from bench import Bench, Failed, clean, faults, run, say
+from bench import Bench, Failed, clean, faults, say
 from client import Client
 from database import LARGE, Database, sql
 from deployment import Deployment
@@ -55,18 +55,11 @@ class Cost(NamedTuple):
     stored: float
 
 
-@contextlib.contextmanager
-def upgraded(one: Deployment, sizes: Sizes) -> Iterator[Any]:
-    """Runs the server at the newest format level. A restored store has the level of its backup."""
-    with one.running(sizes.rest_seconds):
-        run(*one.members[0].command("cluster", "upgrade", "finish"))
-        yield one.members[0].server
-
-
 def subscribers(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
     one = Deployment(bench, Database(bench, ending, {}), 0)
     one.seed("--accounts", sizes.subscribers + 1, "--active", 0, "--quiet")
-    with upgraded(one, sizes) as server:
+    server = one.members[0].server
+    with one.running(sizes.rest_seconds):
         ours, our_single = costs_in_room(server, one.pids(), one.database.url, sizes, AFTERMATH_SECONDS)
     ejabberd = bench.server(EjabberdSubscribed, sizes.subscribers + 1, ending)
     with ejabberd.running():
@@ -124,29 +117,30 @@ def archives(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterat
     say(f"an archive of {sizes.entries:,} messages is restored")
     copy_archive(one.database, {small: FEW_ENTRIES} | dict.fromkeys(["large", *copies], sizes.entries))
     say(f"it is copied to {len(copies)} accounts: {one.database.bytes() / 1e6:,.0f} MB")
-    with upgraded(one, sizes) as server:
+    server = one.members[0].server
+    with one.running(sizes.rest_seconds):
         yield chats(Client(server, "large"), Client(server, small), sizes)
         yield searches(one, [Client(server, name, "searching") for name in ("large", *copies)], sizes)
 
 
 def copy_archive(database: Database, counts: dict[str, int]) -> None:
-    """Gives each account so many of the newest messages of `large`. That is many times faster than a restore."""
+    """Gives each account so many of the newest messages of `large`. That is many times faster than a restore.
+    A compressed entry has a placeholder for its owner's address, so its bytes suit every account."""
     source = f"'ularge@{DOMAIN}'"
-    index = database.sql("SELECT indexdef FROM pg_indexes WHERE indexname = 'log_by_contact'")
+    index = database.sql("SELECT indexdef FROM pg_indexes WHERE indexname = 'log_by_chat'")
     statements = [
         "SET search_path = stentor", "BEGIN",
         """CREATE TEMPORARY TABLE large AS
-           SELECT id, contact, convert_from(value, 'UTF8') AS text, row_number() OVER (ORDER BY id DESC) AS age
+           SELECT id, contact, value, row_number() OVER (ORDER BY id DESC) AS age
            FROM log ORDER BY id""",
         # With NO_STANDBY, PostgreSQL logs nothing of a table that the same transaction has emptied.
-        "TRUNCATE log", "DROP INDEX log_by_contact", "ALTER TABLE log DROP CONSTRAINT log_pkey",
+        "TRUNCATE log", "DROP INDEX log_by_chat", "ALTER TABLE log DROP CONSTRAINT log_pkey",
     ]
     for name, count in counts.items():
         target = f"'u{name}@{DOMAIN}'"
         statements += [
             f"""INSERT INTO log (owner, id, contact, value)
-                SELECT {target}, id, contact, convert_to(replace(text, 'large@', '{name}@'), 'UTF8')
-                FROM large WHERE age <= {count}""",
+                SELECT {target}, id, contact, value FROM large WHERE age <= {count}""",
             f"""INSERT INTO records (owner, collection, key, version, value)
                 SELECT {target}, collection, key, version, value FROM records
                 WHERE owner = {source} AND collection = 'log' ON CONFLICT DO NOTHING""",

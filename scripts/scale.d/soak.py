@@ -212,7 +212,6 @@ class Soak:
         self.results["fresh_memory"] = self.fresh_memory()
         self.fill()
         with self.server.running(), contextlib.ExitStack() as ending:
-            self.server.finish_start()
             usage.wait_until_quiet(self.server.pids(), 30)
             self.began = time.monotonic()
             self.record_sample()

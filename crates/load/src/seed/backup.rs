@@ -1,4 +1,4 @@
-//! Writes version 3 of Stentor's backup format: a JSON object in each line, and the hash of all lines at the end.
+//! Writes Stentor's backup format: a JSON object in each line, and the hash of all lines at the end.
 
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -51,11 +51,13 @@ pub(super) struct SeedBackupWriter<W: Write> {
 }
 
 impl<W: Write> SeedBackupWriter<W> {
-    pub(super) fn begin(output: W, is_quiet: bool) -> io::Result<Self> {
+    /// Begins a backup whose restore gives a store of this format level.
+    pub(super) fn begin(output: W, format_level: u32, is_quiet: bool) -> io::Result<Self> {
         let output = BufWriter::with_capacity(BUFFER_BYTES, output);
         let last_progress = (!is_quiet).then(Instant::now);
         let mut backup = Self { output, hash: Sha256::new(), line: Vec::new(), rows: 0, last_progress };
-        backup.write(&SeedBackupLine::StentorExport(3))?;
+        let version = format_level + 1;
+        backup.write(&SeedBackupLine::StentorExport(version))?;
         backup.write(&SeedBackupLine::Secret { owner: "", base64: &BASE64.encode(random::<32>()?) })?;
         Ok(backup)
     }

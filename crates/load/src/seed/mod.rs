@@ -62,6 +62,9 @@ pub(crate) struct SeedArgs {
     /// The SCRAM mechanisms for which the accounts have keys
     #[arg(long, value_enum, value_delimiter = ',', default_value = "sha-1,sha-256,sha-512")]
     keys: Vec<SeedKeyHash>,
+    /// The format level of the restored store. Earlier releases of Stentor need a lower one
+    #[arg(long, value_name = "LEVEL", default_value_t = 4, value_parser = clap::value_parser!(u32).range(2..=4))]
+    format_level: u32,
     /// Print no progress
     #[arg(long)]
     quiet: bool,
@@ -102,7 +105,7 @@ impl SeedArgs {
     fn write(&self, output: impl Write) -> io::Result<()> {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).map_err(io::Error::other)?;
         let plan = SeedPlan { options: self, now: since.as_secs() * 1_000 };
-        let mut backup = SeedBackupWriter::begin(output, self.quiet)?;
+        let mut backup = SeedBackupWriter::begin(output, self.format_level, self.quiet)?;
         nodes::write(&plan, &mut backup)?;
         rooms::write(&plan, &mut backup)?;
         nodes::write_directory(&plan, &mut backup)?;
