@@ -4,14 +4,13 @@ use crate::start::{RuntimeHandle, RuntimeShared};
 use stentor_engine::EntityEvent;
 use stentor_xmpp::Stanza;
 
-/// Receives a request. It is called on an arbiter, and must not block.
+/// Receives a request. It can be called on an arbiter, and must not block.
 pub type CallHandler = Box<dyn Fn(Stanza) + Send + Sync>;
 
 impl RuntimeShared {
-    /// Sets the function that receives the requests from now on.
+    /// Sets the function that receives the requests, including those that entities have made since the start.
     pub fn set_call_handler(&self, receiver: CallHandler) {
-        // Only the first call counts.
-        let _ = self.call_handler.set(receiver);
+        self.call_handler.set(receiver);
     }
 }
 

@@ -227,11 +227,7 @@ impl ArbiterDriver for LocalArbiter {
                 self.increment(RuntimeCounter::Stale, 1);
                 tracing::debug!(member = member.0, "dropped a stale event from a slot's previous owner");
             }
-            MetricEvent::ServerCall(request) => {
-                if let Some(receiver) = self.shared.call_handler.get() {
-                    receiver(request);
-                }
-            }
+            MetricEvent::ServerCall(request) => self.shared.call_handler.handle(request),
             MetricEvent::Withheld => self.increment(RuntimeCounter::Withheld, 1),
             MetricEvent::Released => self.increment(RuntimeCounter::Released, 1),
             MetricEvent::Reported(AbuseReport { reporter, reported, reason, messages }) => {

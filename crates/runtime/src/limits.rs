@@ -10,6 +10,8 @@ pub const VACANT_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// responded, and the next event loads it again. So more exist only while they respond, and the windows of sessions and
 /// links limit their number.
 pub const VACANT_MAX: usize = 1_024;
+/// Calls of entities, and removed accounts, that wait for their handler while the server starts.
+pub(crate) const EARLY_ITEMS_MAX: usize = 16_384;
 /// The work that an arbiter may have before its sessions wait. A stanza, an event and a write each count as one. It is
 /// enough for several full batches of the store, and is done long before a sender retries a message.
 pub const BACKLOG_MAX: usize = 4_096;

@@ -1,18 +1,15 @@
 //! Reports accounts whose removal is on disk, so that their data outside the store can be deleted.
 
+use crate::late_handler::LateHandler;
 use crate::start::{RuntimeHandle, RuntimeShared};
-use std::sync::OnceLock;
 use stentor_engine::{EntityKey, Epoch, WriteSet};
 use stentor_entities::UploadCleanup;
 use stentor_entities::account_status::GrantValidity;
 use stentor_store::CommitResult;
 use stentor_xmpp::BareJid;
 
-/// Receives a removed account. It is called on an arbiter, and must not block.
+/// Receives a removed account. It can be called on an arbiter, and must not block.
 pub type RemovalHandler = Box<dyn Fn(&BareJid) + Send + Sync>;
-
-/// The receiver of removed accounts, once there is one.
-pub(crate) type RemovalHandlerCell = OnceLock<RemovalHandler>;
 
 /// The removed accounts in the write sets of an arbiter, until the store has responded. Each has the owner, the epoch
 /// and the ticket of its write set.
@@ -28,23 +25,22 @@ impl PendingRemovals {
     }
 
     /// Reports the accounts of a write set, if the store has committed it.
-    pub(crate) fn on_committed(&mut self, commit_result: &CommitResult, cell: &RemovalHandlerCell) {
+    pub(crate) fn on_committed(&mut self, commit_result: &CommitResult, handler: &LateHandler<BareJid>) {
         let done = self.0.extract_if(.., |(_, owner, epoch, ticket)| {
             (&*owner, *epoch, *ticket) == (&commit_result.owner, commit_result.epoch, commit_result.ticket)
         });
         for (account, ..) in done {
-            if let (Ok(()), Some(cell)) = (&commit_result.result, cell.get()) {
-                cell(&account);
+            if commit_result.result.is_ok() {
+                handler.handle(account);
             }
         }
     }
 }
 
 impl RuntimeShared {
-    /// Sets the function that receives the accounts whose removal this member records from now on.
+    /// Sets the function that receives the accounts whose removal this member has recorded since its start.
     pub fn set_removal_handler(&self, receiver: RemovalHandler) {
-        // Only the first call counts.
-        let _ = self.removal_handler.set(receiver);
+        self.removal_handler.set(Box::new(move |account: BareJid| receiver(&account)));
     }
 }
 

@@ -1,6 +1,7 @@
 //! The start of the arbiters, and their common state.
 
 use crate::federation::PeerDialer;
+use crate::late_handler::LateHandler;
 use crate::limits::{COMMAND_TIMEOUT, hashing_max};
 use crate::member_requests::MemberResponder;
 use crate::members::MemberTransport;
@@ -27,6 +28,7 @@ use stentor_engine::{
 };
 use stentor_entities::Hosts;
 use stentor_store::{QueryRequest, Store, StoreFailure};
+use stentor_xmpp::{BareJid, Stanza};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 /// Computes an account's keys from a password, with random salts. This blocks for a while. `None` if the text cannot
@@ -51,8 +53,8 @@ pub struct RuntimeShared {
     pub(crate) requests: RuntimeRequests,
     pub(crate) responder: MemberResponder,
     pub(crate) relay: RequestRelay,
-    pub(crate) removal_handler: crate::removals::RemovalHandlerCell,
-    pub(crate) call_handler: OnceLock<crate::CallHandler>,
+    pub(crate) removal_handler: LateHandler<BareJid>,
+    pub(crate) call_handler: LateHandler<Stanza>,
     pub(crate) preload_queue: PreloadQueue,
     /// The first table. `peers` sends messages to other members, and is `None` without a cluster.
     table: Arc<RoutingTable>,
@@ -338,8 +340,8 @@ impl Runtime {
             requests: RuntimeRequests::default(),
             responder: MemberResponder::new(),
             relay: RequestRelay::new(),
-            removal_handler: OnceLock::new(),
-            call_handler: OnceLock::new(),
+            removal_handler: LateHandler::new(),
+            call_handler: LateHandler::new(),
             preload_queue: PreloadQueue::default(),
             table,
             peers,

@@ -63,6 +63,8 @@ pub(crate) fn accept_web(
     context: &Arc<OnceLock<AdminContext>>,
 ) -> Result<(Vec<JoinHandle<()>>, Option<UploadAdmin>), ServeError> {
     if ports.is_empty() {
+        // There are no uploads to delete. Without a handler, the runtime would queue the removed accounts.
+        runtime.shared().set_removal_handler(Box::new(|_| {}));
         return Ok((Vec::new(), None));
     }
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));

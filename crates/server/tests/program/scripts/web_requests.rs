@@ -66,6 +66,24 @@ fn only_the_sender_waits_and_nothing_is_acknowledged() {
 }
 
 #[test]
+fn request_is_repeated_after_a_crash() {
+    let server = start();
+    let service = service();
+    let script = example("moderation").replace("function sent", "function received");
+    install(&server, &script, &settings(&service, "answer_seconds_max = 30"));
+    let mut juliet = online(&server, JULIET);
+    juliet.send(&chat(ROMEO, "hang"));
+    wait_for("the service is asked", || service.requests().len() == 1);
+    service.respond_always(200, "{}");
+    let server = with_queues(server.kill_and_restart());
+    wait_for("the service is asked again", || service.requests().len() >= 2);
+    let mut romeo = TestClient::bound(&server, address("scripts"), &format!("{ROMEO}/a"));
+    romeo.send("<presence/>");
+    romeo.read_until("<body>hang<");
+    uninstall(&server);
+}
+
+#[test]
 fn timeout_gets_the_configured_verdict() {
     let server = start();
     let service = service();
