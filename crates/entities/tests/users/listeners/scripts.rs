@@ -108,6 +108,29 @@ fn banned_or_listed_person_cannot_invite_through_an_anonymous_room() {
 }
 
 #[test]
+fn listed_stranger_reaches_no_device_with_presence_or_requests() {
+    let mut list = HostRules::empty(HostRules::LISTS);
+    list.lists.insert("spam".to_owned(), [HostRules::block_list_entry("bob@b.example")].into());
+    let presence = format!("<presence to='{ALICE}'><status>pills</status></presence>");
+    let call = format!("<iq type='set' id='j' to='{ALICE}'><jingle xmlns='urn:xmpp:jingle:1'/></iq>");
+    let mut scenario = with_script(ScriptHook::Login, contacts_only);
+    scenario.hosts_mut().domains.set_rules(&list);
+    scenario.reconfigures();
+    scenario.clear();
+    scenario.sends(BOB, &presence);
+    scenario.sends(BOB, &presence.replace("<presence", "<presence type='unavailable'"));
+    scenario.sends(BOB, &call);
+    scenario.assert_received(ALICE, &[]);
+    assert!(scenario.take(BOB).concat().contains("block list spam"));
+
+    // Alice has turned to him herself, as she does to a room that she joins.
+    scenario.sends(ALICE, &format!("<presence to='{BOB}'/>"));
+    scenario.sends(BOB, &presence);
+    scenario.sends(BOB, &call);
+    scenario.assert_received(ALICE, &["<presence …pills…", "<iq …<jingle…"]);
+}
+
+#[test]
 fn author_who_is_blocked_while_a_script_waits_does_not_get_through() {
     let mut scenario = with_script(ScriptHook::Received, calls_service);
     invites_alice(&mut scenario, BOB);
