@@ -4,7 +4,7 @@
 
 local words = regex(`(?i)\\b({table.concat(options.words, "|")})\\b`)
 
--- The children that carry text beside `body`.
+-- The children that carry text beside `body`. Each can occur several times, for example in other languages.
 local text_elements = {
     { "subject", "jabber:client" },
     { "status", "jabber:client" }, -- of a contact request
@@ -29,9 +29,10 @@ end
 
 local function is_spam(stanza)
     for _, name in text_elements do
-        local element = stanza:child(name[1], name[2])
-        if element and has_word(element) then
-            return true
+        for _, element in stanza:children_named(name[1], name[2]) do
+            if has_word(element) then
+                return true
+            end
         end
     end
     return words:find(stanza.body) ~= nil

@@ -30,6 +30,22 @@ impl StanzaHandle {
         self.0.budget.charge_step(size)?;
         child.map(|child| tree(lua, child.root(), 0)).transpose()
     }
+
+    /// All matching children, as a list of tables.
+    fn children_named(&self, lua: &Lua, name: &str, namespace: Option<&str>) -> Result<Table> {
+        // With a copy of the stanza, only one child at a time is parsed outside of the interpreter's memory limit.
+        let stanza = self.read(Stanza::clone)?;
+        self.0.budget.charge_step(stanza.size())?;
+        let list = lua.create_table()?;
+        for child in stanza.children() {
+            if child.name == name && namespace.is_none_or(|wanted| wanted == child.namespace) {
+                self.0.budget.charge_step(0)?;
+                let element = stanza.element(child);
+                list.raw_push(tree(lua, element.root(), 0)?)?;
+            }
+        }
+        Ok(list)
+    }
 }
 
 /// An element as a read-only table. It is built in the interpreter, so the memory limit applies.
@@ -126,6 +142,9 @@ impl UserData for StanzaHandle {
     fn add_methods<M: UserDataMethods<Self>>(methods: &mut M) {
         methods.add_method("child", |lua, this, (name, namespace): (String, Option<String>)| {
             this.child(lua, Some(&name), namespace.as_deref())
+        });
+        methods.add_method("children_named", |lua, this, (name, namespace): (String, Option<String>)| {
+            this.children_named(lua, &name, namespace.as_deref())
         });
         methods.add_method("add", |_, this, xml: BorrowedStr| {
             this.0.budget.charge_step(this.read(Stanza::size)? + xml.len())?;

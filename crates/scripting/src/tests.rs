@@ -50,6 +50,7 @@ fn functions_give_their_results() {
     for (expression, expected) in [
         ("message.from .. message.to .. message.id .. message.type .. it.age", "a@x/rb@y1chat7"),
         ("message:child('x', 'urn:x').attributes.a .. message:child('x').children[1].text", "1z"),
+        ("message:children_named('x')[1].attributes.a .. #message:children_named('x', 'urn:y')", "10"),
         ("regex('(?i)ün.'):find(message.body) .. regex('t'):replace(message.body, '$0')", "ÜnëÜnë $0ex$0"),
         ("bare(message.from) .. domain(message.to) .. now()", "a@xy5"),
         (

@@ -81,6 +81,7 @@ fn excessive_input_fails_within_the_memory_limit() {
     let content = format!("<x xmlns='urn:x'>{}</x>", "<y/>".repeat(60_000));
     for statements in [
         "message:child('x')",
+        "message:children_named('x')",
         "json.decode('[' .. string.rep('{\"a\":1},', 4e5) .. '1]')",
         "local t = table.create(15000, { a = 1 }) for _ = 1, 16 do call('a', t) end",
         "regex(''):replace(string.rep('a', 1e3), string.rep('b', 1e6))",

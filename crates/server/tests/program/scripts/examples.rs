@@ -62,6 +62,8 @@ fn spam_is_dropped_and_contact_requests_are_limited() {
     let mut spammer = online(&server, SPAMMER);
     for child in [
         "<subject>casino</subject>",
+        "<subject>hi</subject><subject xml:lang='de'>casino</subject>",
+        "<x xmlns='jabber:x:oob'><url>a</url></x><x xmlns='jabber:x:oob'><url>casino</url></x>",
         "<x xmlns='jabber:x:conference' jid='den@rooms.example.net' reason='casino'/>",
     ] {
         spammer.send(&format!("<message to='{JULIET}' type='chat'><body>hi</body>{child}</message>"));
