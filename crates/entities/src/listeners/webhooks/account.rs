@@ -63,7 +63,9 @@ impl AccountListener for AccountWebhooks {
                 );
             }
             AccountFact::Reported(report @ UserReport { reporter, reported, reason, comment, .. }) => {
-                let data = json!({ "account": reporter, "reported": reported, "reason": reason, "report_id": report.id() });
+                // Operations name a report together with the host that keeps it.
+                let report_id = format!("{}@{}", report.id(), account.jid().domain());
+                let data = json!({ "account": reporter, "reported": reported, "reason": reason, "report_id": report_id });
                 account.emit_event(
                     EventDraft::new(WebhookEventKind::ReportCreated, data)
                         .with_text(EventText::Field("comment", comment)),

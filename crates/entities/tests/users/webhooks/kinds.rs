@@ -134,6 +134,7 @@ fn items_and_reports_have_events() {
             data.as_object().unwrap().iter().all(|(key, value)| events[0]["data"][key] == *value),
             "{events:#?}"
         );
+        events[0]["data"].clone()
     };
     scenario.sends(JULIET, &pubsub("pubsub.a.example", "<create node='n'/>"));
     scenario.sends(JULIET, &pubsub("pubsub.a.example", publish));
@@ -153,7 +154,9 @@ fn items_and_reports_have_events() {
     let block = format!("<block xmlns='urn:xmpp:blocking'><item jid='{ROMEOS}'>{report}</item></block>");
     scenario.sends(JULIET, &format!("<iq type='set' id='b'>{block}</iq>"));
     let data = json!({ "account": account, "reported": ROMEOS, "reason": "spam", "comment": "why" });
-    check(&mut scenario, "report.created", data);
+    let reported = check(&mut scenario, "report.created", data);
+    let (id, host) = reported["report_id"].as_str().unwrap().split_once('@').unwrap();
+    assert_eq!((id.len(), host), (20, "a.example"));
 }
 
 #[test]
