@@ -32,7 +32,10 @@ impl<T> LateHandler<T> {
         }
         let dropped = std::mem::take(&mut early.dropped);
         if dropped > 0 {
-            tracing::warn!(dropped, "too many requests of entities arrived during the start; some were dropped");
+            tracing::warn!(
+                dropped,
+                "too many requests of entities arrived during the start; some were dropped"
+            );
         }
         let _ = self.handler.set(handler);
     }

@@ -21,7 +21,8 @@ fn is_for_device(stanza: &Stanza) -> bool {
             _ => false,
         },
         StanzaKind::Iq => {
-            matches!(stanza.iq_type(), IqType::Get | IqType::Set) && stanza.to().is_some_and(|to| !to.is_bare())
+            matches!(stanza.iq_type(), IqType::Get | IqType::Set)
+                && stanza.to().is_some_and(|to| !to.is_bare())
         }
     }
 }
@@ -55,7 +56,10 @@ impl user::AccountListener for AccountBlockLists {
             return FilterStep::Continue;
         }
         let named = named_author(stanza);
-        let list = [Some(actor), stanza.from(), named.as_ref()].into_iter().flatten().find_map(|sender| account.refusing_list(sender));
+        let list = [Some(actor), stanza.from(), named.as_ref()]
+            .into_iter()
+            .flatten()
+            .find_map(|sender| account.refusing_list(sender));
         list.map_or(FilterStep::Continue, |list| {
             FilterStep::Done(ForwardOutcome::Rejected(blocked_error(list)))
         })
