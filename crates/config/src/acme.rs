@@ -14,15 +14,15 @@ use super::tree::{ConfigNode, ConfigTable};
 /// contacts no CA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcmeConfig {
-    /// The URL of the CA's directory.
+    /// The URL of the CA's ACME directory.
     pub directory: Option<String>,
     /// True if the operator agrees to the CA's terms of service.
     pub terms_agreed: bool,
-    /// The addresses at which the CA can reach the operator.
+    /// The operator's contact addresses, which are registered with the CA.
     pub contact: Vec<String>,
-    /// The addresses that serve the CA's challenges, by plain HTTP.
+    /// The addresses that serve HTTP-01 challenges, over plain HTTP.
     pub listen: Vec<SocketAddr>,
-    /// PEM file of the CAs for the directory's own certificate. `None`: those of the system.
+    /// The PEM file with the CAs to trust for the ACME directory's TLS certificate. `None` means the system's CAs.
     pub authority: Option<PathBuf>,
     /// The maximum number of certificate orders per hour, for the whole cluster.
     pub orders_per_hour_max: u64,

@@ -13,17 +13,17 @@ use super::web::{PROXIES, PublicUrlRule};
 pub struct AdminConfig {
     /// The addresses to listen on. All except loopback addresses use TLS.
     pub listen: Vec<SocketAddr>,
-    /// True if the port has the API.
+    /// True if the port serves the API.
     pub api: bool,
-    /// True if the port has the console.
+    /// True if the port serves the console.
     pub console: bool,
-    /// True if an account with a role needs a second factor to use it.
+    /// True if an account needs two-factor authentication (2FA) to use its role.
     pub second_factor_required: bool,
-    /// The address by which browsers reach the port, if a proxy or a load balancer is in front of it.
+    /// The URL that browsers use, if a proxy or a load balancer is in front of the port.
     pub public_url: Option<String>,
-    /// The reverse proxies whose `X-Forwarded-For` is trusted. If it is empty, those of `[web]` are used.
+    /// The reverse proxies whose `X-Forwarded-For` header is trusted. An empty list means the proxies of `[web]`.
     pub proxies: Vec<TrustedProxy>,
-    /// The requests that one token, or one domain, may send to one member.
+    /// The rate limit per token, and per domain, on each cluster member.
     pub requests_per_second_max: u64,
 }
 

@@ -29,13 +29,13 @@ pub(super) const MECHANISMS: &[(&str, MechanismSetting)] = &[
 /// Authentication of clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthConfig {
-    /// The mechanisms offered, the preferred ones first.
+    /// The SASL mechanisms that the server offers, in order of preference.
     pub mechanisms: Vec<MechanismSetting>,
-    /// PBKDF2 rounds of newly set passwords.
+    /// The number of PBKDF2 iterations for new passwords.
     pub scram_iterations: u64,
     /// The minimum length of a new password, in characters. 0 means no minimum.
     pub password_length_min: u64,
-    /// Failed attempts on one stream before it is closed.
+    /// The number of failed logins after which the server closes a stream.
     pub attempts_max: u64,
 }
 

@@ -8,13 +8,13 @@ use super::tree::ConfigNode;
 /// A node of a publish-subscribe service whose items are the addresses to refuse.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockListConfig {
-    /// The name in errors and commands.
+    /// The block list's name in errors and commands.
     pub name: String,
-    /// The domain of the service.
+    /// The domain of the PubSub service that publishes the block list.
     pub service: String,
-    /// The name of the node.
+    /// The PubSub node that holds the block list.
     pub node: String,
-    /// The time between two fetches. A notification causes one at once.
+    /// The interval between fetches. A notification from the node also triggers a fetch immediately.
     pub refresh_seconds: u64,
 }
 

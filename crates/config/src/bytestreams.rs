@@ -10,11 +10,11 @@ use super::setting::{ConfigSection, FieldBinding, SettingSpec, restart};
 pub struct BytestreamsConfig {
     /// The addresses to listen on.
     pub listen: Vec<SocketAddr>,
-    /// The host, and perhaps the port, at which clients reach this server. `None`: the account's domain.
+    /// The host, with an optional port, at which clients reach this server. `None` means the account's domain.
     pub public_address: Option<String>,
-    /// The speed of one transfer.
+    /// The rate limit per transfer.
     pub bytes_per_second_max: u64,
-    /// The transfers of one account at a time.
+    /// The maximum number of concurrent transfers per account.
     pub transfers_per_account_max: u64,
 }
 

@@ -11,22 +11,22 @@ use super::tree::ConfigNode;
 /// Servers for calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallsConfig {
-    /// The servers.
+    /// The STUN and TURN servers that are announced to clients (XEP-0215).
     pub servers: Vec<CallServerConfig>,
-    /// The file with the secret that the TURN servers share with this one.
+    /// The file with the shared secret from which the server derives TURN passwords for clients.
     pub secret_file: Option<PathBuf>,
 }
 
 /// A server for calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallServerConfig {
-    /// `stun`, `stuns`, `turn` or `turns`.
+    /// The URI scheme: `stun`, `stuns`, `turn` or `turns`.
     pub kind: &'static str,
-    /// Its name or IP address.
+    /// The host name or IP address of the STUN or TURN server.
     pub host: String,
-    /// Its port.
+    /// The port of the STUN or TURN server.
     pub port: u16,
-    /// `udp` or `tcp`.
+    /// The transport protocol: `udp` or `tcp`.
     pub transport: &'static str,
 }
 

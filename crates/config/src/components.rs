@@ -22,23 +22,23 @@ use crate::upload::upload_domain;
 /// Which components may connect, and where.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ComponentsConfig {
-    /// The addresses where they connect, without TLS.
+    /// The addresses where components connect without TLS.
     pub listen: Vec<SocketAddr>,
-    /// The addresses where they connect with TLS from the first byte.
+    /// The addresses where components connect with direct TLS.
     pub listen_tls: Vec<SocketAddr>,
-    /// The domain of each, and the file with its secret.
+    /// The domain of each component, and the file with the component's shared secret.
     pub secrets: BTreeMap<String, PathBuf>,
     /// Further domains of each component, which use the same connection.
     pub names: BTreeMap<String, Vec<String>>,
-    /// The number of connections of each component that may have more than one.
+    /// The maximum number of concurrent connections per component. The default for a component is one.
     pub connections_max: BTreeMap<String, u64>,
-    /// The components to which users of other servers may write.
+    /// The components that can exchange messages with users of other servers.
     pub federated: Vec<String>,
-    /// The components that have all XEP-0356 rights that bridges need.
+    /// The components that have all the XEP-0356 privileges that bridges need.
     pub privileged: Vec<String>,
-    /// The single rights of other components.
+    /// Individual XEP-0356 privileges for components that are not in `privileged`.
     pub rights: BTreeMap<String, ComponentPrivileges>,
-    /// The namespaces whose requests each component handles.
+    /// The namespaces whose requests each component handles instead of the server (XEP-0355).
     pub delegated: BTreeMap<String, Vec<String>>,
 }
 

@@ -8,9 +8,9 @@ use super::setting::{ConfigSection, FieldBinding, SettingSpec, restart};
 /// The control socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlConfig {
-    /// The socket; relative paths are below `data`.
+    /// The path of the control socket. In the configuration file, the path is relative to `data`.
     pub socket: PathBuf,
-    /// Seconds that sessions have to end when the server stops.
+    /// How long the server waits for sessions to end during a graceful shutdown.
     pub drain_seconds: u64,
 }
 

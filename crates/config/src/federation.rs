@@ -23,33 +23,33 @@ pub enum DomainProofPolicy {
 /// Settings for communication with other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FederationConfig {
-    /// True if this server communicates with others.
+    /// True if this server federates with other servers.
     pub enabled: bool,
-    /// Where other servers connect, STARTTLS required.
+    /// The addresses where other servers connect with mandatory STARTTLS.
     pub listen: Vec<SocketAddr>,
-    /// Where they connect with TLS from the first byte (XEP-0368).
+    /// The addresses where other servers connect with direct TLS (XEP-0368).
     pub listen_tls: Vec<SocketAddr>,
-    /// The proof that is required from domains without a rule of their own.
+    /// How a remote domain must authenticate, unless the domain is listed in `certificate` or `either`.
     pub proof: DomainProofPolicy,
-    /// Domains that need a valid certificate.
+    /// The remote domains that must authenticate with a valid certificate.
     pub certificate: Vec<String>,
-    /// Domains that may use dialback instead.
+    /// The remote domains that may authenticate with either a valid certificate or dialback.
     pub either: Vec<String>,
-    /// Domains to which there are no connections. Their subdomains are included.
+    /// The remote domains that this server does not federate with. Their subdomains are blocked too.
     pub blocked: Vec<String>,
-    /// PEM files of the CAs that may sign certificates of other servers. If there are none, the system's are used.
+    /// The PEM files with the CAs to trust for other servers' certificates. An empty list means the system's CAs.
     pub authorities: Vec<PathBuf>,
-    /// Seconds for which a message waits for a server that cannot be reached.
+    /// How long a message is queued for a server that cannot be reached.
     pub wait_seconds_max: u64,
-    /// True if DNS may refer to addresses of this machine and its network.
+    /// True if the server also connects to domains that resolve to loopback or private addresses.
     pub private_addresses: bool,
     /// True if users get messages from people on other servers who are not on their rosters.
     pub strangers: bool,
-    /// Bytes a second that the servers of one domain may send.
+    /// The rate limit for incoming data per remote domain.
     pub bytes_per_second_max: u64,
     /// True if one connection is used for both directions when the other server supports it (XEP-0288).
     pub bidirectional: bool,
-    /// The servers of some domains, in place of those from DNS: `host` or `host:port`.
+    /// Fixed server addresses for some domains, as `host` or `host:port`. A fixed address overrides DNS.
     pub servers: BTreeMap<String, String>,
 }
 

@@ -34,62 +34,63 @@ pub enum RegistrationPolicy {
 /// A domain that is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostConfig {
-    /// The domain, prepared (RFC 7622 3.2).
+    /// The domain name, normalised as in XMPP addresses (RFC 7622 3.2).
     pub domain: String,
-    /// PEM file of the certificate chain, the host's own first. Its content is read again at each reload. The default
-    /// is `certificates/DOMAIN.crt`, and `certificates/DOMAIN.key` for the key.
+    /// The PEM file with the certificate chain, starting with the host's own certificate. The file is read again on
+    /// every reload. The default is `certificates/DOMAIN.crt`.
     pub certificate: PathBuf,
-    /// PEM file of the certificate's private key.
+    /// The PEM file with the certificate's private key. The default is `certificates/DOMAIN.key`.
     pub key: PathBuf,
-    /// True if the server orders and renews the certificate.
+    /// True if the server obtains and renews the certificate through ACME.
     pub acme: bool,
-    /// PEM file of the CAs that sign clients' certificates (SASL EXTERNAL).
+    /// The PEM file with the CAs that issue client certificates (SASL EXTERNAL).
     pub client_authorities: Option<PathBuf>,
-    /// PEM files of the revocation lists of the client CAs. They are read again at each reload.
+    /// The PEM files with the revocation lists (CRLs) of the client CAs. The files are read again on every reload.
     pub client_crls: Vec<PathBuf>,
-    /// True if a client's certificate without an XMPP address names an account by its common name.
+    /// True if a client certificate without an XMPP address logs in to the account in its common name (CN).
     pub client_common_names: bool,
-    /// True if a message is on disk before it is acknowledged. If not, messages are only in memory, as in other
-    /// servers.
+    /// True if a message is written to disk before the server acknowledges it. If false, messages are kept only in
+    /// memory, as in most other servers.
     pub keep: bool,
-    /// True if clients can read old messages (XEP-0313). Messages that are only in memory are never archived.
+    /// True if the host has a message archive (XEP-0313). Messages that are kept only in memory are never archived.
     pub archive: bool,
-    /// Days for which archived messages are kept. Zero means forever.
+    /// The retention period of the archive, in days. Zero keeps messages forever.
     pub archive_days: u64,
-    /// The people who may create an account.
+    /// Who may create an account from a client (in-band registration).
     pub registration: RegistrationPolicy,
-    /// True if people whom a user invites can create an account (XEP-0401).
+    /// True if users can invite people to create an account (XEP-0401).
     pub users_invite: bool,
     /// True if users may delete their own accounts.
     pub users_delete_account: bool,
     /// True if clients may log in without an account (XEP-0175).
     pub anonymous: bool,
-    /// True if an account name is refused if it looks like an existing one.
+    /// True if the server refuses a new account name that looks like the name of an existing account.
     pub refuse_lookalikes: bool,
-    /// Days for which the name of a removed account stays reserved.
+    /// The number of days for which the name of a deleted account stays reserved. Other servers would give a new owner
+    /// the old account's permissions.
     pub removed_name_days: u64,
-    /// The login mechanisms, the preferred ones first. If it is empty, those of `[auth]` are offered.
+    /// The host's SASL mechanisms, in order of preference. An empty list means the mechanisms of `[auth]`.
     pub mechanisms: Vec<MechanismSetting>,
-    /// The provider that checks logins, if there is one.
+    /// The settings for external authentication, if a provider checks the host's logins.
     pub login: LoginSettings,
-    /// Where clients are redirected: `host`, or `host:port` (RFC 6120 4.9.3.19).
+    /// The server to which clients are redirected, as `host` or `host:port` (RFC 6120 4.9.3.19).
     pub see_other_host: Option<String>,
-    /// True if there are rooms (XEP-0045).
+    /// True if the host has a group chat service (XEP-0045).
     pub rooms: bool,
-    /// The domain of the room service; `rooms.` and the host's domain if it is not set.
+    /// The domain of the room service. The default is `rooms.` followed by the host's domain.
     pub rooms_domain: Option<String>,
-    /// The people who may create a room by entering it.
+    /// Who may create a room by joining it.
     pub room_creators: RoomCreators,
-    /// True if a new room is closed to others until its creator has configured it (XEP-0045 10.1).
+    /// True if a new room stays locked until its creator has configured the room (XEP-0045 10.1).
     pub lock_new_rooms: bool,
-    /// True if there is a publish-subscribe service (XEP-0060).
+    /// True if the host has a PubSub service (XEP-0060).
     pub pubsub: bool,
-    /// The domain of each such service; `pubsub.` and the host's domain if there is none. `{domain}` stands for the
-    /// host's domain.
+    /// The domains of the host's PubSub services. An empty list means `pubsub.` followed by the host's domain.
+    /// `{domain}` is replaced by the host's domain.
     pub pubsub_domain: Vec<String>,
-    /// The contact addresses.
+    /// The contact addresses of the people who run the host (XEP-0157).
     pub contact: ContactConfig,
-    /// The limits for uploads by its accounts.
+    /// The limits for file uploads by the host's accounts.
     pub upload: UploadConfig,
 }
 

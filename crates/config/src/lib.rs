@@ -108,17 +108,18 @@ use setting::{ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, 
 /// The whole configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The folder for everything that the server writes. In the file, it is relative to the file's folder.
+    /// The data directory, which holds everything that the server writes. In the configuration file, the path is
+    /// relative to that file's directory.
     pub data: PathBuf,
-    /// Where clients connect.
+    /// The addresses where clients connect.
     pub listen: ListenConfig,
-    /// TLS of all hosts.
+    /// The TLS settings that all hosts share.
     pub tls: TlsConfig,
     /// The CA that certificates are ordered from.
     pub acme: AcmeConfig,
     /// Authentication of clients.
     pub auth: AuthConfig,
-    /// Where accounts and messages are kept.
+    /// The store for accounts and messages.
     pub store: StoreConfig,
     /// This server as a member of a cluster. `None` for a single server.
     pub cluster: Option<ClusterConfig>,
@@ -126,13 +127,13 @@ pub struct Config {
     pub runtime: RuntimeConfig,
     /// The limits for one peer or account.
     pub limits: LimitsConfig,
-    /// XEP-0198.
+    /// The settings of stream management (XEP-0198).
     pub stream_management: StreamManagementConfig,
     /// The settings of the log: its events and their format.
     pub log: LogConfig,
     /// The control socket.
     pub control: ControlConfig,
-    /// Health and metrics over HTTP.
+    /// The monitoring port, for health checks and metrics.
     pub http: HttpConfig,
     /// The HTTP API and the console.
     pub admin: AdminConfig,
@@ -140,25 +141,25 @@ pub struct Config {
     pub web: WebConfig,
     /// The bucket for uploaded files.
     pub s3: S3Config,
-    /// Other servers.
+    /// The settings for server-to-server connections.
     pub federation: FederationConfig,
-    /// Components.
+    /// The settings for external components (XEP-0114).
     pub components: ComponentsConfig,
-    /// The receivers of events.
+    /// The HTTP endpoints that receive events.
     pub webhooks: Vec<WebhookConfig>,
-    /// The operator's own rules, in the order in which they run.
+    /// The operator's Luau scripts, in the order in which they run.
     pub scripts: Vec<ScriptConfig>,
-    /// Lists of spammers.
+    /// The spam block lists that the server subscribes to.
     pub block_lists: Vec<BlockListConfig>,
     /// The operator's own apps, for push notifications.
     pub push_apps: Vec<PushAppConfig>,
     /// The proxy for file transfers.
     pub bytestreams: BytestreamsConfig,
-    /// Servers for calls.
+    /// The STUN and TURN servers for voice and video calls.
     pub calls: CallsConfig,
     /// The domains served, at least one.
     pub hosts: Vec<HostConfig>,
-    /// The settings of stored domains. [`DEFAULT_PROFILE`] is among them.
+    /// The profiles, which hold the settings of stored domains. The list always includes [`DEFAULT_PROFILE`].
     pub profiles: Vec<ProfileConfig>,
 }
 

@@ -11,52 +11,53 @@ use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 /// Limits. Changed limits of a stream apply to streams that begin later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LimitsConfig {
-    /// Bytes of a stanza from a client that has authenticated.
+    /// The maximum size of a stanza from an authenticated client.
     pub stanza_bytes_max: u64,
-    /// Bytes of an element before authentication.
+    /// The maximum size of an XML element before authentication.
     pub unauthenticated_bytes_max: u64,
-    /// Elements inside an element before authentication.
+    /// The maximum number of elements inside one XML element before authentication.
     pub unauthenticated_elements_max: u64,
-    /// Elements inside each other.
+    /// The maximum nesting depth of XML elements.
     pub depth_max: u64,
-    /// Attributes of one element.
+    /// The maximum number of attributes on one XML element.
     pub attributes_max: u64,
-    /// Namespace declarations of one element.
+    /// The maximum number of namespace declarations on one XML element.
     pub namespaces_max: u64,
-    /// Bytes per second that a client may send over a longer time. Further bytes are delayed, not refused.
+    /// The sustained rate limit per client. The server throttles a faster client, and refuses nothing.
     pub bytes_per_second: u64,
-    /// Bytes that a client may send at once, before that rate applies.
+    /// The burst size: how much a client can send at once before `bytes_per_second` applies.
     pub burst_bytes: u64,
-    /// The accounts to which neither that rate nor `items_per_minute_max` applies.
+    /// The accounts that are exempt from `bytes_per_second` and `items_per_minute_max`.
     pub unlimited: Vec<BareJid>,
-    /// Streams at the same time. Zero: as many as the machine's memory and its limit for open files allow.
+    /// The maximum number of concurrent streams. Zero derives the limit from the machine's memory and its limit on open
+    /// files.
     pub streams_max: u64,
-    /// Connections from one address (IPv6: one /64) that have not authenticated.
+    /// The maximum number of unauthenticated connections per IP address. For IPv6, a /64 network counts as one address.
     pub unauthenticated_per_address_max: u64,
-    /// Connections from one address in a minute that end without authentication. After that, further ones are
-    /// refused.
+    /// The maximum number of connections per minute from one IP address that end without authentication. The server
+    /// refuses further connections from the address.
     pub fruitless_per_minute_max: u64,
-    /// Seconds for the TLS handshake.
+    /// The timeout for the TLS handshake.
     pub handshake_seconds_max: u64,
-    /// Seconds from the connection to a bound resource.
+    /// The timeout for the whole login, from the start of the connection until a resource is bound.
     pub login_seconds_max: u64,
-    /// Seconds without a byte after which the server checks whether a client is still there.
+    /// The idle time after which the server pings a client, to detect a dead connection.
     pub idle_seconds: u64,
-    /// Seconds that a client has to respond to the idle check.
+    /// The timeout for a client's response to the idle ping.
     pub answer_seconds_max: u64,
-    /// Resources of one account at a time.
+    /// The maximum number of connected resources per account.
     pub resources_max: u64,
-    /// Contacts on one roster.
+    /// The maximum number of contacts per roster.
     pub roster_contacts_max: u64,
-    /// Messages kept for an account whose user is offline.
+    /// The maximum number of offline messages per account.
     pub offline_messages_max: u64,
-    /// Bytes of the offline messages of one account.
+    /// The maximum total size of an account's offline messages.
     pub offline_bytes_max: u64,
-    /// Nodes that one account may create at a publish-subscribe service.
+    /// The maximum number of nodes that an account can create on a PubSub service.
     pub nodes_per_account_max: u64,
-    /// Items that one account may publish at one node of a publish-subscribe service in a minute.
+    /// The maximum number of items per minute that an account can publish to one node of a PubSub service.
     pub items_per_minute_max: u64,
-    /// Registrations from one address in an hour, where a host allows them.
+    /// The maximum number of registrations per hour from one IP address, on hosts that allow registration.
     pub registrations_per_hour_max: u64,
 }
 

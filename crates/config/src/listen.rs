@@ -14,15 +14,17 @@ use super::web::PROXIES;
 /// The addresses to listen on. IPv6 sockets accept no IPv4 connections here, so both families are listed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenConfig {
-    /// Clients, STARTTLS required (RFC 6120 5).
+    /// The addresses for client connections with mandatory STARTTLS (RFC 6120 5).
     pub c2s: Vec<SocketAddr>,
-    /// Clients, TLS from the first byte (XEP-0368).
+    /// The addresses for client connections with direct TLS (XEP-0368).
     pub c2s_tls: Vec<SocketAddr>,
-    /// Clients without TLS, through a load balancer that terminates it. Nobody else can connect.
+    /// The addresses for client connections through a load balancer that terminates TLS. These ports are unencrypted,
+    /// so only `load_balancers` can connect.
     pub c2s_proxied: Vec<SocketAddr>,
-    /// The load balancers. Their connections must begin with a header of the PROXY protocol.
+    /// The addresses or networks of the load balancers. Every connection from a load balancer must begin with a PROXY
+    /// protocol header, which carries the client's real address.
     pub load_balancers: Vec<TrustedProxy>,
-    /// The kinds of ports that are behind the load balancers.
+    /// The kinds of ports on which the server expects a PROXY header from the load balancers.
     pub load_balanced: Vec<PublicPort>,
     /// The settings of other sections whose default is on loopback, because clients can connect only there.
     pub loopback_only: Vec<&'static str>,

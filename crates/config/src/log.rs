@@ -18,7 +18,7 @@ pub enum LogFormat {
 /// The log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
-    /// The format.
+    /// The format of the log lines.
     pub format: LogFormat,
     /// The filter for log events, in the syntax of tracing's `EnvFilter`.
     pub filter: String,

@@ -25,9 +25,9 @@ const NAME: &str = "1 to 63 lower-case letters, digits and -";
 /// The settings that stored domains share, from one `[[profile]]` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProfileConfig {
-    /// The name by which domains refer to it.
+    /// The name by which stored domains refer to the profile.
     pub name: String,
-    /// The settings, as those of a host without a domain.
+    /// The profile's settings, which are the settings of a host without the domain.
     pub settings: HostConfig,
 }
 

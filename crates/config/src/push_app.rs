@@ -16,13 +16,13 @@ use super::webhook::{DOMAINS, WebhookUrlRule};
 /// The settings of one app.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PushAppConfig {
-    /// The name by which its clients register.
+    /// The name that the app uses when it registers for push notifications.
     pub name: String,
-    /// True if each message has a notification, with sender, text and the unread count.
+    /// True if each message triggers a notification with the sender, the text and the unread count.
     pub content: bool,
-    /// The hosts whose accounts may use it. If it is empty, all.
+    /// The hosts whose accounts may use the app. An empty list means all hosts.
     pub domains: Vec<String>,
-    /// Its service and its key.
+    /// The push service that delivers the app's notifications, and the credentials for the service.
     pub calls: PushAppSettings,
 }
 

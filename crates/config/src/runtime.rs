@@ -6,7 +6,8 @@ use super::setting::{ConfigSection, FieldBinding, SettingSpec, restart};
 /// The threads that run sessions and entities.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RuntimeConfig {
-    /// The number of arbiters. Zero: it follows from the number of cores.
+    /// The number of threads (arbiters) that serve clients. Zero means the number of CPU cores minus one, and at least
+    /// one.
     pub threads: u64,
 }
 

@@ -17,13 +17,13 @@ use crate::limits::PEM_BYTES_MAX;
 /// The bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct S3Config {
-    /// Its name. `None`: uploaded files are in a folder.
+    /// The bucket's name. `None` means that uploaded files are stored in a directory.
     pub bucket: Option<String>,
-    /// The address of the S3 server, without a path.
+    /// The URL of the S3 server, without a path.
     pub endpoint: Option<String>,
-    /// The region.
+    /// The region of the S3 server.
     pub region: String,
-    /// The file with the access key. `None`: the key is in the environment.
+    /// The file with the access key. `None` means that the key is read from environment variables.
     pub credentials_file: Option<PathBuf>,
 }
 

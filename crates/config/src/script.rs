@@ -26,25 +26,26 @@ const LUAU: &str = "a Luau script; see docs/scripts.md";
 /// The settings of one script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScriptConfig {
-    /// The name in errors, metrics and commands. Its values and actions belong to the name.
+    /// The script's name in errors, metrics and commands. The script's stored values and actions are kept under this
+    /// name.
     pub name: String,
-    /// The file with its code.
+    /// The file with the script's source code.
     pub file: PathBuf,
-    /// The content of that file. Only [`Config::load`] reads it.
+    /// The script's source code. Only [`Config::load`] reads the code from `file`.
     pub text: String,
-    /// The hosts for which it runs. If it is empty, all.
+    /// The hosts for which the script runs. An empty list means all hosts.
     pub domains: Vec<String>,
-    /// True if an operation is allowed when the script's call for it fails.
+    /// True if an action is allowed when the script fails while checking the action (fail open).
     pub allows_on_failure: bool,
-    /// The name of the role with which it calls operations. Without one, it calls none.
+    /// The role with which the script calls admin operations. Without a role, the script cannot call operations.
     pub role: Option<&'static str>,
-    /// Its variable `options`.
+    /// The value of the script's variable `options`.
     pub options: Json,
-    /// The web services that it may call, by their names.
+    /// The URLs of the web services that the script may call, by service name.
     pub services: BTreeMap<String, WebhookUrl>,
-    /// The file with the secrets that sign its requests to web services.
+    /// The file with the secrets that sign the script's requests to web services.
     pub secret_file: Option<PathBuf>,
-    /// PEM file of the CAs for the services' certificates. `None`: those of the system.
+    /// The PEM file with the CAs to trust for the services' certificates. `None` means the system's CAs.
     pub authority: Option<PathBuf>,
     /// The timeout for one request to a web service.
     pub answer_seconds_max: u64,

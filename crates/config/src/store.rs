@@ -70,25 +70,27 @@ const URL_OPTIONS: &[(&str, Option<StoreTls>)] = &[
 /// The store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreConfig {
-    /// The engine.
+    /// The storage engine.
     pub engine: StoreEngine,
-    /// The folder of the engine's files. A relative path is below `data`. `memory` and databases do not use it.
+    /// The directory of an embedded engine's files. A relative path is relative to `data`. The `memory` engine and
+    /// external databases ignore this setting.
     pub path: PathBuf,
-    /// Bytes of memory for data that were read before. `memory` and databases do not use it.
+    /// The size of the read cache. The `memory` engine and external databases ignore this setting.
     pub cache_bytes: u64,
-    /// The address of the database: `postgresql://USER@HOST:PORT/DATABASE`, or the same with `mongodb://`.
+    /// The database URL: `postgresql://USER@HOST:PORT/DATABASE`, or the same form with `mongodb://`.
     pub url: Option<String>,
-    /// The file whose first line is the user's password.
+    /// The file with the database user's password in its first line.
     pub password_file: Option<PathBuf>,
-    /// How the connections are protected.
+    /// The TLS mode of the database connections.
     pub tls: StoreTls,
-    /// The most connections to the database that commit at the same time.
+    /// The maximum number of database connections that commit writes concurrently.
     pub lanes: u64,
-    /// Milliseconds from one small commit to the next, while traffic is steady. `None`: only while commits queue up.
+    /// The interval for group commits under steady load. `None` batches writes only while commits queue up.
     pub gather_milliseconds: Option<u64>,
-    /// PEM file of the CAs for the database's certificate. `None`: those of the system.
+    /// The PEM file with the CAs to trust for the database's certificate. `None` means the system's CAs.
     pub authority: Option<PathBuf>,
-    /// The connections to the database for logins and other lookups. Zero: it follows from the number of cores.
+    /// The size of the connection pool for logins and other short reads. Zero derives the size from the number of CPU
+    /// cores.
     pub readers: u64,
 }
 

@@ -9,13 +9,15 @@ use super::tree::ConfigTable;
 /// Stream management. Changes hold for streams that enable it afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamManagementConfig {
-    /// Seconds for which a broken stream can be resumed, at most; a client may ask for less.
+    /// How long a client can resume its stream after the connection broke. A client can ask for less.
     pub resume_seconds_max: u64,
-    /// Seconds for which the stream of a client with push can be resumed, if that is more than `resume_seconds_max`.
+    /// The resumption time for clients with push notifications. It applies only if it is longer than
+    /// `resume_seconds_max`.
     pub push_resume_seconds_max: u64,
-    /// Unacknowledged stanzas that a session keeps in memory. Further ones wait in the log.
+    /// The maximum number of unacknowledged stanzas that a session keeps in memory. Further stanzas are read from the
+    /// account's log when needed.
     pub unacknowledged_max: u64,
-    /// Bytes of the unacknowledged stanzas that a session keeps in memory.
+    /// The maximum total size of the unacknowledged stanzas that a session keeps in memory.
     pub unacknowledged_bytes_max: u64,
 }
 

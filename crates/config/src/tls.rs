@@ -20,11 +20,13 @@ pub enum TlsVersion {
 /// TLS of all hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsConfig {
-    /// The oldest version accepted.
+    /// The oldest TLS version that the server accepts.
     pub version_min: TlsVersion,
-    /// The file with the secrets that encrypt the keys of stored certificates. Without it, none can be stored.
+    /// The file with the secrets that encrypt the private keys of stored certificates. Without this file, the server
+    /// cannot store certificates.
     pub secret_file: Option<PathBuf>,
-    /// The ids of secrets that nobody has any more. Keys that they have encrypted count as absent.
+    /// The ids of secrets that the operator has lost. The server ignores private keys that were encrypted with a lost
+    /// secret.
     pub lost_secrets: Vec<String>,
 }
 

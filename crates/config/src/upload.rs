@@ -7,11 +7,11 @@ use super::{Config, HostConfig};
 /// The limits for uploads by a host's accounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadConfig {
-    /// The largest file. Zero: there are no uploads.
+    /// The maximum file size. Zero disables uploads.
     pub file_bytes_max: u64,
-    /// The size of all files of one account. Its oldest files are deleted to make room.
+    /// The storage quota per account. The server deletes the account's oldest files to make space.
     pub account_bytes_max: u64,
-    /// Days after which a file is deleted.
+    /// The retention period: the server deletes a file after this many days.
     pub keep_days: u64,
 }
 

@@ -21,32 +21,35 @@ use super::urls::{page_url, public_url};
 pub struct WebConfig {
     /// The addresses to listen on. The port uses TLS with the hosts' certificates, or no TLS if there are `proxies`.
     pub listen: Vec<SocketAddr>,
-    /// The proxies that handle TLS in place of the server. If there are any, nobody else can connect.
+    /// The reverse proxies that terminate TLS. If the list is not empty, the port is unencrypted, so only these proxies
+    /// can connect.
     pub proxies: Vec<TrustedProxy>,
-    /// The address at which clients reach the port, without a final slash. `None`: the host's domain and the first
-    /// port.
+    /// The public URL of the port, without a trailing slash. `None` means the host's domain with the first port in
+    /// `listen`.
     pub public_url: Option<String>,
     /// True if users can manage their accounts at `/account/`.
     pub account: bool,
-    /// The operator's name, for the pages.
+    /// The operator's name, which brands the pages that users see.
     pub name: Option<String>,
     /// The file with the operator's logo.
     pub logo: Option<PathBuf>,
-    /// The address of the operator's terms of use.
+    /// The URL of the operator's terms of use.
     pub terms_url: Option<String>,
-    /// The folder of the chat for browsers. In the file, relative to `data`.
+    /// The directory with the files of the web chat. In the configuration file, the path is relative to `data`.
     pub chat: PathBuf,
-    /// The folder of uploaded files, which members of a cluster share. In the file, relative to `data`.
+    /// The directory for uploaded files, which cluster members must share. In the configuration file, the path is
+    /// relative to `data`.
     pub uploads: PathBuf,
-    /// The size of all uploaded files together. Zero: no limit.
+    /// The total storage quota for the uploads of all accounts. Zero means no limit.
     pub uploads_bytes_max: u64,
-    /// The space that uploads leave free on the disk of their folder. `None`: as much as suits the size of the disk.
+    /// The disk space that uploads must leave free. `None` derives the reserve from the size of the disk.
     pub disk_reserve_bytes: Option<u64>,
-    /// HTTP connections for files and pages. Zero: as many as suit the machine.
+    /// The maximum number of HTTP connections for files and pages. Zero derives the limit from the stream limit.
     pub connections_max: u64,
-    /// Sessions of BOSH clients. Zero: as many as suit the machine.
+    /// The maximum number of BOSH sessions. Zero derives the limit from the stream limit.
     pub bosh_sessions_max: u64,
-    /// Requests of BOSH clients that are in flight to or from other members. Zero: as many as suit the machine.
+    /// The maximum number of BOSH requests in flight to or from other cluster members. Zero means two per allowed BOSH
+    /// session.
     pub relayed_requests_max: u64,
 }
 

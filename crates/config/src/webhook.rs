@@ -25,25 +25,25 @@ const SECRETS: &str = "a file with one secret per line: whsec_ followed by 24 to
 /// The settings of one receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebhookConfig {
-    /// The name of its backlog, and in metrics and commands.
+    /// The webhook's name in metrics and commands. Events are queued under this name.
     pub name: String,
-    /// Where its events are posted.
+    /// The URL to which the server posts the events.
     pub url: WebhookUrl,
-    /// The file with the secrets that sign them.
+    /// The file with the secrets that sign the requests.
     pub secret_file: PathBuf,
-    /// The kinds of events that it gets.
+    /// The event types that the webhook receives.
     pub events: Vec<WebhookEventKind>,
-    /// The hosts whose events it gets. If it is empty, all.
+    /// The hosts whose events the webhook receives. An empty list means all hosts.
     pub domains: Vec<String>,
-    /// True if its events include the text that users wrote.
+    /// True if events include the text that users wrote.
     pub text: bool,
-    /// PEM file of the CAs for the receiver's certificate. `None`: those of the system.
+    /// The PEM file with the CAs to trust for the endpoint's certificate. `None` means the system's CAs.
     pub authority: Option<PathBuf>,
     /// The timeout for one request.
     pub answer_seconds_max: u64,
-    /// The events in one request.
+    /// The maximum number of events per request.
     pub batch_events_max: u64,
-    /// The size of the events that may wait.
+    /// The maximum total size of the queued events. Beyond this size, the oldest events are dropped.
     pub backlog_bytes_max: u64,
 }
 

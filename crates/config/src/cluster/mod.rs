@@ -31,26 +31,27 @@ pub const MEMBER_DOMAIN: &str = "stentor-cluster";
 pub struct ClusterConfig {
     /// The id of the cluster.
     pub id: String,
-    /// This member's name, which no other has.
+    /// The name of this cluster member, which must be unique in the cluster.
     pub name: String,
-    /// The TCP address for links from other members.
+    /// The TCP address where this server accepts links from other cluster members.
     pub link: SocketAddr,
-    /// The address at which others reach it. `None`: `link`.
+    /// The TCP address that other cluster members connect to, for example through NAT. `None` means `link`.
     pub advertise_link: Option<SocketAddr>,
-    /// The UDP address for gossip.
+    /// The UDP address where this server receives gossip messages.
     pub gossip: SocketAddr,
-    /// The address at which others reach it. `None`: `gossip`.
+    /// The UDP address that other cluster members send gossip messages to. `None` means `gossip`.
     pub advertise_gossip: Option<SocketAddr>,
-    /// Its share of the users, relative to the weights of others.
+    /// This server's share of the accounts, relative to the weights of the other cluster members.
     pub weight: u64,
-    /// PEM file of the cluster's CA certificate.
+    /// The PEM file with the cluster's CA certificate. The file is read again on every reload.
     pub authority: PathBuf,
-    /// PEM file of this member's certificate, for `NAME.stentor-cluster`.
+    /// The PEM file with this cluster member's certificate, which is issued for `NAME.stentor-cluster`. The file is
+    /// read again on every reload.
     pub certificate: PathBuf,
-    /// PEM file of its private key. The content of all three is read again at each reload.
+    /// The PEM file with the certificate's private key. The file is read again on every reload.
     pub key: PathBuf,
-    /// The file with the cluster's gossip keys, one on each line. The first one encrypts, and all decrypt. It is read
-    /// again at each reload.
+    /// The file with the cluster's gossip keys, one per line. The first key encrypts, and all keys can decrypt. The
+    /// file is read again on every reload, so keys can be rotated without a restart.
     pub gossip_keys: PathBuf,
 }
 
