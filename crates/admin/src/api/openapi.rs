@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn reference_lists_each_operation() {
         let mut page = "# Operations\n\nThis page is generated. Each operation is a call of [the API](api.md), and a command: `user.add` \
-            is `stentor user create`.\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the answers.\n"
+            is `stentor user create`.\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the responses.\n"
             .to_owned();
         for entry in OPERATIONS.iter().filter(|entry| !entry.metadata.is_local) {
             page += &format!(

@@ -16,7 +16,7 @@ use crate::{
     OperationMetadata, OperationResult, OperationTarget,
 };
 
-/// Send a message from the server to all accounts, or to those online
+/// Send an announcement from the server to all accounts, or only to the accounts that are online
 ///
 /// An account receives the same text only once in 24 hours, so it is safe to repeat the command after an
 /// interruption.

@@ -25,7 +25,7 @@ use crate::{
     OperationMetadata, OperationResult, OperationTarget,
 };
 
-/// Ban a spammer, and remove what that address has sent
+/// Ban a spammer, and remove the messages and files that the spammer has sent
 ///
 /// A local account is disabled. A remote address is refused from now on. The spammer's messages are removed
 /// from all offline storage, archives and rooms. Their files, invitations and contact requests are deleted,

@@ -148,7 +148,7 @@ impl Operation for Add {
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// The last domain of the previous page. The first page begins with the hosts of the configuration
+    /// The last domain of the previous page. The first page begins with the hosts from the configuration file
     #[arg(skip)]
     pub after: Option<String>,
 }

@@ -245,7 +245,7 @@ pub(super) async fn revoke_all(
     Ok(ids.len() as u64)
 }
 
-/// Delete an invitation, or all in the name of an account
+/// Delete an invitation, or all invitations issued on behalf of an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revoke {

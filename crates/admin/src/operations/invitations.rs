@@ -24,7 +24,7 @@ use crate::{
 pub const DEFAULT_DAYS: u16 = 7;
 const DAYS_MAX: u16 = 365;
 
-/// Invite somebody: get a link and a QR code that create an account
+/// Create an invitation: a link and a QR code with which somebody can register an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Invite {

@@ -368,7 +368,7 @@ impl Operation for Affiliate {
     }
 }
 
-/// Change settings of a room. `stentor room show` lists their names
+/// Change a room's settings. `stentor room show` lists the names of the settings
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("additionalProperties" = false))]
 pub struct Config {

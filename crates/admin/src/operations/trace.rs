@@ -18,7 +18,7 @@ use crate::{
 
 const DEFAULT_LIMIT: u16 = 20;
 
-/// Show what became of the last messages between two addresses, without their text
+/// Show the delivery state of the latest messages between two addresses, without their text
 ///
 /// For the next 15 minutes, the server also records when their messages are pushed and delivered, including
 /// messages that are not stored. If the result does not explain a problem, ask the user to try again, and
@@ -28,7 +28,7 @@ const DEFAULT_LIMIT: u16 = 20;
 pub struct Trace {
     /// An account of this server
     pub jid: AccountOrDomainJid,
-    /// The other side: an account, a room, or an address of another server
+    /// The other party in the conversation: an account, a room, or an address on another server
     pub other: AccountOrDomainJid,
     /// The number of messages
     #[arg(long, default_value_t = DEFAULT_LIMIT, value_parser = clap::value_parser!(u16).range(1..=i64::from(MESSAGES_MAX)))]
