@@ -6,7 +6,7 @@ use crate::spool::{ImportSpool, owner_key, rank, stable_hash, to_json};
 use rusqlite::{OptionalExtension, params};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use stentor_transfer::{ImportedOwner, TransferOwner};
+use stentor_transfer::{ImportManifest, ImportedOwner, TransferOwner, TransferRecordKind};
 
 /// The name of Prosody's groups file among the sources.
 pub(crate) const GROUPS_FILE: &str = "prosody-groups";
@@ -18,7 +18,8 @@ pub(crate) struct SourceOrigin {
     pub hash: u64,
     /// The hash with the groups file added or removed. That file has no accounts, so the old server is the same.
     equivalent: u64,
-    /// The hashes of runs with some or all of the sources. This run has read everything that they have.
+    has_groups_file: bool,
+    /// The hashes of runs with some or all of the sources, with and without the groups file.
     included: Vec<u64>,
 }
 
@@ -41,8 +42,28 @@ impl SourceOrigin {
         Self {
             hash: hash_of(sources),
             equivalent: hash_of(&(sources ^ &groups_file)),
+            has_groups_file: sources.contains(GROUPS_FILE),
             included: subsets.iter().map(hash_of).collect(),
         }
+    }
+
+    /// True if the sources of an owner's earlier import differ only in the groups file, and this run may still update
+    /// the owner. That file has groups and contacts. A run without it cannot tell whether those were deleted.
+    pub(crate) fn is_equivalent(&self, before: &ImportManifest, now: &ImportManifest) -> bool {
+        let may_lose_data = match now.owner {
+            TransferOwner::Group(_) => true,
+            TransferOwner::Account(_) => {
+                let [had_password, has_password] =
+                    [before, now].map(|manifest| manifest.digests.contains_key(&TransferRecordKind::Last));
+                let [old_contacts, new_contacts] =
+                    [before, now].map(|manifest| manifest.digests.get(&TransferRecordKind::Contacts));
+                // A removed account is only disabled, and keeps its contacts.
+                let is_removed = had_password && !has_password;
+                !is_removed && old_contacts != new_contacts
+            }
+            _ => false,
+        };
+        before.origin == self.equivalent && (self.has_groups_file || !may_lose_data)
     }
 }
 
@@ -147,10 +168,6 @@ impl ImportSpool {
     pub(crate) fn imported_owner(&self, owner: &TransferOwner) -> Result<Option<ImportedOwner>> {
         let mut select = self.database.prepare_cached("SELECT json FROM known WHERE owner = ?")?;
         let json = select.query_row([owner_key(owner)], |row| row.get(0)).optional()?;
-        let mut known: Option<ImportedOwner> = json.and_then(|json: String| serde_json::from_str(&json).ok());
-        if let Some(known) = known.as_mut().filter(|known| known.contents.origin == self.origin.equivalent) {
-            known.contents.origin = self.origin.hash;
-        }
-        Ok(known)
+        Ok(json.and_then(|json: String| serde_json::from_str(&json).ok()))
     }
 }

@@ -116,7 +116,7 @@ impl<'a> OwnerImportPlan<'a> {
     pub fn new(spool: &'a Mutex<ImportSpool>, owner: &TransferOwner, now: u64) -> Result<Self> {
         let locked = spool.lock();
         let key = owner_key(owner);
-        let known = locked.imported_owner(owner)?;
+        let mut known = locked.imported_owner(owner)?;
         let listed = locked.rows(owner, &(0..=u8::MAX))?;
         let (messages, duplicates) = locked.messages(owner)?;
         let offline_duplicates = duplicates.iter().filter(|header| header.location.is_pending).count();
@@ -197,6 +197,12 @@ impl<'a> OwnerImportPlan<'a> {
             Some(known) if is_unchanged => known.contents.clone(),
             _ => ImportManifest { owner: owner.clone(), origin, since, digests, fingerprint },
         };
+        if let Some(known) = &mut known
+            && known.contents.origin != manifest.origin
+            && spool.lock().origin.is_equivalent(&known.contents, &manifest)
+        {
+            known.contents.origin = manifest.origin;
+        }
         Ok(Self {
             spool,
             contents: manifest,

@@ -253,3 +253,23 @@ fn account_that_is_imported_again_returns_to_its_group() {
     wait_for("the contact is back", || contacts(&server, BERT) == 1);
     stop(server);
 }
+
+#[test]
+fn import_without_the_groups_file_deletes_nothing() {
+    let server = CheckedServer::start(&[]);
+    let accounts = [ANNA.to_owned(), BERT.to_owned()];
+    let folder = server.folder().join("prosody");
+    let carl = folder.join("example%2eorg/accounts/carl.dat");
+    fs::create_dir_all(carl.parent().unwrap()).unwrap();
+    fs::write(&carl, r#"return { ["password"] = "a long password" }"#).unwrap();
+    // A member at another domain becomes an ordinary contact.
+    import_prosody(&server, &accounts, &format!("[Sales]\n{ANNA}\n{BERT}\ndora@far.example\n"));
+    wait_for("the contacts", || contacts(&server, BERT) == 2);
+    fs::remove_file(carl).unwrap();
+    let report = import(&server, &[&folder]);
+    assert!(report["left_out"].to_string().contains(SALES), "{report}");
+    assert_eq!(wait_for_members(&server, SALES), [ANNA, BERT]);
+    assert_eq!(contacts(&server, BERT), 2);
+    assert!(run_json(&server, "user show carl@example.org")["disabled"].is_object());
+    stop(server);
+}
