@@ -33,6 +33,9 @@ pub struct KnownClient {
     pub current: Option<TokenRecord>,
     /// A newer token that the client has not used yet (XEP-0484 6.1).
     pub new: Option<TokenRecord>,
+    /// True if the client was removed from the account. Only its expired tokens are left. Format level 4.
+    #[serde(default, rename = "removed", skip_serializing_if = "std::ops::Not::not")]
+    is_removed: bool,
 }
 
 /// The stored data of a token.
@@ -73,8 +76,13 @@ impl KnownClient {
         Self { v: VERSION, since: now, seen: now, ..Self::default() }
     }
 
-    /// Reads the output of [`KnownClient::to_json`].
+    /// Reads the output of [`KnownClient::to_json`]. `None` for a removed client.
     pub fn from_json(json: &[u8]) -> Option<Self> {
+        Self::from_json_with_removed(json).filter(|client| !client.is_removed)
+    }
+
+    /// Like [`KnownClient::from_json`], but also reads a [tombstone](KnownClient::tombstone), to check a token.
+    pub fn from_json_with_removed(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok().filter(|client: &Self| client.v == VERSION)
     }
 
@@ -123,6 +131,20 @@ impl KnownClient {
         for record in [&mut self.current, &mut self.new].into_iter().flatten() {
             record.ends = 0;
         }
+    }
+
+    /// The record that replaces this one when the client is removed, so that its tokens can still be told from a guess,
+    /// and are refused as expired (XEP-0484 4.2). `None` if it has no token.
+    #[must_use]
+    pub fn tombstone(&self) -> Option<Self> {
+        let mut tombstone = Self {
+            current: self.current.clone(),
+            new: self.new.clone(),
+            is_removed: true,
+            ..Self::new(self.seen)
+        };
+        tombstone.expire_tokens();
+        (self.current.is_some() || self.new.is_some()).then_some(tombstone)
     }
 
     /// Revokes the token with this number.

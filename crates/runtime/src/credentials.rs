@@ -39,7 +39,7 @@ impl CredentialSource for StoreCredentials {
         let query = StoreQuery::Record { collection: collection::CLIENTS, key: id.into() };
         self.query(account, vec![query], |query_result| match query_result.into_iter().next() {
             Some(QueryResult::Record(record)) => {
-                Ok(record.and_then(|record| KnownClient::from_json(&record.value)))
+                Ok(record.and_then(|record| KnownClient::from_json_with_removed(&record.value)))
             }
             Some(QueryResult::Failed(why)) => Err(AuthBackendError::new(why)),
             _ => Err(AuthBackendError::new("the store returned an unexpected response")),

@@ -85,7 +85,15 @@ fn tokens(server: &CheckedServer) {
     let devices = server.run_json(&["client", "list", "s065@example.org"]);
     assert_eq!((&devices[0]["id"], &devices[0]["has_token"]), (&PHONE.into(), &true.into()), "{devices}");
     run_command(&["client", "remove", "s065@example.org", "d4565fa7"]);
-    assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+    assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<credentials-expired");
+    assert_refused(by_token(server, "guessed", PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+    let devices = server.run_json(&["client", "list", "s065@example.org"]);
+    assert!(!devices.to_string().contains(PHONE), "{devices}");
+    // The password gives the device access again, but does not revive its old token.
+    let removed_token = token;
+    let token = by_password(server, "new-4711");
+    assert_accepted(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
+    assert_refused(by_token(server, &removed_token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
     run_command(&["user", "remove", "s065@example.org"]);
     assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
 }

@@ -17,7 +17,7 @@ use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, resp
 use crate::user::{User, sessions};
 use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{KnownClient, TokenRecord};
-use stentor_engine::{Effects, Now, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{Effects, FormatLevel, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
@@ -96,10 +96,10 @@ fn login(
         return Err(StanzaCondition::NotAllowed.into());
     }
     let known = records.iter().find(|record| *record.key == *given.id);
-    let known = known.and_then(|record| KnownClient::from_json(&record.value));
     if known.is_none() && records.len() >= CLIENTS_MAX {
         evict_one(user, now, records, effects);
     }
+    let known = known.and_then(|record| KnownClient::from_json(&record.value));
     let mut client = known.unwrap_or_else(|| KnownClient::new(now));
     client.seen = now;
     client.software = given.software.map(Into::into);
@@ -125,7 +125,8 @@ fn login(
     respond_with(&response)
 }
 
-/// Makes room for another installation by evicting the least recently seen one. Unused installations go first.
+/// Makes room for another installation by evicting the least recently seen one. Removed installations go first,
+/// then unused ones.
 fn evict_one(user: &User, now: u64, records: &[StoredRecord], effects: &mut Effects) {
     let is_in_use = |client: &KnownClient| {
         [&client.current, &client.new].into_iter().flatten().any(|token| token.ends > now)
@@ -170,7 +171,8 @@ pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
     is_named_by_server || client.bound.iter().any(|bound| &**bound == resource)
 }
 
-/// Removes a client with its tokens, its sessions and its push registration.
+/// Removes a client with its tokens, its sessions and its push registration. A tombstone takes its place among the
+/// [`CLIENTS_MAX`] records. Below format level 4 there is none, because the previous release would list it as a device.
 pub(super) fn remove_client(
     user: &mut User,
     now: Now,
@@ -178,9 +180,14 @@ pub(super) fn remove_client(
     records: &[StoredRecord],
     effects: &mut Effects,
 ) -> Result<(), StanzaCondition> {
-    let known = records.iter().find(|record| &*record.key == id).ok_or(StanzaCondition::ItemNotFound)?;
-    effects.delete(CLIENTS, id);
-    let Some(client) = KnownClient::from_json(&known.value) else { return Ok(()) };
+    let known = records.iter().find(|record| &*record.key == id);
+    let client = known
+        .and_then(|record| KnownClient::from_json(&record.value))
+        .ok_or(StanzaCondition::ItemNotFound)?;
+    match client.tombstone().filter(|_| user.hosts.level >= FormatLevel::V4) {
+        Some(tombstone) => effects.put(CLIENTS, id, tombstone.to_json()),
+        None => effects.delete(CLIENTS, id),
+    }
     user.end_access(
         now,
         AccessScope::Devices(&|resource| belongs_to(resource, &client)),
