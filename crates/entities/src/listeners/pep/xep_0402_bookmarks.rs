@@ -8,7 +8,7 @@ use crate::listeners::pep;
 use crate::protocol::nodes::SetBookmark;
 use crate::pubsub::model::{NodeConfig, NodeRecord, event, item};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::QueryResult;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::Jid;
@@ -78,7 +78,7 @@ pub(crate) fn notify_legacy_clients(
 /// Changes a bookmark for the server. One that exists is not replaced. The request must have exclusive access.
 pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmark) -> HandlerResult {
     with_bookmarks(move |_, _, _, items| {
-        let existing = find_bookmark(&items, &room);
+        let existing = BookmarkIndex::new(&items).find(&room);
         let id: Box<str> = existing.map_or_else(|| room.as_str().into(), |(id, _)| id.clone());
         let Some(name) = name else { return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true) };
         let new = ElementBuilder::new("conference", BOOKMARKS).attr("name", name);
@@ -124,12 +124,31 @@ fn with_bookmarks(
     query_then(vec![pep::query(BOOKMARKS)], next)
 }
 
-/// The bookmark of a room. Clients choose the ids of items, so these need not be normalized addresses.
-fn find_bookmark<'a>(items: &'a [Bookmark], room: &str) -> Option<&'a Bookmark> {
-    items.iter().find(|(id, _)| **id == *room).or_else(|| {
-        let room = Jid::parse(room).ok()?;
-        items.iter().find(|(id, _)| Jid::parse(id).is_ok_and(|other| other == room))
-    })
+/// Finds the bookmark of a room. Clients choose the ids of items, so these need not be normalized addresses.
+#[derive(Default)]
+struct BookmarkIndex<'a> {
+    by_id: BTreeMap<&'a str, &'a Bookmark>,
+    by_room: BTreeMap<Jid, &'a Bookmark>,
+}
+
+impl<'a> BookmarkIndex<'a> {
+    fn new(items: &'a [Bookmark]) -> Self {
+        let mut index = Self::default();
+        for bookmark in items {
+            let id: &str = &bookmark.0;
+            index.by_id.insert(id, bookmark);
+            if let Ok(room) = Jid::parse(id) {
+                index.by_room.entry(room).or_insert(bookmark);
+            }
+        }
+        index
+    }
+
+    /// The bookmark with this spelling, or else the first one of the same room.
+    fn find(&self, room: &str) -> Option<&'a Bookmark> {
+        let exact = self.by_id.get(room).copied();
+        exact.or_else(|| self.by_room.get(&Jid::parse(room).ok()?).copied())
+    }
 }
 
 /// Reads all rooms, and the other content of the list.
@@ -194,13 +213,14 @@ fn changes(list: &Element, items: &[Bookmark]) -> pep::publish::ItemChanges {
     let mut changes = pep::publish::ItemChanges::new();
     let mut named = BTreeSet::new();
     let mut has_unreadable = false;
+    let index = BookmarkIndex::new(items);
     for room in list.children().filter(|child| child.is("conference", OLD)) {
         let address = room.attribute("jid").unwrap_or_default();
         let Ok(jid) = Jid::parse(address) else {
             has_unreadable = true;
             continue;
         };
-        let existing = find_bookmark(items, address);
+        let existing = index.find(address);
         let id: Box<str> = existing.map_or_else(|| jid.as_str().into(), |(id, _)| id.clone());
         let before = existing.and_then(|(_, item)| item.payload());
         let new = copy_common_fields(ElementBuilder::new("conference", BOOKMARKS), room, BOOKMARKS);
