@@ -166,7 +166,10 @@ impl<'a> PendingAudit<'a> {
     async fn try_to_store(&mut self) {
         // After a timeout, the write is still in flight.
         if let Ok(Err(error)) = timeout(AUDIT_WRITE_TIMEOUT, self.store()).await {
-            tracing::warn!(operation = self.metadata.name, %error, "could not store an entry of the audit log");
+            tracing::warn!(
+                operation = self.metadata.name, %error,
+                "could not store an entry of the audit log; check the disk or the database"
+            );
         }
     }
 
@@ -193,7 +196,10 @@ impl AdminContext {
             Ok(Some(audit)) => audit.finish(Ok(None)).await,
             Ok(None) => {}
             Err(error) => {
-                tracing::warn!(operation = metadata.name, %account, %error, "could not store an entry of the audit log");
+                tracing::warn!(
+                    operation = metadata.name, %account, %error,
+                    "could not store an entry of the audit log; check the disk or the database"
+                );
             }
         }
     }

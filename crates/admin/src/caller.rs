@@ -137,7 +137,8 @@ impl Caller {
         match self.role {
             AdminRole::Administer => Ok(()),
             role => Err(ControlError::forbidden(format!(
-                "{what} needs the role administer, but you have the role {role}"
+                "{what} needs the role administer, but you have the role {role}; ask an administrator for \
+                 that role"
             ))),
         }
     }

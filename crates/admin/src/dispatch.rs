@@ -50,7 +50,9 @@ impl AdminContext {
         if (target.is_filtered || !target.domains.is_empty()) && target.domains.iter().all(is_own) {
             return Ok(());
         }
-        Err(ControlError::forbidden(format!("your rights are limited to the domain {own}")))
+        Err(ControlError::forbidden(format!(
+            "your rights are limited to the domain {own}; ask an administrator of the whole server"
+        )))
     }
 
     /// Checks that the caller has at least the rights of each affected account. Otherwise a domain's administrator

@@ -54,7 +54,11 @@ impl OperationEntry {
     /// There is none.
     pub fn find(name: &str) -> OperationResult<&'static Self> {
         let found = OPERATIONS.iter().find(|entry| entry.metadata.name == name);
-        found.ok_or_else(|| ControlError::not_found(format!("there is no operation {name:.64}")))
+        found.ok_or_else(|| {
+            ControlError::not_found(format!(
+                "there is no operation {name:.64}; check the name against docs/operations.md"
+            ))
+        })
     }
 
     /// Checks an input, without running the operation.

@@ -15,7 +15,7 @@ impl AdminContext {
         let bytes_max = self.config().limits.stanza_bytes_max;
         if bytes.len() as u64 > bytes_max {
             return Err(ControlError::refused(format!(
-                "the stanza is too large: the limit is {bytes_max} bytes"
+                "the stanza is too large: the limit is {bytes_max} bytes; send a smaller one"
             )));
         }
         let request = OnBehalfRequest { xml: String::from_utf8_lossy(&bytes).into_owned() };

@@ -57,10 +57,9 @@ impl AdminContext {
             .level()
             .require(FormatLevel::V4, "a recovery code")
             .map_err(ControlError::not_configured)?;
-        let factor_since = self
-            .second_factor_since(jid)
-            .await?
-            .ok_or_else(|| ControlError::not_found(format!("{jid} has no second factor")))?;
+        let factor_since = self.second_factor_since(jid).await?.ok_or_else(|| {
+            ControlError::not_found(format!("{jid} has no second factor; set one up in the console first"))
+        })?;
         let codes = (0..RECOVERY_CODE_COUNT).map(|_| new_code()).collect::<OperationResult<Vec<_>>>()?;
         let value = serde_json::json!(RecoveryCodeRecord { v: VERSION, factor_since }).to_string();
         let deleted = self.recovery_code_records(jid).await?.into_iter().map(|name| (name, None));

@@ -168,9 +168,9 @@ impl AdminContext {
     /// # Errors
     /// The account has none, or the store did not respond.
     pub async fn remove_second_factor(&self, jid: &BareJid) -> OperationResult<()> {
-        self.totp_secret(jid)
-            .await?
-            .ok_or_else(|| ControlError::not_found(format!("{jid} has no second factor")))?;
+        self.totp_secret(jid).await?.ok_or_else(|| {
+            ControlError::not_found(format!("{jid} has no second factor, so there is nothing to remove"))
+        })?;
         let [secret_name, usage_name] = record_names(jid);
         let deleted = self.recovery_code_records(jid).await?.into_iter().chain([secret_name]);
         let usage = TotpUsage { v: VERSION, removed_at: Some(Self::now()), ..TotpUsage::default() };

@@ -100,7 +100,7 @@ impl IdempotentRequest {
         let bytes_max = context.config().limits.stanza_bytes_max;
         if bytes.len() as u64 > bytes_max {
             return Err(ControlError::refused(format!(
-                "the stanza is too large: the limit is {bytes_max} bytes"
+                "the stanza is too large: the limit is {bytes_max} bytes; send a smaller one"
             )));
         }
         let stanza = String::from_utf8_lossy(&bytes).into_owned();

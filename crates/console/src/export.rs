@@ -53,7 +53,7 @@ pub(crate) async fn csv(
         keys(at(&schema, &["properties", "entries", "items"])).into_iter().map(str::to_owned).collect();
     let is_list = at(&schema, &["properties", "has_more"]).is_object() && !columns.is_empty();
     if entry.metadata.effect != OperationEffect::Reads || !is_list {
-        return Err(ControlError::not_found("there is no such list"));
+        return Err(ControlError::not_found("there is no such list; check the address, or use the menu"));
     }
     let head = [BYTE_ORDER_MARK.as_bytes(), &lines([columns.clone()])?].concat();
     let export = CsvExport { request: request.clone(), entry, columns };

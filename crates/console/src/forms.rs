@@ -157,7 +157,10 @@ pub(crate) fn require_allowed(
         false if metadata.is_local => Err(ControlError::forbidden(
             "this operation is only available from the command line on the server",
         )),
-        false => Err(ControlError::forbidden(format!("this operation needs the role {}", metadata.role))),
+        false => Err(ControlError::forbidden(format!(
+            "this operation needs the role {}; ask an administrator for that role",
+            metadata.role
+        ))),
     }
 }
 

@@ -131,7 +131,9 @@ async fn submit(
     let entry = match console_request.path.strip_prefix("/console/do/") {
         Some(name) => Some(forms::require_allowed(console_request, OperationEntry::find(name)?)?),
         None if console_request.path == "/console/logout" => None,
-        None => return Err(ControlError::not_found("there is no such form")),
+        None => {
+            return Err(ControlError::not_found("there is no such form; check the address, or use the menu"));
+        }
     };
     let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| entry.metadata.input_bytes_max);
     let values = read_form(request, body, bytes_max, Some(&console_request.caller)).await?;

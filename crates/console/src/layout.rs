@@ -55,7 +55,10 @@ pub(crate) fn render_document(status: StatusCode, document: &impl Template) -> H
     match document.render() {
         Ok(text) => html(status, CONTENT_SECURITY_POLICY).body(text),
         Err(error) => {
-            tracing::error!(target: LOG_TARGET, %error, "could not render a page of the console");
+            tracing::error!(
+                target: LOG_TARGET, %error,
+                "could not render a page of the console; this is a bug, please report it"
+            );
             HttpResponse::InternalServerError().finish()
         }
     }

@@ -22,7 +22,9 @@ impl FormValues {
     pub(crate) fn parse(text: &[u8], bytes_max: usize) -> OperationResult<Self> {
         let pairs: Vec<_> = form_urlencoded::parse(text).take(FIELDS_MAX + 1).collect();
         if pairs.len() > FIELDS_MAX {
-            return Err(ControlError::bad_request(format!("the form has more than {FIELDS_MAX} fields")));
+            return Err(ControlError::bad_request(format!(
+                "the form has more than {FIELDS_MAX} fields; submit less data at once"
+            )));
         }
         if pairs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > bytes_max {
             return Err(too_large(bytes_max));
@@ -48,7 +50,7 @@ impl FormValues {
 }
 
 pub(crate) fn too_large(bytes_max: usize) -> ControlError {
-    ControlError::bad_request(format!("the form has more than {bytes_max} bytes"))
+    ControlError::bad_request(format!("the form has more than {bytes_max} bytes; submit less data at once"))
 }
 
 /// Parses the text for an optional field of an operation's input. An empty text is `None`. An invalid one gets the

@@ -50,12 +50,15 @@ impl PlainHttpServer {
                 server.await
             });
             if let Err(error) = ended {
-                tracing::error!(%error, "the HTTP server failed");
+                tracing::error!(
+                    %error,
+                    "the HTTP server failed; restart the server, and report this if it happens again"
+                );
             }
         })?;
-        let handle = handle_receiver
-            .recv()
-            .map_err(|_| io::Error::other("the HTTP server's thread exited during startup"))?;
+        let handle = handle_receiver.recv().map_err(|_| {
+            io::Error::other("the HTTP server's thread exited during startup; see the log for the reason")
+        })?;
         Ok(Self { handle })
     }
 

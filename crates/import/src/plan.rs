@@ -85,8 +85,9 @@ impl SerializedBatch {
     pub fn complete(&mut self) -> Result {
         if std::mem::take(&mut self.archived) > 0 {
             let pieces = serde_json::from_str(&self.pieces);
-            self.batch.pieces =
-                pieces.map_err(|_| MigrationError::unreadable("the temporary file", "it is damaged"))?;
+            self.batch.pieces = pieces.map_err(|_| {
+                MigrationError::unreadable("the temporary file", "it is damaged; run the import again")
+            })?;
         }
         Ok(())
     }

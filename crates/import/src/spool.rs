@@ -185,7 +185,8 @@ pub(crate) fn parse_owner_key(key: &str) -> TransferOwner {
 }
 
 pub(crate) fn parse_piece(json: &str) -> Result<TransferRecord> {
-    serde_json::from_str(json).map_err(|_| MigrationError::unreadable("the temporary file", "it is damaged"))
+    serde_json::from_str(json)
+        .map_err(|_| MigrationError::unreadable("the temporary file", "it is damaged; run the import again"))
 }
 
 pub(crate) fn to_json(value: &impl serde::Serialize) -> String {

@@ -240,7 +240,11 @@ impl Job for BlockListFetcher<'_> {
 
     fn on_failure(&self, error: &ControlError, is_first: bool) -> Duration {
         if is_first {
-            tracing::warn!(%error, "could not fetch a block list; the stored copy stays in effect");
+            tracing::warn!(
+                %error,
+                "could not fetch a block list; the stored copy stays in effect. Retrying; if this \
+                 continues, check the service and node of the [[block_list]]"
+            );
         }
         BLOCK_LIST_POLL_INTERVAL
     }

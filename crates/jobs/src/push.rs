@@ -139,7 +139,8 @@ impl PushApps {
                 app = to.app,
                 answer = response,
                 result = result_name(verdict),
-                "a push service did not accept a notification"
+                "a push service did not accept a notification; check the [[push_app]] settings, and try \
+                 them with `stentor push test`"
             );
         }
         (verdict, response)

@@ -18,7 +18,8 @@ pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
     if decoded.is_none() {
         tracing::error!(
             record = name,
-            "an administration record is damaged, or was written by a newer version of Stentor"
+            "an administration record is damaged, or was written by a newer version of Stentor; upgrade \
+             this server, or restore a backup"
         );
     }
     decoded

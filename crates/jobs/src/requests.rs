@@ -97,5 +97,5 @@ pub fn check_reply(key: &EntityKey, reply: Option<CommandReply>) -> ControlResul
 
 fn missing(key: &EntityKey) -> ControlError {
     let noun = if matches!(key, EntityKey::User(_)) { "account" } else { "room" };
-    ControlError::not_found(format!("there is no {noun} {}", key.jid()))
+    ControlError::not_found(format!("there is no {noun} {}; check the address", key.jid()))
 }

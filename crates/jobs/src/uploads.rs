@@ -43,7 +43,10 @@ impl Job for UploadCleanupJob {
     }
 
     fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
-        tracing::error!(%error, "could not look for old uploads");
+        tracing::error!(
+            %error,
+            "could not look for old uploads; retrying later. Run `stentor check` to test the upload storage"
+        );
         UPLOAD_CLEANUP_SHORT_INTERVAL
     }
 }

@@ -182,7 +182,11 @@ impl RetryAttempts {
 /// # Errors
 /// Too many have failed.
 pub fn record_failure(failed: &mut u64, owner: &EntityKey, error: &ControlError) -> ControlResult<()> {
-    tracing::warn!(owner = %owner.jid(), %error, "a command had to skip an account or a room");
+    tracing::warn!(
+        owner = %owner.jid(), %error,
+        "a command had to skip an account or a room; fix the cause in the error field, and run the \
+         command again"
+    );
     *failed += 1;
     if *failed < WALK_FAILURES_MAX {
         return Ok(());

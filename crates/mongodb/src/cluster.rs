@@ -98,7 +98,10 @@ impl ClusterDocument {
             .ok_or_else(missing_document_error)?;
         let stored: StoredRoutingTable =
             serde_json::from_str(document.get_str("table")?).map_err(|error| {
-                MongoCallError::Permanent(format!("the routing table cannot be read: {error}"))
+                MongoCallError::Permanent(format!(
+                    "the routing table cannot be read: {error}. Check that all cluster members run \
+                     compatible versions; otherwise restore a backup"
+                ))
             })?;
         let slots = stored.slots.iter().filter_map(|(number, member, epoch, moved)| {
             Some((Slot::new(*number)?, SlotOwner { member: Some(*member), epoch: Epoch(*epoch) }, *moved))

@@ -147,9 +147,11 @@ impl MongoStore {
                 cluster::fields(connection, doc! { "secret": 1 }, ReadIsolation::Confirmed, COMMAND_TIMEOUT)?;
             let Some(found) = found.filter(|found| found.contains_key("secret")) else { return Ok(None) };
             let secret = found.get_binary_generic("secret")?.as_slice().try_into();
-            secret
-                .map(|secret| Some(StoreSecret(secret)))
-                .map_err(|_| MongoCallError::Permanent("its secret does not have 32 bytes".to_owned()))
+            secret.map(|secret| Some(StoreSecret(secret))).map_err(|_| {
+                MongoCallError::Permanent(
+                    "its secret does not have 32 bytes; restore the database from a backup".to_owned(),
+                )
+            })
         })
     }
 

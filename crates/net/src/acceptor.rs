@@ -90,7 +90,11 @@ impl<'l> ConnectionAcceptor<'l> {
         result.unwrap_or_else(|error| {
             if let Some(suppressed) = self.bad_header_log.check(Instant::now()) {
                 let port = self.listener.local_addr().map(|address| address.port()).ok();
-                tracing::warn!(target: LOG_TARGET, %balancer, port, %error, unsaid = suppressed, "a load balancer sent no valid PROXY header; closed the connection");
+                tracing::warn!(
+                    target: LOG_TARGET, %balancer, port, %error, unsaid = suppressed,
+                    "a load balancer sent no valid PROXY header; closed the connection. Enable the PROXY \
+                     protocol on the load balancer"
+                );
             }
             None
         })
@@ -98,7 +102,10 @@ impl<'l> ConnectionAcceptor<'l> {
 
     async fn pause(&mut self, error: &io::Error) {
         if let Some(suppressed) = self.accept_error_log.check(Instant::now()) {
-            tracing::warn!(target: LOG_TARGET, %error, unsaid = suppressed, "could not accept a connection");
+            tracing::warn!(
+                target: LOG_TARGET, %error, unsaid = suppressed,
+                "could not accept a connection; retrying. If this continues, check the limit on open files"
+            );
         }
         tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
     }
@@ -121,7 +128,11 @@ impl<'l> ConnectionAcceptor<'l> {
             let socket = match TcpStream::from_std(socket) {
                 Ok(socket) => socket,
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, %error, "could not register a socket with the event loop");
+                    tracing::warn!(
+                        target: LOG_TARGET, %error,
+                        "could not register a socket with the event loop; if this continues, check the \
+                         limit on open files"
+                    );
                     return;
                 }
             };
@@ -133,9 +144,12 @@ impl<'l> ConnectionAcceptor<'l> {
                 let suppressed = unexpected_header_log.lock().check(Instant::now());
                 if let Some(suppressed) = suppressed {
                     let port = socket.local_addr().map(|address| address.port()).ok();
-                    tracing::warn!(target: LOG_TARGET, %address, port, unsaid = suppressed,
-                        "a PROXY header came from an address that is not a configured load balancer for this \
-                         port; closed the connection");
+                    tracing::warn!(
+                        target: LOG_TARGET, %address, port, unsaid = suppressed,
+                        "a PROXY header came from an address that is not a configured load balancer for \
+                         this port; closed the connection. If it is yours, check listen.load_balancers \
+                         and listen.load_balanced"
+                    );
                 }
             });
         });

@@ -122,13 +122,21 @@ impl PortListener {
             let AcceptedConnection { socket, peer, address } = acceptor.accept().await;
             if self.tls_mode == TlsMode::Proxied && !TrustedProxy::is_trusted(&self.balancers, peer) {
                 if let Some(suppressed) = refusal_log.check(Instant::now()) {
-                    tracing::warn!(%peer, unsaid = suppressed, "a port without TLS is only for load balancers; refused a connection");
+                    tracing::warn!(
+                        %peer, unsaid = suppressed,
+                        "a port without TLS is only for load balancers; refused a connection. If the peer \
+                         is yours, add it to listen.load_balancers"
+                    );
                 }
                 continue;
             }
             let Some(guard) = admit(address, Instant::now()) else {
                 if let Some(suppressed) = refusal_log.check(Instant::now()) {
-                    tracing::warn!(whose, %address, unsaid = suppressed, "too many connections; refused one");
+                    tracing::warn!(
+                        whose, %address, unsaid = suppressed,
+                        "too many connections; refused one. If the connections are legitimate, see \
+                         \"Connections\" in docs/limits.md, and raise the limit"
+                    );
                 }
                 continue;
             };

@@ -52,10 +52,12 @@ pub enum MinTlsVersion {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// The key does not fit the certificate, or its kind is not supported.
-    #[error("the certificate of {0} cannot be used: {1}")]
+    #[error(
+        "the certificate of {0} cannot be used: {1}. Check the certificate and its key with `stentor check`"
+    )]
     Certificate(String, rustls::Error),
     /// The TLS settings are invalid.
-    #[error("TLS cannot be set up: {0}")]
+    #[error("TLS cannot be set up: {0}. Check the certificates and [tls] with `stentor check`")]
     Setup(String),
     /// There is no host.
     #[error("there is no certificate")]

@@ -219,7 +219,11 @@ impl ArbiterDriver for LocalArbiter {
             MetricEvent::Rejected(why) => {
                 self.increment(RuntimeCounter::Refused, 1);
                 if let Some(suppressed) = self.rejections.check(Instant::now()) {
-                    tracing::warn!(%why, unsaid = suppressed, "refused an event for an entity");
+                    tracing::warn!(
+                        %why, unsaid = suppressed,
+                        "refused an event for an entity; if this continues, check the server's load with \
+                         `stentor overview`"
+                    );
                 }
             }
             MetricEvent::FromMembers(items) => self.increment(RuntimeCounter::TakenFromMembers, items as u64),
@@ -237,7 +241,10 @@ impl ArbiterDriver for LocalArbiter {
             MetricEvent::LimitReached(owner, limit) => {
                 self.increment(RuntimeCounter::LimitsReached, 1);
                 if let Some(suppressed) = self.limits_reached.check(Instant::now()) {
-                    tracing::warn!(owner = %owner.jid(), limit, unsaid = suppressed, "a limit was reached");
+                    tracing::warn!(
+                        owner = %owner.jid(), limit, unsaid = suppressed,
+                        "a limit was reached; look up the limit field in docs/limits.md"
+                    );
                 }
             }
             MetricEvent::Unreadable(
@@ -250,7 +257,11 @@ impl ArbiterDriver for LocalArbiter {
             }
             MetricEvent::Unreadable(owner, UnreadableValue { location, error: DecodeError::Corrupt }) => {
                 self.increment(RuntimeCounter::DamagedValues, 1);
-                tracing::error!(owner = %owner.jid(), place = location, "stored data is damaged; it is kept, and not used");
+                tracing::error!(
+                    owner = %owner.jid(), place = location,
+                    "stored data is damaged; it is kept, and not used. Run `stentor store check`, and \
+                     restore a backup to recover it"
+                );
             }
             MetricEvent::Held
             | MetricEvent::Stale(None)

@@ -75,9 +75,15 @@ impl EntityActor {
     fn report(&self, failure: EntityFailure) {
         let entity = self.supervisor.key().jid();
         match failure {
-            EntityFailure::Panicked(panics) => tracing::error!(%entity, panics, "an entity panicked"),
+            EntityFailure::Panicked(panics) => tracing::error!(
+                %entity, panics,
+                "an entity panicked; this is a bug, please report it"
+            ),
             EntityFailure::CommitRejected(error) => {
-                tracing::error!(%entity, %error, "a commit was refused");
+                tracing::error!(
+                    %entity, %error,
+                    "a commit was refused; if this continues, check the disk or the database"
+                );
                 self.shared.check_store();
             }
             EntityFailure::TooManyPanics(event) => {

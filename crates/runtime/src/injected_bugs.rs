@@ -36,7 +36,10 @@ static WORDS: LazyLock<Vec<String>> = LazyLock::new(|| {
         return Vec::new();
     }
     let Ok(words) = std::env::var("STENTOR_PLANTED") else { return Vec::new() };
-    tracing::warn!(target: LOG_TARGET, words, "STENTOR_PLANTED is set; this server may lose messages on purpose");
+    tracing::warn!(
+        target: LOG_TARGET, words,
+        "STENTOR_PLANTED is set; this server may lose messages on purpose. Unset it outside tests"
+    );
     words.split(',').map(str::to_owned).collect()
 });
 

@@ -102,7 +102,11 @@ async fn page_with_retries(
     for _ in 0..PRELOAD_ATTEMPTS_MAX {
         match shared.index_page(list.clone(), after.clone(), OWNERS_PAGE_SIZE).await {
             Ok(page) => return Some(page),
-            Err(error) => tracing::warn!(%error, "could not list the accounts of newly owned slots"),
+            Err(error) => tracing::warn!(
+                %error,
+                "could not list the accounts of newly owned slots; their next stanza loads them, so no \
+                 action is needed"
+            ),
         }
         tokio::time::sleep(PRELOAD_RETRY_DELAY).await;
     }

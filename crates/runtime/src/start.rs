@@ -287,7 +287,7 @@ impl ClusterMembership {
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeStartError {
     /// An arbiter's thread ended at once.
-    #[error("a worker thread did not start")]
+    #[error("a worker thread did not start; check the system's limits on threads and memory")]
     Arbiter,
 }
 

@@ -275,7 +275,13 @@ impl CompiledScript for LuauProgram {
         let script = &self.name;
         let suppressed = std::mem::take(suppressed);
         match is_failure {
-            true => tracing::warn!(script, owner, reason = line, unsaid = suppressed, "a script has failed"),
+            true => tracing::warn!(
+                script,
+                owner,
+                reason = line,
+                unsaid = suppressed,
+                "a script has failed; correct the script, and test it with `stentor script try`"
+            ),
             false => tracing::info!(script, owner, line, unsaid = suppressed, "a script says"),
         }
     }

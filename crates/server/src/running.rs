@@ -96,7 +96,11 @@ impl RunningServer {
                 Ok(report)
             }
             Err(error) => {
-                tracing::error!(%error, "could not reload the configuration; the old one stays active");
+                tracing::error!(
+                    %error,
+                    "could not reload the configuration; the old one stays active. Correct the error, and \
+                     reload again"
+                );
                 Err(error)
             }
         };
@@ -206,7 +210,7 @@ impl RunningServer {
                 setting = change.setting,
                 old = change.old,
                 new = change.new,
-                "setting needs a restart"
+                "setting needs a restart; restart the server to apply it"
             );
         }
         let waiting: Vec<_> = changes.needs_restart.iter().map(|change| change.setting.as_str()).collect();

@@ -24,7 +24,10 @@ pub enum StoreError {
     #[error("{0}")]
     Engine(String),
     /// A row has an unknown format or is damaged. Other rows are not affected.
-    #[error("a stored row cannot be read: {0}")]
+    #[error(
+        "a stored row cannot be read: {0}. Run `stentor store check`, and restore a backup if the data is \
+         damaged"
+    )]
     Corrupt(&'static str),
 }
 

@@ -41,7 +41,11 @@ pub enum StoreDirectoryError {
         requested: &'static str,
     },
     /// A newer version of this program or another program has created it.
-    #[error("{} is not a store that this version can read: {reason}", path.display())]
+    #[error(
+        "{} is not a store that this version can read: {reason}. Check store.path, and the version of \
+         this program",
+        path.display()
+    )]
     Unreadable {
         /// The file.
         path: PathBuf,
@@ -190,7 +194,11 @@ impl StoreFormat for MarkerFile {
 impl Drop for StoreDirectory {
     fn drop(&mut self) {
         if let Err(error) = self.lock.unlock() {
-            tracing::warn!(%error, "could not unlock the store's directory");
+            tracing::warn!(
+                %error,
+                "could not unlock the store's directory; the lock ends with this process, so no action is \
+                 needed"
+            );
         }
     }
 }

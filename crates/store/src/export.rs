@@ -20,7 +20,7 @@ pub struct ExportSummary {
 #[derive(Debug, thiserror::Error)]
 pub enum StoreExportError {
     /// The output could not be written.
-    #[error("the export could not be written: {0}")]
+    #[error("the export could not be written: {0}. Check the destination and its free space")]
     Write(#[from] io::Error),
     /// The store could not be read.
     #[error(transparent)]

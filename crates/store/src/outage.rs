@@ -18,7 +18,11 @@ impl OutageLogger {
     pub fn record_failure(&self, error: &dyn Display, since: Instant) {
         let lasted = self.0.lock().fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
-            tracing::warn!(reason = %error, seconds, "the database did not respond; retrying");
+            tracing::warn!(
+                reason = %error, seconds,
+                "the database did not respond; retrying. If this continues, check the database and the \
+                 network"
+            );
         }
     }
 

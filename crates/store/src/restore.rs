@@ -31,7 +31,11 @@ pub enum RestoreError {
     #[error("{} is not empty; use an empty directory", .0.display())]
     NotEmpty(PathBuf),
     /// The new store could not replace the existing folder.
-    #[error("{} cannot be replaced by a new store: {reason}", directory.display())]
+    #[error(
+        "{} cannot be replaced by a new store: {reason}. Check the permissions of its parent directory, \
+         or set another store.path",
+        directory.display()
+    )]
     Rename {
         /// The folder for the store.
         directory: PathBuf,
@@ -65,7 +69,7 @@ pub enum RestoreError {
     #[error("this is not a Stentor export; use a file written by `stentor backup`")]
     NoExport,
     /// A line does not have this format.
-    #[error("line {line}: {reason}")]
+    #[error("line {line}: {reason}. The file is damaged; use another copy")]
     Line {
         /// Its number, from 1.
         line: u64,

@@ -67,13 +67,19 @@ impl StoreConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum StoreOpenError {
     /// This program was built without the engine.
-    #[error("this program was built without the engine {0}")]
+    #[error(
+        "this program was built without the engine {0}; use a package, or set store.engine to another engine"
+    )]
     NotBuilt(&'static str),
     /// The directory cannot be used.
     #[error(transparent)]
     Directory(#[from] StoreDirectoryError),
     /// The engine reported an error. Its files were not changed, except by its own recovery.
-    #[error("the engine {engine} could not open {}: {error}", directory.display())]
+    #[error(
+        "the engine {engine} could not open {}: {error}. Check the directory's permissions and the disk; \
+         if the store is damaged, restore a backup",
+        directory.display()
+    )]
     Engine {
         /// The engine.
         engine: &'static str,
@@ -83,7 +89,9 @@ pub enum StoreOpenError {
         error: StoreError,
     },
     /// A thread could not be started.
-    #[error("a thread of the store could not be started: {0}")]
+    #[error(
+        "a thread of the store could not be started: {0}. Check the system's limits on threads and memory"
+    )]
     Thread(#[from] std::io::Error),
 }
 
@@ -245,7 +253,9 @@ impl CommitNotifier {
 /// Calls code of another crate, which may panic. Then the result is `None`, and the thread continues.
 pub(crate) fn catch_panic<R>(call: impl FnOnce() -> R) -> Option<R> {
     catch_unwind(AssertUnwindSafe(call))
-        .inspect_err(|_| tracing::error!("a call from a thread of the store panicked"))
+        .inspect_err(|_| {
+            tracing::error!("a call from a thread of the store panicked; this is a bug, please report it")
+        })
         .ok()
 }
 
@@ -389,7 +399,7 @@ impl Store {
     /// for work then calls `on_release`, which is for the allocator. This blocks the calling thread.
     pub fn release_memory(&self, on_release: fn()) {
         if let Some(Err(error)) = catch_panic(|| self.lister().release_memory()) {
-            tracing::warn!(fault = %error, "could not free the memory of the store");
+            tracing::warn!(fault = %error, "could not free the memory of the store; no action is needed");
         }
         self.inner.sets.release_memory(on_release);
         self.inner.erasures.release_memory(on_release);
@@ -424,7 +434,7 @@ impl Store {
         let threads = std::mem::take(&mut *self.inner.threads.lock());
         for thread in threads {
             if thread.join().is_err() {
-                tracing::error!("a thread of the store panicked");
+                tracing::error!("a thread of the store panicked; this is a bug, please report it");
             }
         }
     }

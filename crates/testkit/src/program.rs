@@ -108,7 +108,7 @@ impl ServerProcess {
     /// Reads the log up to the event with this message, and returns all events up to it.
     pub fn events_until(&mut self, message: &str) -> Vec<Value> {
         let mut events = Vec::<Value>::new();
-        while events.last().is_none_or(|event| event["message"] != message) {
+        while events.last().is_none_or(|event| !has_message(event, message)) {
             let line = self.next_line();
             let line =
                 line.unwrap_or_else(|| panic!("the server ended before {message:?}: {:#?}", self.log()));
@@ -147,4 +147,10 @@ impl ServerProcess {
         self.wait_for("stopped");
         self.process.child().wait().expect("it ends").code()
     }
+}
+
+/// True if the log event has this message, alone or followed by advice.
+fn has_message(event: &Value, message: &str) -> bool {
+    let rest = event["message"].as_str().and_then(|text| text.strip_prefix(message));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("; ") || rest.starts_with(". "))
 }

@@ -307,7 +307,7 @@ impl StandardCommand {
             .value(PASSWORD_VERIFY.name)
             .is_some_and(|again| !again.is_empty() && Some(again) != form.value(PASSWORD.name))
         {
-            return Err(ControlError::refused("the two passwords differ"));
+            return Err(ControlError::refused("the two passwords differ; enter the same password twice"));
         }
         let mut calls = vec![self.fixed_fields()?];
         for input in self.inputs.iter().filter(|input| !input.field.is_empty()) {

@@ -69,7 +69,11 @@ fn refused(why: impl Into<String>) -> CliError {
 fn prompt_twice(jid: &BareJid) -> Result<String, CliError> {
     let first = prompt_hidden(&format!("Password for {jid}: "), line)?;
     let second = prompt_hidden("Repeat it: ", line)?;
-    if first == second { Ok(first) } else { Err(refused("the two passwords differ")) }
+    if first == second {
+        Ok(first)
+    } else {
+        Err(refused("the two passwords differ; enter the same password twice"))
+    }
 }
 
 fn prompt_hidden(

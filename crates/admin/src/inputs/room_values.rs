@@ -145,7 +145,8 @@ impl<const IS_DEFAULT: bool> TryFrom<Map<String, Value>> for RoomValues<IS_DEFAU
     fn try_from(values: Map<String, Value>) -> Result<Self, String> {
         for (name, value) in &values {
             let known = Self::known_settings().find(|(known, ..)| known == name);
-            let (.., kind) = known.ok_or_else(|| format!("unknown field `{name:.64}`"))?;
+            let (.., kind) =
+                known.ok_or_else(|| format!("unknown field `{name:.64}`; check its spelling"))?;
             kind.format_value(value).ok_or_else(|| format!("{name}: expected {}", kind.expected()))?;
         }
         Ok(Self(values))

@@ -77,7 +77,10 @@ pub fn start(
             let accepting = accept(port, context.clone(), installers.clone(), connections.clone());
             spawn(async move {
                 if let Err(error) = accepting.await {
-                    tracing::error!(%error, "the admin listener failed");
+                    tracing::error!(
+                        %error,
+                        "the admin listener failed; restart the server, and report this if it happens again"
+                    );
                 }
             });
         }
@@ -122,8 +125,12 @@ async fn accept(
         .client_request_timeout(HTTP_HEAD_TIMEOUT)
         .client_disconnect_timeout(HTTP_LINGER_TIMEOUT)
         .h1(map_config(app, |()| AppConfig::default()));
-    let service =
-        Rc::new(service.new_service(()).await.map_err(|()| io::Error::other("a route is not valid"))?);
+    let service = Rc::new(
+        service
+            .new_service(())
+            .await
+            .map_err(|()| io::Error::other("a route is not valid; this is a bug, please report it"))?,
+    );
     loop {
         let Ok((stream, peer)) = port.accept().await else {
             sleep(ACCEPT_RETRY_DELAY).await;

@@ -255,7 +255,9 @@ impl Ban {
                 break;
             }
             if attempt == WALK_ATTEMPTS_MAX {
-                let error = ControlError::internal("some of the address's messages are still in transit");
+                let error = ControlError::internal(
+                    "some of the address's messages are still in transit; run the command again in a moment",
+                );
                 record_failure(&mut report.failed, &EntityKey::User(jid.0.clone()), &error)?;
             }
             sleep(WALK_RETRY_DELAY).await;

@@ -149,7 +149,9 @@ impl Operation for Bulk {
                     check_names(row, &jid)?;
                     match *lines.entry(jid.clone()).or_insert(row.line) {
                         first if first == row.line => Ok(jid),
-                        first => Err(format!("line {first} has the same account")),
+                        first => {
+                            Err(format!("line {first} has the same account; remove one of the two rows"))
+                        }
                     }
                 });
                 match checked {
@@ -236,7 +238,7 @@ fn address(row: &SheetRow, host: &str, column: &str) -> Result<BareJid, String> 
     })?;
     match row.domain.as_deref().map(|domain| BareJid::new(None, domain)) {
         Some(other) if other.as_ref().ok() != Some(&jid.to_domain()) => {
-            Err("the row has two different domains".to_owned())
+            Err("the row has two different domains; use the same domain in both columns".to_owned())
         }
         _ => Ok(jid),
     }
@@ -244,7 +246,9 @@ fn address(row: &SheetRow, host: &str, column: &str) -> Result<BareJid, String> 
 
 fn check(context: &AdminContext, caller: &Caller, jid: &BareJid) -> Result<(), String> {
     if let Some(own) = caller.domain.as_ref().filter(|own| *own != jid.domain()) {
-        return Err(format!("your rights are limited to the domain {own}"));
+        return Err(format!(
+            "your rights are limited to the domain {own}; ask an administrator of the whole server"
+        ));
     }
     context
         .require_served(jid.domain())
@@ -271,7 +275,9 @@ fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Resu
         Ok(_) => context.administration.check_password_length(password, PasswordOrigin::Program),
         Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
         Err(_) => {
-            Err("the password is too long, or contains characters that are not allowed (RFC 8265)".to_owned())
+            Err("the password is too long, or contains characters that are not allowed (RFC 8265); choose \
+                 another password"
+                .to_owned())
         }
     }
 }

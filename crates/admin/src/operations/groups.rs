@@ -62,8 +62,12 @@ async fn people(
     context.require_served(group.domain())?;
     let accounts: Vec<&BareJid> = members.iter().map(|member| &member.0).collect();
     let people = context.resolve_members(group, &accounts).await?.into_iter().zip(members);
-    let missing =
-        |account| ControlError::not_found(format!("there is no account {account}; nothing was changed"));
+    let missing = |account| {
+        ControlError::not_found(format!(
+            "there is no account {account}; nothing was changed. Create it with `stentor user create`, or \
+             correct the address"
+        ))
+    };
     people.map(|(person, account)| person.ok_or_else(|| missing(account))).collect()
 }
 
@@ -182,8 +186,12 @@ impl Operation for Remove {
             let local = account
                 .local()
                 .filter(|local| account.domain() == group.domain() && stored.member(local).is_some());
-            let missing =
-                || ControlError::not_found(format!("{account} is not in {group}; nothing was changed"));
+            let missing = || {
+                ControlError::not_found(format!(
+                    "{account} is not in {group}; nothing was changed. `stentor group show` lists the \
+                     members"
+                ))
+            };
             local.map(str::to_owned).ok_or_else(missing)
         };
         let locals = self.members.iter().map(local).collect::<OperationResult<_>>()?;

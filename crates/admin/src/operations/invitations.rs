@@ -197,7 +197,11 @@ impl Invite {
         let of_group = self.groups.first().map(|group| group.domain());
         let wanted = named.or(of_contact).or(of_group).or(caller.domain.as_deref()).unwrap_or(&first);
         let host = hosts.domains.host(wanted).and_then(|served| config.host_config(served.host));
-        let host = host.ok_or_else(|| ControlError::not_found(format!("{wanted} is not served here")))?;
+        let host = host.ok_or_else(|| {
+            ControlError::not_found(format!(
+                "{wanted} is not served here; `stentor domain list` shows the domains"
+            ))
+        })?;
         context.require_open(wanted)?;
         let is_open = host.registration != RegistrationPolicy::Off;
         if host.login.has_provider() && self.contact.is_none() {

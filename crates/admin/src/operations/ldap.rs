@@ -137,7 +137,9 @@ impl Operation for Relink {
         let domain = self.jid.domain();
         let gate = gate(context, domain)?;
         if context.providers.external_state(jid).await?.is_none() {
-            return Err(ControlError::not_found(format!("there is no account {jid}")));
+            return Err(ControlError::not_found(format!(
+                "there is no account {jid}; `stentor user list` shows the accounts"
+            )));
         }
         let status =
             gate.account_status(jid.local().unwrap_or_default(), domain, &mut LoginTrace::default()).await;

@@ -184,8 +184,12 @@ fn tried(server: &ConnectAttemptEntry) -> String {
 }
 
 fn require_reachable(domain: &str, failure: Option<String>) -> Result<(), CliError> {
-    let refused =
-        |why| CliError::new(ControlErrorKind::Refused, format!("{domain} cannot be reached: {why}"));
+    let refused = |why| {
+        CliError::new(
+            ControlErrorKind::Refused,
+            format!("{domain} cannot be reached: {why}. See \"Other servers\" in docs/troubleshooting.md"),
+        )
+    };
     failure.map(refused).map_or(Ok(()), Err)
 }
 

@@ -42,7 +42,10 @@ fn entity(context: &AdminContext, owner: &TransferOwner) -> OperationResult<Enti
     };
     match context.hosts().domains.with_role(key.jid().domain(), role) {
         Some(_) => Ok(key),
-        None => Err(ControlError::not_found(format!("{} is not served here", key.jid().domain()))),
+        None => Err(ControlError::not_found(format!(
+            "{} is not served here; `stentor domain list` shows the domains",
+            key.jid().domain()
+        ))),
     }
 }
 

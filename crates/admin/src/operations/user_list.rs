@@ -296,7 +296,9 @@ impl Operation for Show {
         let CommandReply::Account { contacts, waiting } =
             context.send_command(&jid, EntityCommand::Describe).await?
         else {
-            return Err(ControlError::not_found(format!("there is no account {jid}")));
+            return Err(ControlError::not_found(format!(
+                "there is no account {jid}; `stentor user list` shows the accounts"
+            )));
         };
         let sessions =
             sessions::account_sessions(context, &jid).await?.iter().map(SessionEntry::from_info).collect();

@@ -318,7 +318,9 @@ impl Operation for Befriend {
         let jid = self.jid.0;
         let contact = self.contact.0;
         if jid == contact {
-            return Err(ControlError::refused("an account cannot be its own contact"));
+            return Err(ControlError::refused(
+                "an account cannot be its own contact; specify two different addresses",
+            ));
         }
         for account in [&jid, &contact] {
             context.send_command(account, EntityCommand::Describe).await?;

@@ -73,9 +73,12 @@ async fn entry(context: &AdminContext, webhook: &WebhookConfig) -> OperationResu
     let mut heads = Vec::new();
     for key in (0..QUEUE_COUNT).filter_map(|number| queue_key(&webhook.name, number)) {
         let head = QueueHead::from_rows(&context.read(key, QueueHead::queries()).await?);
-        heads.push(
-            head.ok_or_else(|| ControlError::internal(format!("a queue of {} is unreadable", webhook.name)))?,
-        );
+        heads.push(head.ok_or_else(|| {
+            ControlError::internal(format!(
+                "a queue of {} is unreadable; run `stentor store check`",
+                webhook.name
+            ))
+        })?);
     }
     let failure = heads.iter().filter_map(|head| head.state.failure.clone()).min();
     Ok(WebhookEntry {
@@ -187,9 +190,11 @@ impl Operation for Test {
         );
         match endpoint.post(std::slice::from_ref(&event)).await {
             Ok(status) => Ok(WebhookTestResult { id: event.id, status: status.as_u16() }),
-            Err(failure) => {
-                Err(ControlError::refused(format!("the event was not accepted: {}", failure.reason)))
-            }
+            Err(failure) => Err(ControlError::refused(format!(
+                "the event was not accepted: {}. Check the webhook's url and the service behind it, \
+                     and test again",
+                failure.reason
+            ))),
         }
     }
 

@@ -51,7 +51,10 @@ pub enum ControlBindError {
         path: PathBuf,
     },
     /// The system refused.
-    #[error("cannot listen on {}: {source}", path.display())]
+    #[error(
+        "cannot listen on {}: {source}. Check control.socket, and the permissions of its directory",
+        path.display()
+    )]
     Io {
         /// The socket.
         path: PathBuf,
@@ -98,7 +101,11 @@ impl ControlServer {
                         // Most likely, there are no descriptors left. Trying again at once would only waste processor
                         // time.
                         if let Some(suppressed) = failed.check(Instant::now()) {
-                            tracing::warn!(%error, unsaid = suppressed, "could not accept a control connection");
+                            tracing::warn!(
+                                %error, unsaid = suppressed,
+                                "could not accept a control connection; retrying. If this continues, \
+                                 check the limit on open files"
+                            );
                         }
                         sleep(Duration::from_millis(100)).await;
                     }
@@ -107,7 +114,10 @@ impl ControlServer {
         }
         let ended = async { while connections.join_next().await.is_some() {} };
         if timeout(CONTROL_LINGER_TIMEOUT, ended).await.is_err() {
-            tracing::warn!("some control requests had not finished and were aborted");
+            tracing::warn!(
+                "some control requests had not finished and were aborted; run those commands again once \
+                 the server is back"
+            );
         }
     }
 }
@@ -135,7 +145,7 @@ fn listen(path: &Path) -> io::Result<UnixListener> {
 
 fn log_task_failure(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
-        tracing::error!(%error, "control connection failed");
+        tracing::error!(%error, "control connection failed; this is a bug, please report it");
     }
 }
 
@@ -163,7 +173,7 @@ async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>)
         }
         if let Some(store) = store {
             if let Err(error) = send_backup(store, stream.into_inner()).await {
-                tracing::warn!(%error, "could not send the complete backup");
+                tracing::warn!(%error, "could not send the complete backup; run `stentor backup` again");
             }
             return;
         }

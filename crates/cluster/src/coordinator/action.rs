@@ -60,13 +60,15 @@ pub enum MembershipEnd {
     Left,
     /// Other members have removed it because it was silent. It may join again, as another incarnation.
     #[error(
-        "the other cluster members removed this server from the cluster: its lease was not renewed in time"
+        "the other cluster members removed this server from the cluster: its lease was not renewed in \
+         time. Check its connection to the database, and whether the machine was paused or overloaded"
     )]
     Fenced,
     /// The store has lost changes of the table that it had confirmed. This happens if a stand-by is promoted that did
     /// not have all of them. So this member's table is no longer valid. It may join again, as another incarnation.
     #[error(
-        "the store has an older routing table than this server: the store was restored or has lost commits"
+        "the store has an older routing table than this server: the store was restored or has lost \
+         commits. Check the database, then restart all cluster members"
     )]
     WentBack,
     /// A live member has the same name. Nothing was changed.

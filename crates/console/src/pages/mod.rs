@@ -250,6 +250,6 @@ pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         (TOKENS, _) => access::tokens(request).await,
         (AUDIT, _) => access::audit(request).await,
         (OPERATIONS_PATH, _) => Ok(operations::list(request)),
-        _ => Err(ControlError::not_found("there is no such page")),
+        _ => Err(ControlError::not_found("there is no such page; check the address, or use the menu")),
     }
 }

@@ -7,7 +7,7 @@ use stentor_xmpp::{IqType, Jid, PresenceType, Stanza, StanzaCondition, StanzaErr
 
 fn blocked_error(list: &str) -> StanzaError {
     StanzaError::new(StanzaCondition::Forbidden)
-        .with_text(format!("Your address is on the block list {list}."))
+        .with_text(format!("Your address is on the block list {list}. Ask the administrator of this server."))
 }
 
 /// True for presence or a request that a device would show or act on. Messages and contact requests are decided in

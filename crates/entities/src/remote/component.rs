@@ -10,7 +10,8 @@ use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, StreamCondition};
 
 /// The error for senders while a component is not connected.
 pub(super) fn not_connected_error() -> StanzaError {
-    StanzaError::from(StanzaCondition::RemoteServerTimeout).with_text("The component is not connected.")
+    StanzaError::from(StanzaCondition::RemoteServerTimeout)
+        .with_text("The component is not connected. Try again later, or tell the administrator.")
 }
 
 impl PeerConnection {

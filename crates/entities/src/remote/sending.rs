@@ -365,7 +365,7 @@ impl RemoteDomain {
         }
         // XEP-0478 4: stanzas that are too large for the peer are not sent.
         let error = StanzaError::from(StanzaCondition::PolicyViolation)
-            .with_text("The message is larger than the other server accepts.");
+            .with_text("The message is larger than the other server accepts. Send a smaller one.");
         for item in too_large {
             self.reject(item, error.clone(), effects);
         }

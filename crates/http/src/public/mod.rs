@@ -102,9 +102,11 @@ impl PublicHttpServer {
                 serve(site, upload_manager, queue).await;
             });
         })?;
-        started_receiver
-            .recv()
-            .map_err(|_| io::Error::other("the public HTTP port's thread exited during startup"))?;
+        started_receiver.recv().map_err(|_| {
+            io::Error::other(
+                "the public HTTP port's thread exited during startup; see the log for the reason",
+            )
+        })?;
         Ok(Self { connections, removed, files: UploadAdmin(upload_admin) })
     }
 
@@ -122,7 +124,11 @@ impl PublicHttpServer {
     /// Accepts a connection of the client with this address. If the queue is full, the connection is closed.
     pub fn accept(&self, address: IpAddr, purpose: ConnectionPurpose, connect: ConnectionFactory) {
         if self.connections.try_send(QueuedConnection { connect, address, purpose }).is_err() {
-            tracing::warn!(%address, "too many requests on the public HTTP port; closed a connection");
+            tracing::warn!(
+                %address,
+                "too many requests on the public HTTP port; closed a connection. Clients can retry; if \
+                 this continues, check the server's CPU load"
+            );
         }
     }
 }
@@ -139,14 +145,21 @@ async fn serve(
         service_for(ConnectionPurpose::Bosh).await,
         service_for(ConnectionPurpose::Pages).await,
     ) else {
-        tracing::error!("could not start the public HTTP port");
+        tracing::error!(
+            "could not start the public HTTP port; check the limits on threads and open files, and \
+             restart the server"
+        );
         return;
     };
     while let Some(QueuedConnection { connect, address, purpose }) = queue.recv().await {
         let connection = match connect() {
             Ok(connection) => connection,
             Err(error) => {
-                tracing::warn!(%error, "could not move a connection to another thread");
+                tracing::warn!(
+                    %error,
+                    "could not move a connection to another thread; the client has to reconnect. If this \
+                     continues, check the limit on open files"
+                );
                 continue;
             }
         };

@@ -116,7 +116,10 @@ async fn put(
         actix_web::rt::spawn(async move { upload_manager.store(slot, name, &file_name, body).await });
     match stored.await.unwrap_or(Err(UploadError::Interrupted)) {
         Ok(()) => cors_response(StatusCode::CREATED).finish(),
-        Err(error) => error_response(&error, "could not store an upload"),
+        Err(error) => error_response(
+            &error,
+            "could not store an upload; run `stentor check` to test the upload storage",
+        ),
     }
 }
 
@@ -132,7 +135,12 @@ async fn get(
     };
     let mut response = match served {
         Ok(response) => response,
-        Err(error) => return error_response(&error, "could not read an uploaded file"),
+        Err(error) => {
+            return error_response(
+                &error,
+                "could not read an uploaded file; run `stentor check` to test the upload storage",
+            );
+        }
     };
     let extension =
         file.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase()).unwrap_or_default();

@@ -67,8 +67,12 @@ impl<'a> DumpRow<'a> {
 /// Reads a dump.
 pub(crate) fn read_dump(path: &Path, collector: &ImportCollector<'_>) -> Result {
     let mut erlang_parser = ErlangParser::new(File::open(path).map_err(MigrationError::for_file(path))?);
-    let mut next =
-        || erlang_parser.next_term().map_err(|error| MigrationError::unreadable(path.display(), error));
+    let mut next = || {
+        erlang_parser.next_term().map_err(|error| {
+            let reason = format!("{error}. Create a new dump with `ejabberdctl dump FILE`");
+            MigrationError::unreadable(path.display(), reason)
+        })
+    };
     let header = next()?.filter(|header| header.at(0).is_atom("tables"));
     let header = header.ok_or_else(|| {
         MigrationError::unreadable(
@@ -90,7 +94,10 @@ pub(crate) fn read_dump(path: &Path, collector: &ImportCollector<'_>) -> Result 
             _ if row.fields.len() + 1 != term.parts().len() => {
                 return Err(MigrationError::unreadable(
                     path.display(),
-                    format!("a row does not match the columns of the table {table:.50}"),
+                    format!(
+                        "a row does not match the columns of the table {table:.50}; create a new dump \
+                         with `ejabberdctl dump FILE`"
+                    ),
                 ));
             }
             ("sr_group", [name, host]) => groups.add_options(&name, &host, row.get("opts")),

@@ -17,7 +17,7 @@ pub(crate) fn read_groups(path: &Path, collector: &ImportCollector<'_>) -> Resul
     if read.map_err(MigrationError::for_file(path))? > VALUE_BYTES_MAX {
         return Err(MigrationError::unreadable(
             path.display(),
-            format!("it has more than {VALUE_BYTES_MAX} bytes"),
+            format!("it has more than {VALUE_BYTES_MAX} bytes; remove the file, or make it smaller"),
         ));
     }
     let mut groups = SharedGroups::default();

@@ -39,7 +39,10 @@ impl PieDocument {
     pub(super) fn unreadable(&self, reason: &str) -> MigrationError {
         MigrationError::unreadable(
             self.path.display(),
-            format!("{reason}, at byte {}", self.reader.buffer_position()),
+            format!(
+                "{reason}, at byte {}. Correct the file, or export the data again",
+                self.reader.buffer_position()
+            ),
         )
     }
 

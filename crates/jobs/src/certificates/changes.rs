@@ -56,7 +56,9 @@ impl Keystore {
         let name = normalize_name(name)?;
         self.update(|table| match table.get(&name) {
             Some(_) => Ok([(name.clone(), None)].into()),
-            None => Err(ControlError::not_found(format!("no certificate is stored for {name}"))),
+            None => Err(ControlError::not_found(format!(
+                "no certificate is stored for {name}; see `stentor certificate list`"
+            ))),
         })
         .await?;
         let ordered = self
@@ -93,9 +95,9 @@ impl Keystore {
     fn require_domain(&self, name: &str) -> ControlResult<()> {
         let hosts = self.administration.hosts();
         match hosts.domains.find(name).map(|served| served.host) {
-            Some(host) if matches!(host.state, DomainState::Removing(_)) => {
-                Err(ControlError::conflict(format!("{} is being removed", host.domain)))
-            }
+            Some(host) if matches!(host.state, DomainState::Removing(_)) => Err(ControlError::conflict(
+                format!("{} is being removed; wait until the removal has finished", host.domain),
+            )),
             Some(host) if *host.domain != *name => Err(ControlError::refused(format!(
                 "{name} uses the certificate of {}: specify that domain instead",
                 host.domain
@@ -126,7 +128,7 @@ impl Keystore {
     }
 
     pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> ControlResult<SealedKey> {
-        let failed = || ControlError::internal("could not encrypt the key");
+        let failed = || ControlError::internal("could not encrypt the key. This is a bug, please report it");
         self.settings().secrets.seal(id, name, key).ok_or_else(failed)
     }
 
@@ -169,16 +171,18 @@ fn check_valid_for(certificate: &StoredCertificate, name: &str) -> ControlResult
     let leaf = certificate.leaf();
     if !covers_domain(&leaf, &name.replacen('*', "any-one-label", 1)) {
         return Err(ControlError::refused(format!(
-            "the certificate is not for {name}, but for: {}",
+            "the certificate is not for {name}, but for: {}. Use a certificate that includes this domain",
             certificate.names.join(", ")
         )));
     }
     let begins =
         X509Certificate::from_der(&leaf).map_or(0, |(_, parsed)| parsed.validity().not_before.timestamp());
     match u64::try_from(begins) {
-        Ok(begins) if begins > now() => {
-            Err(ControlError::refused(format!("the certificate is not valid before {}", date(begins))))
-        }
+        Ok(begins) if begins > now() => Err(ControlError::refused(format!(
+            "the certificate is not valid before {}; check this server's clock, or add the \
+                 certificate after that time",
+            date(begins)
+        ))),
         _ => Ok(()),
     }
 }

@@ -98,13 +98,20 @@ impl<'a> OrderAttempt<'a> {
                         domain,
                         name,
                         error,
-                        "the CA refused a domain name; the certificate does not include it"
+                        "the CA refused a domain name; the certificate does not include it. Check that \
+                         name's DNS records, then run `stentor certificate renew`"
                     );
                 }
             }
             Err(acme_error) => {
                 let next = self.keystore.due_orders(domain).into_iter().map(|(_, at)| at).min().map(date);
-                tracing::warn!(domain, error = acme_error.text, next, "could not get a certificate");
+                tracing::warn!(
+                    domain,
+                    error = acme_error.text,
+                    next,
+                    "could not get a certificate; retrying later. `stentor certificate list` shows the \
+                     reason"
+                );
             }
         }
     }

@@ -218,5 +218,5 @@ fn decode(stored: &stentor_engine::StoredRecord) -> ControlResult<Option<Keystor
 }
 
 pub(super) fn unavailable() -> ControlError {
-    ControlError::unavailable("the store did not respond to a certificate query")
+    ControlError::unavailable("the store did not respond to a certificate query; try again")
 }

@@ -83,7 +83,7 @@ impl Job for KeystoreFollower<'_> {
     }
 
     fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
-        tracing::warn!(%error, "could not read the stored certificates");
+        tracing::warn!(%error, "could not read the stored certificates; retrying");
         KEYSTORE_POLL_INTERVAL
     }
 

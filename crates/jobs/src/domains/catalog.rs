@@ -166,7 +166,8 @@ fn decode_domain(record: &StoredRecord) -> ControlResult<DomainRecord> {
         Err(DecodeError::Corrupt) => {
             tracing::error!(
                 domain = &*record.key,
-                "the record of a domain is damaged; the domain is treated as closed"
+                "the record of a domain is damaged; the domain is treated as closed. Restore it from a \
+                 backup"
             );
             let mut domain = DomainRecord::new(&record.key, DEFAULT_PROFILE, None);
             domain.state = DomainState::Closed;
@@ -255,7 +256,7 @@ pub(crate) async fn read(
 }
 
 fn unavailable() -> ControlError {
-    ControlError::unavailable("the store did not respond to a domain query")
+    ControlError::unavailable("the store did not respond to a domain query; try again")
 }
 
 fn unreadable(record: &str, error: DecodeError) -> ControlError {

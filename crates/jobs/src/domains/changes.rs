@@ -231,7 +231,8 @@ impl DomainAddition<'_> {
         }
         if table.stored_count() > STORED_DOMAINS_MAX {
             return Err(ControlError::refused(format!(
-                "a server can have at most {STORED_DOMAINS_MAX} stored domains"
+                "a server can have at most {STORED_DOMAINS_MAX} stored domains; delete unused ones with \
+                 `stentor domain delete`"
             )));
         }
         Ok(records)

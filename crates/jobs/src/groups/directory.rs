@@ -143,7 +143,11 @@ impl JobContext {
             let Some(member) = known(jid).or_else(|| found.next()?) else { continue };
             let mut name = name.filter(|name| !name.trim().is_empty());
             if name.is_some_and(|name| check_name(name).is_err()) {
-                tracing::warn!(account = %jid, "a name in the directory is too long, or has a control character");
+                tracing::warn!(
+                    account = %jid,
+                    "a name in the directory is too long, or has a control character; it is not used. \
+                     Correct it in the directory"
+                );
                 name = None;
             }
             members.push(NewGroupMember { name: name.cloned(), ..member });

@@ -13,7 +13,7 @@ use crate::{ControlError, ControlResult, JobContext};
 
 /// The error for a group that does not exist.
 fn not_found(group: &BareJid) -> ControlError {
-    ControlError::not_found(format!("there is no group {group}"))
+    ControlError::not_found(format!("there is no group {group}; `stentor group list` shows the groups"))
 }
 
 /// Refuses a name of a group or a member that a roster cannot show.
@@ -28,7 +28,9 @@ pub fn check_name(name: &str) -> ControlResult<()> {
 }
 
 fn too_large(group: &BareJid) -> ControlError {
-    ControlError::refused(format!("{group} would have more than {MEMBERS_MAX} members, which is the limit"))
+    ControlError::refused(format!(
+        "{group} would have more than {MEMBERS_MAX} members, which is the limit; split the group"
+    ))
 }
 
 impl JobContext {
@@ -37,8 +39,12 @@ impl JobContext {
         self.require_served(group.domain())?;
         let rows =
             self.read(groups::key(group), StoredGroup::queries(group.local().unwrap_or_default())).await?;
-        StoredGroup::from_rows(&rows)
-            .ok_or_else(|| ControlError::internal(format!("the record of the group {group} cannot be read")))
+        StoredGroup::from_rows(&rows).ok_or_else(|| {
+            ControlError::internal(format!(
+                "the record of the group {group} cannot be read; run `stentor store check`, and restore a \
+                 backup if the record is damaged"
+            ))
+        })
     }
 
     /// The records of a group that exists.
@@ -85,7 +91,12 @@ impl JobContext {
                     }
                     Some(_) => {}
                     None => {
-                        tracing::error!(host, group = &*record.key, "the record of a group cannot be read")
+                        tracing::error!(
+                            host,
+                            group = &*record.key,
+                            "the record of a group cannot be read; run `stentor store check`, and restore \
+                             a backup if the record is damaged"
+                        )
                     }
                 }
             }
@@ -128,7 +139,8 @@ impl JobContext {
             return Ok(());
         }
         Err(ControlError::conflict(format!(
-            "the room {room} already exists, and does not belong to the group"
+            "the room {room} already exists, and does not belong to the group; choose another group id, \
+             or delete that room"
         )))
     }
 
@@ -183,9 +195,9 @@ impl JobContext {
         match reply.as_ref().and_then(GroupChangeOutcome::from_reply).ok_or_else(ControlError::failed)? {
             GroupChangeOutcome::Stored(size) => Ok(size),
             GroupChangeOutcome::NotFound => Err(not_found(group)),
-            GroupChangeOutcome::Exists => {
-                Err(ControlError::conflict(format!("the group {group} already exists")))
-            }
+            GroupChangeOutcome::Exists => Err(ControlError::conflict(format!(
+                "the group {group} already exists; choose another id, or use `stentor group add`"
+            ))),
             GroupChangeOutcome::OtherSource => Err(source_conflict_error(group, is_directory)),
             GroupChangeOutcome::TooLarge => Err(too_large(group)),
         }
@@ -195,7 +207,10 @@ impl JobContext {
 /// The error for a directory that meets a group that was made by hand, or the other way round.
 pub fn source_conflict_error(group: &BareJid, is_directory: bool) -> ControlError {
     ControlError::conflict(match is_directory {
-        true => format!("the group {group} was created manually, so the LDAP sync does not change it"),
+        true => format!(
+            "the group {group} was created manually, so the LDAP sync does not change it; delete or \
+             rename one of the two groups"
+        ),
         false => format!("the group {group} comes from the LDAP directory, and can only be changed there"),
     })
 }

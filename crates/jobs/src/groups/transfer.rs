@@ -48,7 +48,11 @@ impl JobContext {
         let people = self.resolve_members(address, &accounts.iter().collect::<Vec<_>>()).await?;
         let absent = group.members.len() - people.iter().flatten().count();
         if absent > 0 {
-            tracing::warn!(group = %address, absent, "members without an account were omitted from an imported group");
+            tracing::warn!(
+                group = %address, absent,
+                "members without an account were omitted from an imported group; create their accounts, \
+                 and add them with `stentor group add`"
+            );
         }
         let members = people
             .into_iter()

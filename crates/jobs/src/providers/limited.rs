@@ -126,7 +126,11 @@ impl LimitedProvider {
     /// Logs an outage, at most once a minute.
     pub(super) fn log_outage(&self, domain: &str, reason: &str) {
         if let Some(unlogged) = self.outage_log.lock().check(Instant::now()) {
-            tracing::warn!(target: LOG_TARGET, domain, reason, unlogged, "could not check a login with its provider");
+            tracing::warn!(
+                target: LOG_TARGET, domain, reason, unlogged,
+                "could not check a login with its provider; run `stentor check login` to find the failing \
+                 step"
+            );
         }
     }
 }

@@ -188,7 +188,12 @@ impl Job for RecheckJob {
     fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
         let provider = self.owner.name();
         let reason = &error.message;
-        tracing::warn!(provider, reason, "could not check which users a login provider has disabled");
+        tracing::warn!(
+            provider,
+            reason,
+            "could not check which users a login provider has disabled; retrying at the next interval. \
+             Check that the provider is reachable"
+        );
         self.due - Instant::now()
     }
 }

@@ -115,7 +115,11 @@ impl WebhookWorker {
         };
         // Throttled per webhook, since all of its queues would log the same failure.
         if self.webhooks.metrics.record_failure(&self.name) {
-            tracing::warn!(target: LOG_TARGET, webhook = self.name, reason, "could not deliver events; retrying");
+            tracing::warn!(
+                target: LOG_TARGET, webhook = self.name, reason,
+                "could not deliver events; retrying. If this continues, check the receiver with `stentor \
+                 webhook test`"
+            );
         }
         self.failures = self.failures.saturating_add(1);
         self.retry_batch_size = Some(batch.entries.max(1));
@@ -149,7 +153,11 @@ impl WebhookWorker {
         let dropped = head.dropped_count().min(head.last_removed_serial().saturating_sub(self.counted_drops));
         self.counted_drops = head.last_removed_serial();
         if dropped > 0 && metrics.record_dropped(&self.name, dropped) {
-            tracing::warn!(target: LOG_TARGET, webhook = self.name, "the backlog is full, so its oldest events are dropped");
+            tracing::warn!(
+                target: LOG_TARGET, webhook = self.name,
+                "the backlog is full, so its oldest events are dropped; repair the webhook's receiver, or \
+                 raise backlog_bytes_max"
+            );
         }
         Some(head)
     }

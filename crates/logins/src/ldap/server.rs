@@ -117,7 +117,11 @@ impl LdapServer {
         if let Err(LdapCallError::Connection(reason) | LdapCallError::Server(reason)) = result {
             self.idle.lock().clear();
             if self.breaker.lock().record_failure(Instant::now(), reason.clone()) {
-                tracing::warn!(server = %self.url, reason, "an LDAP server has failed");
+                tracing::warn!(
+                    server = %self.url, reason,
+                    "an LDAP server has failed; check that it is running and reachable, then run `stentor \
+                     check login`"
+                );
             }
         } else if self.breaker.lock().record_success() {
             tracing::info!(server = %self.url, "an LDAP server is responding again");

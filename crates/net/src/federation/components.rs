@@ -258,7 +258,13 @@ impl ComponentConnection<'_> {
                     let condition = error.condition.name();
                     let text = error.text.as_deref();
                     let component = self.bindings.first().map(|binding| binding.key.jid().to_string());
-                    tracing::warn!(component, condition, text, "a component's stream ended with an error");
+                    tracing::warn!(
+                        component,
+                        condition,
+                        text,
+                        "a component's stream ended with an error; check the component's own log and \
+                         settings"
+                    );
                     return true;
                 }
             }

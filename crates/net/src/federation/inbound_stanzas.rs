@@ -79,7 +79,8 @@ impl InboundStanzas {
         if let Some(more) = self.dropped_log.check(std::time::Instant::now()) {
             tracing::warn!(
                 target: LOG_TARGET, more,
-                "dropped a stanza from another server or a component: it is malformed or has an invalid address"
+                "dropped a stanza from another server or a component: it is malformed or has an invalid \
+                 address. If this continues, tell the sender's administrator"
             );
         }
     }

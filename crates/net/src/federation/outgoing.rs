@@ -59,7 +59,10 @@ pub(super) async fn run(
             ended.to_disconnect(true)
         }
         Err(error) => {
-            tracing::info!(domain = to, from, reason = %error, "could not reach another server");
+            tracing::info!(
+                domain = to, from, reason = %error,
+                "could not reach another server; `stentor s2s check DOMAIN` shows which step fails"
+            );
             error.to_disconnect(false)
         }
     };

@@ -31,7 +31,13 @@ fn system_resolver() -> Option<TokioResolver> {
         builder.options_mut().ip_strategy = LookupIpStrategy::Ipv6AndIpv4;
         builder.build()
     });
-    resolver.inspect_err(|error| tracing::warn!(%error, "could not read the system's DNS configuration")).ok()
+    if let Err(error) = &resolver {
+        tracing::warn!(
+            %error,
+            "could not read the system's DNS configuration; check /etc/resolv.conf, and restart the server"
+        );
+    }
+    resolver.ok()
 }
 
 /// Returns the servers that the SRV records of both kinds name, and the domain's error if it has no server. A list is

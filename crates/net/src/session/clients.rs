@@ -124,7 +124,8 @@ impl Session {
         actor.spawn(wrap_future(async move {
             if services.runtime.request(user, EntityCommand::Request(request)).await.is_none() {
                 tracing::warn!(
-                    "could not store the resource of a device; removing the device will not end this session"
+                    "could not store the resource of a device; removing the device will not end this \
+                     session. Use `stentor session kick` to end it"
                 );
             }
         }));

@@ -120,14 +120,22 @@ impl InvitationClaim {
             false => send_request(runtime_handle, &self.host, ReleaseInvitation { token }).await,
         };
         if let Err(condition) = ended {
-            tracing::warn!(%account, condition = condition.name(), "could not mark an invitation as used");
+            tracing::warn!(
+                %account, condition = condition.name(),
+                "could not mark an invitation as used; check `stentor invitation list`, and delete it if \
+                 it is still open"
+            );
         }
         if !is_created {
             return;
         }
         for group in self.groups.split_whitespace() {
             if !runtime_handle.join_group(account, group).await {
-                tracing::warn!(%account, group, "could not add an account to the group of its invitation");
+                tracing::warn!(
+                    %account, group,
+                    "could not add an account to the group of its invitation; add it with `stentor group \
+                     add`"
+                );
             }
         }
         let Some(contact) = self.contact else { return };
@@ -136,7 +144,10 @@ impl InvitationClaim {
             let command = EntityCommand::AddContact { jid: other.clone(), name };
             let added = runtime_handle.request(EntityKey::User(owner.clone()), command).await;
             if added != Some(CommandReply::Done) {
-                tracing::warn!(account = %owner, contact = %other, "could not add the contact of an invitation");
+                tracing::warn!(
+                    account = %owner, contact = %other,
+                    "could not add the contact of an invitation; add it with `stentor contact add`"
+                );
             }
         }
     }

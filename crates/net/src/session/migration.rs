@@ -18,7 +18,11 @@ impl Session {
         let transport = match self.transport.detach() {
             Ok(transport) => transport,
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, %error, address = %self.address, "could not move a connection to another thread");
+                tracing::warn!(
+                    target: LOG_TARGET, %error, address = %self.address,
+                    "could not move a connection to another thread; the client has to reconnect. If this \
+                     continues, check the limit on open files"
+                );
                 return;
             }
         };
@@ -36,7 +40,11 @@ impl Session {
             let transport = match transport.attach() {
                 Ok(transport) => transport,
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, %error, %address, "could not move a connection to another thread");
+                    tracing::warn!(
+                        target: LOG_TARGET, %error, %address,
+                        "could not move a connection to another thread; the client has to reconnect. If \
+                         this continues, check the limit on open files"
+                    );
                     return;
                 }
             };

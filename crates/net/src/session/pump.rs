@@ -281,7 +281,11 @@ impl Session {
             self.written = 0;
         }
         if self.output.len() - self.written > OUTPUT_BYTES_MAX + self.resent_bytes {
-            tracing::warn!(address = %self.address, "a client is not reading its data; closed its connection");
+            tracing::warn!(
+                address = %self.address,
+                "a client is not reading its data; closed its connection. No action is needed: it gets \
+                 its messages when it reconnects"
+            );
             self.on_connection_lost();
         }
     }

@@ -66,7 +66,11 @@ impl Session {
             self.set_timer(REATTACH_TIMEOUT, token::ATTACH);
             return;
         }
-        tracing::warn!(target: LOG_TARGET, address = %self.address, "could not reach an account's actor; closed its client's connection");
+        tracing::warn!(
+            target: LOG_TARGET, address = %self.address,
+            "could not reach an account's actor; closed its client's connection. The client can \
+             reconnect; if this continues, check `stentor overview`"
+        );
         self.on_connection_lost();
     }
 }

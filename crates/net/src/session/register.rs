@@ -146,7 +146,9 @@ pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Re
         return Err(refused("The username is the part of the address before the @."));
     }
     if stentor_xmpp::prepare_password(password).is_err() {
-        return Err(refused("The password is too long, or contains a character that is not allowed."));
+        return Err(refused(
+            "The password is too long, or contains a character that is not allowed. Choose a different one.",
+        ));
     }
     Ok(account)
 }
@@ -191,7 +193,10 @@ pub(super) async fn create_account(
             Ok(true) => return Err(StanzaCondition::Conflict.into()),
             Ok(false) => {}
             Err(fault) => {
-                tracing::error!(%fault, "could not read the names of accounts");
+                tracing::error!(
+                    %fault,
+                    "could not read the names of accounts; check the disk or the database"
+                );
                 return Err(StanzaCondition::InternalServerError.into());
             }
         }

@@ -55,7 +55,11 @@ impl HttpConnectionLimiter {
                 let purpose = self.purpose;
                 let all = counts.all;
                 let address = address.map(tracing::field::display);
-                tracing::warn!(target: LOG_TARGET, purpose, address, here, all, unsaid = suppressed, "too many HTTP connections; refused one");
+                tracing::warn!(
+                    target: LOG_TARGET, purpose, address, here, all, unsaid = suppressed,
+                    "too many HTTP connections; refused one. If the total is at its limit, raise \
+                     web.connections_max or web.bosh_sessions_max; the limit per address is fixed"
+                );
             }
             return None;
         }

@@ -131,7 +131,11 @@ impl WebAcceptor {
                     DetachedHttpConnection::new(transport, read, address, is_proxied, is_bosh, guard);
                 match connection {
                     Ok(connection) => (self.forward)(connection),
-                    Err(error) => tracing::warn!(%error, "could not move a connection to another thread"),
+                    Err(error) => tracing::warn!(
+                        %error,
+                        "could not move a connection to another thread; the client has to reconnect. If \
+                         this continues, check the limit on open files"
+                    ),
                 }
             }
             FirstHttpRequest::WebSocket { response, length } => {

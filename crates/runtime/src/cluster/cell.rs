@@ -71,7 +71,10 @@ pub(super) struct PanicGuard(pub(super) Arc<ClusterWatches>);
 impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            tracing::error!("the cluster thread panicked; this cluster member is restarting");
+            tracing::error!(
+                "the cluster thread panicked; this cluster member is restarting. This is a bug, please \
+                 report it"
+            );
             self.0.end(MembershipEnd::Fenced);
         }
     }

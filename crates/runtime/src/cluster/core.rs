@@ -232,7 +232,8 @@ impl ClusterCore {
             CoordinatorAction::Unreachable(member) => {
                 tracing::warn!(
                     member = member.0,
-                    "cannot reach a cluster member; closed the local sessions of its accounts"
+                    "cannot reach a cluster member; closed the local sessions of its accounts. Clients \
+                     can reconnect; check that cluster member and the network"
                 );
                 self.send_command(ArbiterCommand::Unreachable(member));
             }
@@ -289,7 +290,11 @@ impl ClusterCore {
                 self.links.push((member, Arc::clone(&channel), target));
             }
             Err(error) => {
-                tracing::error!(member = member.0, %error, "cannot connect to a cluster member: its name is not valid")
+                tracing::error!(
+                    member = member.0, %error,
+                    "cannot connect to a cluster member: its name is not valid; correct cluster.name on \
+                     that server"
+                )
             }
         }
         self.links_state.add(member, Arc::clone(&channel));

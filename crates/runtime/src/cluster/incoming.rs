@@ -66,8 +66,11 @@ impl ClusterCore {
             tracing::info!(member = member.0, %name, why = %lost, "a cluster member does not know this server \
                  yet; retrying");
         } else if is_refused && self.may_warn(now, "link") {
-            tracing::warn!(member = member.0, %name, why = %lost, "a cluster member refuses connections \
-                 from this server");
+            tracing::warn!(
+                member = member.0, %name, why = %lost,
+                "a cluster member refuses connections from this server; if this continues, compare \
+                 `stentor cluster members` on both"
+            );
         } else if was_linked {
             tracing::info!(member = member.0, %name, why = %lost, "lost the connection to a cluster member");
         }
@@ -85,7 +88,11 @@ impl ClusterCore {
         let name = known.info.name.clone();
         let address = known.info.link;
         if self.may_warn(now, "unreached") {
-            tracing::warn!(member = member.0, %name, %address, %error, "could not connect to a cluster member");
+            tracing::warn!(
+                member = member.0, %name, %address, %error,
+                "could not connect to a cluster member; retrying. Check that it is running, and that its \
+                 cluster port is reachable"
+            );
         }
     }
 
@@ -115,7 +122,11 @@ impl ClusterCore {
         if is_early {
             tracing::debug!(%from, why = %error, "refused a connection to the cluster's port");
         } else if self.may_warn(now, error.kind()) {
-            tracing::warn!(%from, why = %error, "refused a connection to the cluster's port");
+            tracing::warn!(
+                %from, why = %error,
+                "refused a connection to the cluster's port; if it came from a cluster member, check that \
+                 server's certificate and [cluster] settings"
+            );
         }
     }
 

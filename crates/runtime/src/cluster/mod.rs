@@ -61,7 +61,7 @@ pub enum ClusterJoinError {
     #[error(transparent)]
     Tls(#[from] ClusterTlsError),
     /// The system could not start a thread.
-    #[error("could not start the cluster's threads: {0}")]
+    #[error("could not start the cluster's threads: {0}. Check the system's limits on threads and memory")]
     Thread(io::Error),
     /// The cluster refused this process, or the process left before it had joined.
     #[error(transparent)]
@@ -172,7 +172,11 @@ impl ClusterThread {
         let register_threads = match runtime {
             Ok(runtime) => runtime.block_on(LocalSet::new().run_until(self.drive())),
             Err(error) => {
-                tracing::error!(%error, "could not start the cluster thread");
+                tracing::error!(
+                    %error,
+                    "could not start the cluster thread; check the limits on threads and open files, and \
+                     restart the server"
+                );
                 published.end(MembershipEnd::Left);
                 return;
             }
@@ -197,7 +201,11 @@ impl ClusterThread {
         let (listener, socket) = match sockets {
             Ok(sockets) => sockets,
             Err(error) => {
-                tracing::error!(%error, "could not use the cluster's sockets");
+                tracing::error!(
+                    %error,
+                    "could not use the cluster's sockets; check the limits on threads and open files, and \
+                     restart the server"
+                );
                 published.end(MembershipEnd::Left);
                 return register_threads;
             }

@@ -73,7 +73,8 @@ fn spawn_worker(
                 tracing::warn!(
                     why,
                     unsaid = suppressed,
-                    "the store did not respond to a request from the cluster thread"
+                    "the store did not respond to a request from the cluster thread; retrying. If this \
+                     continues, check the database"
                 );
             }
             if inputs.send(ClusterInput::Reply(RegisterRequestKind::from(&request), reply)).is_err() {

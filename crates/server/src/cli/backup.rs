@@ -73,7 +73,10 @@ fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Re
         return Err(CliError::with_kind(CliErrorKind::Usage, message));
     }
     let incomplete = |why: &dyn Display| {
-        CliError::new(ControlErrorKind::Fault, format!("the backup is incomplete: {why}"))
+        CliError::new(
+            ControlErrorKind::Fault,
+            format!("the backup is incomplete: {why}. Fix the cause, and run `stentor backup` again"),
+        )
     };
     match store_access {
         StoreAccess::Store(config) => with_checked_store(&config, output, |store| {

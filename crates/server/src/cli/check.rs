@@ -55,7 +55,9 @@ fn risks(config: &Config) -> Result<Vec<String>, String> {
 }
 
 fn unchecked(error: &str) -> Vec<String> {
-    vec![format!("could not check its settings: {error}")]
+    vec![format!(
+        "could not check its settings: {error}. Check that the database is reachable, and try again"
+    )]
 }
 
 /// Prints the risks as warnings. Neither a risk nor an unreachable database is a failure: a server starts anyway.
@@ -71,7 +73,8 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
     if config.store.embedded().is_some() {
         return Err(CliError::new(
             ControlErrorKind::Refused,
-            "this server uses no database: store.engine is neither \"postgres\" nor \"mongodb\"",
+            "this server uses no database: store.engine is neither \"postgres\" nor \"mongodb\", so there \
+             is nothing to check",
         ));
     }
     let unavailable = |error: String| CliError::new(ControlErrorKind::Unavailable, format!("store: {error}"));

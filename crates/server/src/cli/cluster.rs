@@ -185,7 +185,10 @@ fn member_name(name: &str) -> String {
 }
 
 fn to_failure(error: &dyn Display) -> CliError {
-    CliError::new(ControlErrorKind::Refused, format!("could not create the certificate: {error}"))
+    CliError::new(
+        ControlErrorKind::Refused,
+        format!("could not create the certificate: {error}. Check the name and the cluster's CA files"),
+    )
 }
 
 fn new_key() -> Result<KeyPair, CliError> {
@@ -246,7 +249,10 @@ pub(super) fn gossip_line() -> Result<Zeroizing<String>, CliError> {
     let mut key = Zeroizing::new([0; 32]);
     let filled = getrandom::fill(&mut *key);
     filled.map_err(|error| {
-        CliError::new(ControlErrorKind::Fault, format!("could not create the key: {error}"))
+        CliError::new(
+            ControlErrorKind::Fault,
+            format!("could not create the key: {error}. Check the system's random number source"),
+        )
     })?;
     Ok(Zeroizing::new(STANDARD.encode(*key) + "\n"))
 }

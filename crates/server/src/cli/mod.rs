@@ -128,7 +128,7 @@ fn run_server(source: ConfigSource, output: &CliOutput) -> Result<(), CliError> 
         std::process::exit(0);
     };
     // The log has the error, so it is not printed a second time.
-    tracing::error!(%error, "the server has to stop");
+    tracing::error!(%error, "the server has to stop; fix the cause in the error field, and start it again");
     let is_logged = tracing::enabled!(Level::ERROR) && !output.is_json;
     Err(CliError::new(error.kind(), if is_logged { String::new() } else { error.to_string() }))
 }

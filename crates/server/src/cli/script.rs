@@ -78,7 +78,13 @@ pub(super) fn run(
     let script = settings.compile().map_err(|why| CliError::new(ControlErrorKind::Refused, why))?;
     let hook = script.manifest.hooks.iter().copied().find(|hook| hook.name() == arguments.hook);
     let hook = hook.ok_or_else(|| {
-        CliError::new(ControlErrorKind::NotFound, format!("{name} has no function {}", arguments.hook))
+        CliError::new(
+            ControlErrorKind::NotFound,
+            format!(
+                "{name} has no function {}; define it in the script, or try another hook",
+                arguments.hook
+            ),
+        )
     })?;
     let domain = settings
         .domains

@@ -191,8 +191,12 @@ fn directory_url<'a>(config: &'a Config, arguments: &'a SetupArguments) -> &'a s
 }
 
 fn parse_document(text: &str) -> Result<DocumentMut, String> {
-    text.parse()
-        .map_err(|error: TomlError| format!("the configuration is not valid TOML: {}", error.message()))
+    text.parse().map_err(|error: TomlError| {
+        format!(
+            "the configuration is not valid TOML: {}. Correct the file, and run the command again",
+            error.message()
+        )
+    })
 }
 
 /// Sets a key in a section. The section `host` means the first host. Comments stay.

@@ -16,7 +16,11 @@ pub(crate) fn prepare_descriptors(streams_max: u64) {
     if limit.current.is_some_and(|current| current < most) {
         let all = Rlimit { current: Some(most), ..limit };
         if let Err(error) = setrlimit(Resource::Nofile, all) {
-            tracing::warn!(%error, "could not raise the file descriptor limit");
+            tracing::warn!(
+                %error,
+                "could not raise the file descriptor limit; raise it with LimitNOFILE= of systemd, or \
+                 ulimit -n"
+            );
         }
     }
     let descriptors = getrlimit(Resource::Nofile).current;

@@ -30,7 +30,7 @@ pub(crate) struct LogControl {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogError {
     /// The filter cannot be understood.
-    #[error("log filter: {0}")]
+    #[error("log filter: {0}. Correct filter under [log]")]
     Filter(#[from] tracing_subscriber::filter::ParseError),
     /// The process has a log already.
     #[error("log: {0}")]

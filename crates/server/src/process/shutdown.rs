@@ -53,7 +53,7 @@ async fn close(handles: ShutdownHandles<'_>, drain: Duration) {
     drop(close_control);
     let (control, ()) = tokio::join!(control, close_outgoing_peers(federation));
     if let Err(error) = control {
-        tracing::error!(%error, "control socket failed");
+        tracing::error!(%error, "control socket failed; this is a bug, please report it");
     }
     match cluster {
         Some(cluster) => wiring::leave_cluster(cluster).await,
@@ -75,7 +75,9 @@ async fn close_incoming_peers(federation: &FederationManager) {
         }
     };
     if timeout(PEER_DRAIN_TIMEOUT, all_gone).await.is_err() {
-        tracing::warn!("some connections of other servers did not close in time and were aborted");
+        tracing::warn!(
+            "some connections of other servers did not close in time and were aborted; no action is needed"
+        );
     }
 }
 
@@ -109,7 +111,10 @@ async fn drain_events(runtime_handle: &RuntimeHandle) {
         }
     };
     if timeout(PEER_DRAIN_TIMEOUT, all_done).await.is_err() {
-        tracing::warn!("some stanzas were still in flight at shutdown");
+        tracing::warn!(
+            "some stanzas were still in flight at shutdown; acknowledged messages are stored, so no \
+             action is needed"
+        );
     }
 }
 
@@ -130,7 +135,10 @@ async fn drain_sessions(
         () = wait_for_forced_stop(phase), if !drain.is_zero() => false,
     };
     if !have_ended {
-        tracing::warn!("some sessions did not close in time and were aborted");
+        tracing::warn!(
+            "some sessions did not close in time and were aborted; their clients can reconnect, so no \
+             action is needed"
+        );
     }
     runtime_handle.flush_entities().await;
 }

@@ -46,7 +46,10 @@ impl SystemdState<'_> {
 pub(crate) fn notify(state: SystemdState<'_>) {
     let Some(socket) = std::env::var_os(SOCKET).filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send(&socket, &state.lines()) {
-        tracing::warn!(%error, ?socket, "could not notify the service manager");
+        tracing::warn!(
+            %error, ?socket,
+            "could not notify the service manager; check NOTIFY_SOCKET and the service's unit file"
+        );
     }
 }
 

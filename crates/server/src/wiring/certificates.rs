@@ -17,7 +17,11 @@ pub(crate) fn check_certificates(config: &Config, connections: &ConnectionServic
     match load(config, connections) {
         Ok(true) => tracing::info!("loaded renewed certificates"),
         Ok(false) => {}
-        Err(error) => tracing::error!(%error, "could not load the certificates; the old ones stay in use"),
+        Err(error) => tracing::error!(
+            %error,
+            "could not load the certificates; the old ones stay in use. Correct the error, and run \
+             `stentor reload`"
+        ),
     }
     let services = &connections.services;
     let keystore = &connections.jobs.keystore;

@@ -95,7 +95,11 @@ fn warn_of_risks(settings: &dyn DatabaseConnector) {
     match settings.risks() {
         Ok(risks) => {
             for reason in risks {
-                tracing::warn!(reason, "the database could lose acknowledged messages");
+                tracing::warn!(
+                    reason,
+                    "the database could lose acknowledged messages; change the database setting in the \
+                     reason field"
+                );
             }
         }
         Err(error) => tracing::debug!(%error, "could not read the database's settings"),

@@ -81,7 +81,11 @@ fn components(
     let configured_components: BTreeMap<_, _> =
         configured_components.collect::<Result<_, UnusableFileError>>()?;
     for address in config.components.listen.iter().filter(|address| !address.ip().is_loopback()) {
-        tracing::warn!(%address, "the component port is unencrypted, and reachable from other machines");
+        tracing::warn!(
+            %address,
+            "the component port is unencrypted, and reachable from other machines; listen on a loopback \
+             address, or use components.listen_tls"
+        );
     }
     Ok(Arc::new(ComponentAcceptor {
         known: Arc::new(configured_components),

@@ -42,7 +42,7 @@ pub(crate) enum ServeError {
     )]
     Level(FormatLevel),
     /// A part of the start failed on its own thread.
-    #[error("the server could not start: {0}")]
+    #[error("the server could not start: {0}. Check the log for the cause, and start the server again")]
     TaskFailed(String),
     /// The cluster did not accept this member.
     #[error("cluster: {}{}", .0, cluster::join_hint(.0))]

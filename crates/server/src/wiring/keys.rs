@@ -95,7 +95,11 @@ impl CertificateSource for CertificateProvider {
         let cache = match load_certified_key(&files.0, &files.1) {
             Ok(key) => CachedCertificate { key: Some(Arc::new(key)), expires: now + CERTIFICATE_CACHE_TTL },
             Err(error) => {
-                tracing::warn!(domain = host, %error, "could not load the certificate of a domain");
+                tracing::warn!(
+                    domain = host, %error,
+                    "could not load the certificate of a domain; retrying. Put the domain's certificate \
+                     files on this server"
+                );
                 CachedCertificate {
                     key: before.and_then(|cache| cache.key),
                     expires: now + CERTIFICATE_ERROR_TTL,

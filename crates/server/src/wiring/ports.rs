@@ -35,7 +35,11 @@ pub(crate) fn bind_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> 
             {
                 Ok(port) => bound.push(BoundPort { setting, address, port }),
                 Err(error) if is_without_ipv6(address, addresses, &error) => {
-                    tracing::warn!(%address, setting, "this machine has no IPv6; not listening on this address");
+                    tracing::warn!(
+                        %address, setting,
+                        "this machine has no IPv6; not listening on this address. No action is needed \
+                         unless you want IPv6"
+                    );
                 }
                 Err(source) => return Err(ServeError::Listen { setting, address, source }),
             }

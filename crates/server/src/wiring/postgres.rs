@@ -46,7 +46,11 @@ impl DatabaseConnector for PostgresConfig {
         match ConnectionBudget::query(self, member) {
             Ok(budget) if budget.is_sufficient() => {}
             Ok(budget) => {
-                tracing::warn!(reason = %budget, "the database allows too few connections")
+                tracing::warn!(
+                    reason = %budget,
+                    "the database allows too few connections; raise its max_connections, or lower \
+                     store.readers and store.lanes"
+                )
             }
             Err(error) => tracing::debug!(%error, "could not read the database's connection limit"),
         }

@@ -39,7 +39,9 @@ fn to_guest_error(error: StanzaError) -> AccountLinkError {
         StanzaCondition::ItemNotFound => AccountLinkError::Invalid,
         StanzaCondition::ResourceConstraint => AccountLinkError::Busy,
         StanzaCondition::NotAcceptable => AccountLinkError::Rejected(error.text.unwrap_or_else(|| {
-            "The password is too long, or contains a character that is not allowed.".into()
+            "The password is too long, or contains a character that is not allowed. Choose a different \
+             one."
+                .into()
         })),
         _ => AccountLinkError::Internal,
     }

@@ -311,8 +311,9 @@ fn outage_logs_three_lines() {
     server.wait_for("the operator ran a command");
 
     let expected = [
-        "the database did not respond; retrying",
-        "the store did not respond to a request from the cluster thread",
+        "the database did not respond; retrying. If this continues, check the database and the network",
+        "the store did not respond to a request from the cluster thread; retrying. If this continues, \
+         check the database",
         "the database is responding again",
     ];
     set(&postgres, "default_transaction_read_only", "on");

@@ -197,7 +197,10 @@ impl OpenDatabase {
             return Ok(false);
         }
         if self.rows.sealed_memtable_count() >= SEALED_MAX {
-            tracing::warn!("the disk is too slow for the store; writes wait until it has caught up");
+            tracing::warn!(
+                "the disk is too slow for the store; writes wait until it has caught up. If this happens \
+                 often, use a faster disk"
+            );
         }
         while self.rows.sealed_memtable_count() >= SEALED_MAX {
             // This fails once the worker has ended.
@@ -260,7 +263,11 @@ impl OrderedTable for FjallTable {
         drop(view);
         repair.call_once(|| {
             if let Err(error) = self.repair_tables() {
-                tracing::error!(fault = %error, "could not repair the store");
+                tracing::error!(
+                    fault = %error,
+                    "could not repair the store; check the disk and its free space, then run `stentor \
+                     store check`"
+                );
             }
         });
         work(&self.view())

@@ -56,7 +56,8 @@ fn repair_journal(files: &Path, path: &Path, is_newest: bool) -> io::Result<bool
     } else if !rest.is_empty() {
         tracing::warn!(
             bytes = rest.len(),
-            "dropped a commit that was unfinished when the system stopped (it had not been acknowledged)"
+            "dropped a commit that was unfinished when the system stopped (it had not been acknowledged); \
+             no action is needed"
         );
     }
     if is_newest || !rest.is_empty() {

@@ -28,7 +28,11 @@ pub(super) fn run(table: &impl OrderedTable) -> Result<(), StoreError> {
             match owner_index::update(&view, &owner, &ChangedRows::ALL, &mut changes) {
                 // One damaged owner must not keep all others from being served.
                 Err(error @ StoreError::Corrupt(_)) => {
-                    tracing::error!(owner = owner.address, fault = %error, "could not index an owner")
+                    tracing::error!(
+                        owner = owner.address, fault = %error,
+                        "could not index an owner; its data is damaged. Run `stentor store check`, and \
+                         restore a backup to recover it"
+                    )
                 }
                 updated => updated?,
             }

@@ -160,7 +160,11 @@ impl<T: OrderedTable> OrderedBackend<T> {
             return Ok(());
         }
         self.table.apply(changes).inspect_err(|error| {
-            tracing::error!(fault = %error, "a commit failed; the store accepts no more writes until the server restarts");
+            tracing::error!(
+                fault = %error,
+                "a commit failed; the store accepts no more writes until the server restarts. Check the \
+                 disk and its free space"
+            );
             // Only the first reason counts.
             let _ = self.failure.set(error.to_string());
         })

@@ -23,7 +23,11 @@ pub(super) fn quarantine(files: &Path, file: &Path, loss: &str) -> io::Result<()
     }
     let mut list = File::options().create(true).append(true).open(folder.join(LOSSES))?;
     writeln!(list, "{} was damaged: {loss}. A copy was saved as {}", file.display(), copy.display())?;
-    tracing::error!(file = %file.display(), loss, "a file of the store is damaged; continuing without that part");
+    tracing::error!(
+        file = %file.display(), loss,
+        "a file of the store is damaged; continuing without that part. Run `stentor store check`, and \
+         restore a backup to recover the lost rows"
+    );
     sync_tree(&folder)
 }
 

@@ -101,10 +101,13 @@ impl fmt::Debug for PostgresConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum PostgresOpenError {
     /// The URL is invalid, or has an unsupported parameter.
-    #[error("the URL of the database cannot be used: {0}")]
+    #[error("the URL of the database cannot be used: {0}. Correct the URL")]
     Url(String),
     /// The CA certificates cannot be read.
-    #[error("the database's CA certificates cannot be read: {0}")]
+    #[error(
+        "the database's CA certificates cannot be read: {0}. Check store.authority, or sslrootcert in the \
+         URL"
+    )]
     CaCertificates(String),
     /// The database refuses the connection, or cannot be reached.
     #[error("the database at {location}: {reason}")]
@@ -244,7 +247,11 @@ impl PostgresContext {
                 Ok(read) => return (with(&read.plain), read.verbatim.map(|verbatim| with(&verbatim))),
                 Err(error) => {
                     let file = file.display();
-                    tracing::warn!(%file, %error, "could not read the database's password; using the previous one");
+                    tracing::warn!(
+                        %file, %error,
+                        "could not read the database's password; using the previous one. Check \
+                         store.password_file and its permissions"
+                    );
                 }
             }
         }

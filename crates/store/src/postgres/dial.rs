@@ -92,7 +92,11 @@ async fn open(
         && is_without_tls(&error)
         && !has_no_tls(address).await
     {
-        return Err(DatabaseError::Transient("the database has reached its connection limit".to_owned()));
+        return Err(DatabaseError::Transient(
+            "the database has reached its connection limit; raise its max_connections, or close other \
+             connections"
+                .to_owned(),
+        ));
     }
     Err(DatabaseError::from(&error))
 }

@@ -135,7 +135,9 @@ impl PostgresStore {
         kept.map(|bytes| bytes.try_into().map(StoreSecret)).transpose().map_err(|_| {
             PostgresOpenError::Database {
                 location: self.target.location.clone(),
-                reason: "the secret in its table \"cluster\" does not have 32 bytes".to_owned(),
+                reason: "the secret in its table \"cluster\" does not have 32 bytes; restore the database \
+                     from a backup"
+                    .to_owned(),
             }
         })
     }

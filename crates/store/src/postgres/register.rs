@@ -153,7 +153,10 @@ fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
         match serde_json::from_str(&info) {
             Ok(info) => members.insert(MemberId(id.unsigned_abs()), ClusterMember { info, is_draining }),
             Err(error) => {
-                return Ok(Err(format!("the record of cluster member {id} cannot be read: {error}")));
+                return Ok(Err(format!(
+                    "the record of cluster member {id} cannot be read: {error}. Check that all cluster \
+                     members run compatible versions; otherwise restore a backup"
+                )));
             }
         };
     }

@@ -54,7 +54,11 @@ impl WriterLane {
     pub(super) fn connect(&mut self) -> bool {
         let connected = catch_panic(|| self.backend.connect());
         if let Some(Err(error)) = &connected {
-            tracing::warn!(fault = %error, "could not open another connection for writes; continuing with fewer");
+            tracing::warn!(
+                fault = %error,
+                "could not open another connection for writes; continuing with fewer. Check the \
+                 database's connection limit"
+            );
         }
         connected == Some(Ok(()))
     }

@@ -61,7 +61,11 @@ pub(crate) fn run(
     std::thread::scope(|scope| {
         let start = |_| Builder::new().name("store-writer".to_owned()).spawn_scoped(scope, serve).map(drop);
         if let Err(error) = (1..count).try_for_each(start) {
-            tracing::warn!(%error, "could not start a thread for writes; continuing with fewer");
+            tracing::warn!(
+                %error,
+                "could not start a thread for writes; continuing with fewer. Check the system's limit on \
+                 threads"
+            );
         }
         serve();
     });
@@ -233,7 +237,10 @@ fn report(outcomes: Vec<CommitOutcome<u16>>, notifier: &CommitNotifier) {
             Some(completion) => {
                 catch_panic(|| completion.on_committed(results));
             }
-            None => tracing::error!(arbiter, "results for an arbiter that is not registered"),
+            None => tracing::error!(
+                arbiter,
+                "results for an arbiter that is not registered; this is a bug, please report it"
+            ),
         }
     }
 }

@@ -234,7 +234,8 @@ impl VCardPhoto {
         let text = photo.child("BINVAL", VCARD).map(ElementRef::text).unwrap_or_default();
         let base64: String = text.split_ascii_whitespace().collect();
         let invalid = |_| {
-            StanzaError::new(StanzaCondition::NotAcceptable).with_text("The picture is not valid Base64.")
+            StanzaError::new(StanzaCondition::NotAcceptable)
+                .with_text("The picture is not valid Base64. Encode it again.")
         };
         let data = STANDARD.decode(&base64).map_err(invalid)?;
         if data.is_empty() {

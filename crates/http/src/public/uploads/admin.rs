@@ -33,7 +33,7 @@ pub enum UploadAdminError {
     #[error("too many operations on uploaded files are in progress; try again")]
     Busy,
     /// The disk or the S3 server failed. A part of the work may be done.
-    #[error("could not access the uploaded files: {0}")]
+    #[error("could not access the uploaded files: {0}. Run `stentor check` to test the upload storage")]
     Storage(String),
 }
 

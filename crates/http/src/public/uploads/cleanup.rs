@@ -23,7 +23,10 @@ const IS_TOO_OLD: &str = "it is too old";
 pub(super) const ACCOUNT_IS_REMOVED: &str = "its account was removed";
 
 fn log_scan_error(error: UploadError) {
-    tracing::error!(target: LOG_TARGET, %error, "could not look for old uploads");
+    tracing::error!(
+        target: LOG_TARGET, %error,
+        "could not look for old uploads; retrying later. Run `stentor check` to test the upload storage"
+    );
 }
 
 /// Deletes the files of each account whose removal this process has recorded.
@@ -37,7 +40,11 @@ pub(super) async fn clean_after_removals(
                 upload_manager.remove_due_files(&files).await;
             }
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, %account, %error, "could not look for the uploads of a removed account")
+                tracing::error!(
+                    target: LOG_TARGET, %account, %error,
+                    "could not look for the uploads of a removed account; run `stentor check` to test the \
+                     upload storage"
+                )
             }
         }
     }
@@ -179,7 +186,10 @@ impl UploadManager {
         let removed = self.try_remove(file, why).await;
         if let Err(error) = &removed {
             let UploadedFile { account, name, .. } = file;
-            tracing::error!(target: LOG_TARGET, %account, name, %error, why, "could not remove an uploaded file");
+            tracing::error!(
+                target: LOG_TARGET, %account, name, %error, why,
+                "could not remove an uploaded file; run `stentor check` to test the upload storage"
+            );
         }
         removed.is_ok()
     }

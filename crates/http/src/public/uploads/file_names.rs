@@ -40,7 +40,11 @@ impl UploadManager {
         }
         let note = format!("{}/{}", file_folder(file), URL_SAFE_NO_PAD.encode(shorten(name)));
         if let Err(error) = self.storage.create_note(note).await {
-            tracing::error!(%error, "could not store the name of an uploaded file");
+            tracing::error!(
+                %error,
+                "could not store the name of an uploaded file; run `stentor check` to test the upload \
+                 storage"
+            );
         }
     }
 
@@ -49,7 +53,11 @@ impl UploadManager {
             return;
         }
         if let Err(error) = self.remove_notes_in(file_folder(file)).await {
-            tracing::error!(%error, "could not remove the name of an uploaded file");
+            tracing::error!(
+                %error,
+                "could not remove the name of an uploaded file; run `stentor check` to test the upload \
+                 storage"
+            );
         }
     }
 

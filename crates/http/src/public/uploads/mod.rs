@@ -127,10 +127,18 @@ impl UploadManager {
         if let Err(error) =
             self.storage.create_note(expiry_index::path(&file.account, expiry_index::hour(unix_time()))).await
         {
-            tracing::error!(%error, "could not record the time of an upload; it may be deleted up to a week late");
+            tracing::error!(
+                %error,
+                "could not record the time of an upload; it may be deleted up to a week late. Check the \
+                 permissions and free space of the upload storage"
+            );
         }
         if let Err(error) = self.enforce_quota(&file).await {
-            tracing::error!(%error, "could not look for an account's oldest uploads");
+            tracing::error!(
+                %error,
+                "could not look for an account's oldest uploads; run `stentor check` to test the upload \
+                 storage"
+            );
         }
         Ok(())
     }

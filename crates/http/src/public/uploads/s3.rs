@@ -24,7 +24,9 @@ use crate::limits::{BUCKET_RESPONSE_BYTES_MAX, BUCKET_RETRY_DELAYS, BUCKET_TIMEO
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BucketError {
     /// The server is unreachable, did not respond in time, or has an error. It may have carried out the request.
-    #[error("cannot use the S3 server {endpoint}: {why}")]
+    #[error(
+        "cannot use the S3 server {endpoint}: {why}. Check s3.endpoint, and that this machine can reach it"
+    )]
     Unavailable {
         /// The server's address.
         endpoint: String,

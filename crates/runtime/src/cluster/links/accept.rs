@@ -77,7 +77,11 @@ impl LinkAcceptor {
                 Ok((stream, from)) => self.accept(stream, from),
                 // Mostly the system has no more file descriptors. Some may become free.
                 Err(error) => {
-                    tracing::warn!(%error, "could not accept a connection to the cluster's port");
+                    tracing::warn!(
+                        %error,
+                        "could not accept a connection to the cluster's port; retrying. If this \
+                         continues, check the limit on open files"
+                    );
                     sleep(Duration::from_millis(100)).await;
                 }
             }

@@ -104,7 +104,11 @@ impl FrameDispatcher {
         self.malformed += 1;
         if now >= self.next_warning_at {
             self.next_warning_at = now + WARNING_INTERVAL_MS;
-            tracing::warn!(member = self.member.0, %error, "ignored a frame from a cluster member");
+            tracing::warn!(
+                member = self.member.0, %error,
+                "ignored a frame from a cluster member; check that all cluster members run compatible \
+                 versions, and report a bug if they do"
+            );
         }
     }
 }

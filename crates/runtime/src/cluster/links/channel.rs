@@ -203,7 +203,11 @@ impl LinkChannel {
         match stream.get_mut().0.detach() {
             Ok(socket) => state.accepted = Some((socket, stream, state.connection)),
             Err(error) => {
-                tracing::warn!(%error, "could not move a cluster member's connection to another thread");
+                tracing::warn!(
+                    %error,
+                    "could not move a cluster member's connection to another thread; the cluster members \
+                     reconnect automatically"
+                );
                 if let Some(link) = &mut state.link {
                     link.on_disconnected(now);
                 }
@@ -308,7 +312,10 @@ impl LinkChannel {
 
 /// Logs a message that could not be encoded, which is a bug.
 fn log_encode_error(error: WireError) {
-    tracing::error!(%error, "could not encode a message for another cluster member");
+    tracing::error!(
+        %error,
+        "could not encode a message for another cluster member; this is a bug, please report it"
+    );
 }
 
 #[cfg(test)]

@@ -51,8 +51,11 @@ pub(in crate::cluster) async fn run(
             match stream.get_mut().0.attach(socket) {
                 Ok(()) => link_driver.serve(*stream, connection).await,
                 Err(error) => {
-                    tracing::warn!(member = member.0, %error, "could not move a cluster member's connection to \
-                         another thread");
+                    tracing::warn!(
+                        member = member.0, %error,
+                        "could not move a cluster member's connection to another thread; the cluster \
+                         members reconnect automatically"
+                    );
                     link_driver.on_disconnected(Some(connection));
                 }
             }

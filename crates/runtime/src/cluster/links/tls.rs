@@ -43,7 +43,10 @@ pub enum ClusterTlsError {
     #[error("the cluster member's certificate is not for {0}: issue one with this DNS name")]
     OtherName(String),
     /// The CA, the certificate or the key cannot be used.
-    #[error("the cluster's certificates cannot be used: {0}")]
+    #[error(
+        "the cluster's certificates cannot be used: {0}. Check the files named under [cluster] with \
+         `stentor check`"
+    )]
     Unusable(String),
 }
 

@@ -104,8 +104,9 @@ impl MySqlSource {
         let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
         let connection =
             runtime.block_on(async { tokio::time::timeout(CONNECT_TIMEOUT, Conn::new(options)).await });
-        let connection =
-            connection.map_err(|_| failed(&"it does not respond"))?.map_err(|error| failed(&error))?;
+        let connection = connection
+            .map_err(|_| failed(&"it does not respond; check the host and port in the URL"))?
+            .map_err(|error| failed(&error))?;
         Ok(Self { connection, runtime, display_name })
     }
 }

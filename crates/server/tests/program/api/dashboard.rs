@@ -16,7 +16,10 @@ fn settings_show_effective_values_without_secrets() {
     let all = api.call("settings", json!({ "all": true }));
     assert!(column(&all, "name").contains(&"limits.depth_max") && !all.to_string().contains("hidden"));
     let warnings = api.call("warnings", json!({}));
-    assert!(column(&warnings, "message").contains(&"setting needs a restart"), "{warnings}");
+    assert!(
+        column(&warnings, "message").contains(&"setting needs a restart; restart the server to apply it"),
+        "{warnings}"
+    );
     api.stop();
 }
 

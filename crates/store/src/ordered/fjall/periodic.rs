@@ -43,7 +43,7 @@ impl Drop for PeriodicThread {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("a thread of the store panicked");
+            tracing::error!("a thread of the store panicked; this is a bug, please report it");
         }
     }
 }
