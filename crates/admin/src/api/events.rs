@@ -21,7 +21,7 @@ const EVENTS: &[(&str, &[&str], &str)] = &[
     ("Item", &["item.published"], "service node item_id? publisher? +xml"),
     ("Pep", &["pep.published"], "account node item_id +xml"),
     ("Account", &["account.created", "account.disabled", "account.enabled", "account.removed"], "account"),
-    ("Report", &["report.created"], "account reported reason report_id +comment"),
+    ("Report", &["report.created"], "account reported reason report_id full_report_id +comment"),
     ("Dropped", &["webhook.dropped"], "count"),
     ("Test", &["webhook.test"], "webhook"),
 ];

@@ -64,8 +64,14 @@ impl AccountListener for AccountWebhooks {
             }
             AccountFact::Reported(report @ UserReport { reporter, reported, reason, comment, .. }) => {
                 // Operations name a report together with the host that keeps it.
-                let report_id = format!("{}@{}", report.id(), account.jid().domain());
-                let data = json!({ "account": reporter, "reported": reported, "reason": reason, "report_id": report_id });
+                let full_id = format!("{}@{}", report.id(), account.jid().domain());
+                let data = json!({
+                    "account": reporter,
+                    "reported": reported,
+                    "reason": reason,
+                    "report_id": report.id(),
+                    "full_report_id": full_id,
+                });
                 account.emit_event(
                     EventDraft::new(WebhookEventKind::ReportCreated, data)
                         .with_text(EventText::Field("comment", comment)),

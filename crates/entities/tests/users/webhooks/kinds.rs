@@ -155,8 +155,9 @@ fn items_and_reports_have_events() {
     scenario.sends(JULIET, &format!("<iq type='set' id='b'>{block}</iq>"));
     let data = json!({ "account": account, "reported": ROMEOS, "reason": "spam", "comment": "why" });
     let reported = check(&mut scenario, "report.created", data);
-    let (id, host) = reported["report_id"].as_str().unwrap().split_once('@').unwrap();
-    assert_eq!((id.len(), host), (20, "a.example"));
+    let id = reported["report_id"].as_str().unwrap();
+    assert_eq!(id.len(), 20);
+    assert_eq!(reported["full_report_id"], format!("{id}@a.example"));
 }
 
 #[test]
