@@ -37,6 +37,9 @@ pub(crate) fn stamp(stanza: &mut Stanza, by: &str, unix: u64) {
 
 /// Marks a message that `domain` has kept since `unix`, and now passes on. If others have delayed it before, only the
 /// earliest of their delays stays, because the stamp is the time of the original sending (section 2).
+///
+/// A message cannot have been sent after it was received, so a delay later than `unix` is replaced. If the clock of
+/// another cluster member has caused it, the new stamp is wrong by no more than the difference of the clocks.
 pub(crate) fn stamp_in_transit(stanza: &mut Stanza, domain: &str, unix: u64) {
     let earliest = stanza
         .children()
@@ -44,8 +47,8 @@ pub(crate) fn stamp_in_transit(stanza: &mut Stanza, domain: &str, unix: u64) {
         .map(|child| stanza.element(child))
         .filter(|delay| delay.attribute("from") != Some(domain))
         .filter_map(|delay| {
-            let time = parse_timestamp(delay.attribute("stamp")?)?;
-            Some((time, delay))
+            let (_, time) = parse_timestamp(delay.attribute("stamp")?)?;
+            (time <= unix).then_some((time, delay))
         })
         .min_by_key(|(time, _)| *time);
     match earliest {

@@ -123,7 +123,8 @@ fn assert_one_delay(stanzas: &[String], expected: &str) {
 fn message_that_waits_twice_has_only_its_first_delay() {
     let first = "2020-01-01T00:00:00Z";
     let content = |stamp: &str| format!("<body>Hi</body><delay xmlns='urn:xmpp:delay' stamp='{stamp}'/>");
-    for (stamp, expected) in [(first, first), ("yesterday", "from='a.example'")] {
+    let ours = "from='a.example' stamp='2023-";
+    for (stamp, expected) in [(first, first), ("yesterday", ours), ("2999-01-01T00:00:00Z", ours)] {
         let mut scenario = Scenario::federated(&[]);
         scenario.account(ALICE);
         let content = content(stamp);
