@@ -21,10 +21,15 @@ fn with_rights(home: &str) -> Scenario {
     scenario
 }
 
-fn affiliates(scenario: &mut Scenario, home: &str, who: &str) {
+/// Hamlet asks to make `who` a member. Returns what he gets at once.
+fn requests_affiliation(scenario: &mut Scenario, home: &str, who: &str) -> String {
     let member =
         format!("<affiliations node='{NODE}'><affiliation jid='{who}' affiliation='member'/></affiliations>");
-    assert!(requests_at(scenario, (HAMLET, home), "set", "#owner", &member).contains("type='result'"));
+    requests_at(scenario, (HAMLET, home), "set", "#owner", &member)
+}
+
+fn affiliates(scenario: &mut Scenario, home: &str, who: &str) {
+    assert!(requests_affiliation(scenario, home, who).contains("type='result'"));
 }
 
 fn may_read(scenario: &mut Scenario, client: &str, home: &str) -> bool {
@@ -146,7 +151,13 @@ fn right_that_is_reported_after_the_removal_ends() {
 fn recreates_before_the_report(scenario: &mut Scenario, home: &str) {
     creates_at(scenario, home, &[("access_model", "whitelist")]);
     scenario.loses_forwards = true;
-    affiliates(scenario, home, NAME);
+    let mut response = requests_affiliation(scenario, home, NAME);
+    if response.is_empty() {
+        // In a cluster, the response waits until the lost report has timed out.
+        scenario.advance_time(10);
+        response = scenario.take(HAMLET).concat();
+    }
+    assert!(response.contains("type='result'"), "{home}: {response}");
     scenario.restarts();
     assert_eq!(scenario.command(NAME, EntityCommand::RemoveAccount), CommandReply::Done);
     scenario.account(NAME);
