@@ -268,7 +268,10 @@ fn changed_claims_end_a_subscription_and_refuse_a_new_nickname() {
 #[test]
 fn message_waits_until_a_changed_script_has_decided_about_subscribers() {
     for is_room_lost in [false, true] {
-        let mut scenario = super::subscribers::new_scenario();
+        let mut scenario = Scenario::archiving();
+        // Only the accounts of a host with a provider have claims.
+        scenario.changes_profile(|profile| profile.has_provider = true);
+        let mut scenario = super::subscribers::subscribed(scenario, &[]);
         has_claim(&mut scenario, CAROL, true);
         scenario.sends(C, &request("nick='carol'", &["messages"]));
         scenario.clear();
