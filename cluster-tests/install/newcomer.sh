@@ -31,7 +31,7 @@ certificate() {
 follow install.md "3. Open the ports" first
 follow install.md "4. Install" first
 follow install.md "5. Create accounts" first
-follow install.md "Does it work?" first
+follow install.md "Check the installation" first
 # Others reach this network no more than any private one. But they would find the server, and trust it.
 ! stentor check dns example.org >found
 grep '_xmpps-server._tcp.example.org SRV: example.org:5270' found
