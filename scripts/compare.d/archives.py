@@ -1,7 +1,6 @@
 """The servers of scripts/compare with an archive (XEP-0313) of every account's messages."""
 
 import contextlib
-import json
 import re
 import time
 import urllib.request
@@ -72,9 +71,6 @@ class StentorMillions(StentorArchive):
     def archived(self, localpart, count, last):
         """So many messages to an account, up to that id, all delivered."""
         owner, sender = f"{localpart}@{self.domain}", f"friend@{self.domain}"
-        runs = {"v": 1, "runs": [[last + 1, 2**63 - 1]]}
-        yield self.record(localpart, "log", "open", json.dumps(runs))
-        yield self.record(localpart, "log", "quiet", '{"v":1}')
         # By hand, for there are millions: nothing in them has to be escaped.
         before = (f'{{"entry":{{"kind":"u","owner":"{owner}","contact":"{sender}","value":"<log:entry '
                   f"xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='")
@@ -84,7 +80,7 @@ class StentorMillions(StentorArchive):
         for begin in range(last - count + 1, last + 1, LINES_AT_ONCE):
             ids = range(begin, min(begin + LINES_AT_ONCE, last + 1))
             yield "".join([f"{before}{number >> 10}{after}{number}}}}}\n" for number in ids])
-        yield f'{{"tail":{{"kind":"u","owner":"{owner}","id":{last}}}}}\n'
+        yield from self.archive_state(localpart, last)
 
     @contextlib.contextmanager
     def running(self, *arguments):

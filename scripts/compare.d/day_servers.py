@@ -2,7 +2,6 @@
 
 import contextlib
 import itertools
-import json
 import random
 import subprocess
 import sys
@@ -230,9 +229,7 @@ class StentorDay(DayServer, Stentor):
                     value = (f"<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' "
                              f"at='{entry.milliseconds}' {way} archive='1'>{entry.stanza()}</log:entry>")
                     yield f'{{"entry":{{{owner},"id":{last},"contact":"{entry.peer}@{DOMAIN}","value":"{value}"}}}}\n'
-                yield self.record(name, "log", "open", json.dumps({"v": 1, "runs": [[last + 1, 2**63 - 1]]}))
-                yield self.record(name, "log", "quiet", '{"v":1}')
-                yield f'{{"tail":{{{owner},"id":{last}}}}}\n'
+                yield from self.archive_state(name, last)
 
     def disk_bytes(self) -> int:
         return super().disk_bytes() if self.postgres else folder_bytes(self.folder / "data")

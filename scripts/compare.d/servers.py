@@ -10,6 +10,7 @@ import json
 import os
 import pwd
 import re
+import secrets
 import shutil
 import signal
 import socket
@@ -17,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
@@ -303,6 +305,15 @@ class Stentor(Server):
         row = {"kind": "u", "owner": f"{localpart}@{self.domain}", "collection": collection, "key": key,
                "version": 1, "value": value}
         return json.dumps({"record": row}) + "\n"
+
+    def archive_state(self, localpart: str, last: int) -> Iterator[str]:
+        """The lines that follow an archive's entries. `last` is the ID of its last entry, and all were delivered."""
+        yield self.record(localpart, "log", "open", json.dumps({"v": 1, "runs": [[last + 1, 2**63 - 1]]}))
+        yield self.record(localpart, "log", "quiet", '{"v":1}')
+        # The key of the IDs that clients see. The server stores it with an account's first message.
+        key = [secrets.token_hex(16), secrets.token_hex(16)]
+        yield self.record(localpart, "state", "ids", json.dumps({"v": 1, "key": key}))
+        yield json.dumps({"tail": {"kind": "u", "owner": f"{localpart}@{self.domain}", "id": last}}) + "\n"
 
 
 class StentorKept(Stentor):

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Serialize;
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
 const BUFFER_BYTES: usize = 1 << 20;
@@ -93,7 +94,16 @@ impl<W: Write> SeedBackupWriter<W> {
         let Some(id) = last else { return Ok(()) };
         self.write_record(of, "log", "open", &format!(r#"{{"v":1,"runs":[[{},{}]]}}"#, id + 1, i64::MAX))?;
         self.write_record(of, "log", "quiet", r#"{"v":1}"#)?;
+        self.write_id_key(of)?;
         self.write_row(&SeedBackupLine::Tail { kind, owner, id })
+    }
+
+    /// Writes the key of an archive's public IDs. Without it, the server knows none of the IDs that it shows.
+    fn write_id_key(&mut self, of: SeedOwner) -> io::Result<()> {
+        let SeedOwner(kind, _) = of;
+        let collection = if kind == 'r' { "room" } else { "state" };
+        let key = [hex(&random::<16>()?), hex(&random::<16>()?)];
+        self.write_record(of, collection, "ids", &json!({ "v": 1, "key": key }).to_string())
     }
 
     /// Writes the state of a service's directory: it has `count` public rooms or nodes, and all indexes are built.
