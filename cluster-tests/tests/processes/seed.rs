@@ -36,9 +36,14 @@ fn items(list: &TestElement, attribute: &str) -> Vec<String> {
     values
 }
 
-/// The ids of the messages in an archive.
+/// The ids of the messages in an archive. It also checks that a query can continue after the last one.
 fn archive(client: &mut TestClient, of: &str) -> Result<Vec<String>> {
     let (results, _) = send_iq(client, "set", of, "<query xmlns='urn:xmpp:mam:2'/>")?;
+    let last = results.last().and_then(|message| message.child("result")?.attribute("id"));
+    let last = last.ok_or("the archive is empty")?;
+    let page = format!("<set xmlns='http://jabber.org/protocol/rsm'><after>{last}</after></set>");
+    let (later, _) = send_iq(client, "set", of, &format!("<query xmlns='urn:xmpp:mam:2'>{page}</query>"))?;
+    assert!(later.is_empty(), "{later:?}");
     let id = |result: &TestElement| {
         result.child("result")?.child("forwarded")?.child("message")?.attribute("id").map(str::to_owned)
     };
