@@ -234,30 +234,31 @@ impl<'a> BatchColumns<'a> {
     pub(super) fn shape(&self) -> StatementShape {
         let is_rare = !self.amended.numbered.id.is_empty()
             || !self.replaced.version.is_empty()
-            || !self.deleted.key.is_empty()
             || !self.erased.first.is_empty()
             || !self.accounts.1.is_empty()
             || !self.guards.version.is_empty();
         if is_rare {
             return StatementShape { has_rare: true, ..StatementShape::default() };
         }
-        let [tails, entries, named, puts, removed, trimmed] = [
+        let [tails, entries, named, puts, removed, trimmed, deleted] = [
             self.tails.tail.len(),
             self.entries.value.len(),
             self.named.slot.len(),
             self.puts.version.len(),
             self.removed.id.len(),
             self.trimmed.1.len(),
+            self.deleted.key.len(),
         ];
         StatementShape {
             is_scalar: self.owners.len() == 1
                 && tails == entries
-                && entries.max(puts).max(removed).max(trimmed) <= 1,
+                && entries.max(puts).max(removed).max(trimmed).max(deleted) <= 1,
             has_appended: tails > 0,
             has_named: named > 0,
             has_put: puts > 0,
             has_removed: removed > 0,
             has_trimmed: trimmed > 0,
+            has_deleted: deleted > 0,
             has_rare: false,
         }
     }
@@ -295,10 +296,12 @@ impl<'a> BatchColumns<'a> {
             self.trimmed.0.bind(&mut to);
             to.column(&self.trimmed.1);
         }
+        if shape.has_deleted || shape.has_rare {
+            self.deleted.bind(&mut to);
+        }
         if shape.has_rare {
             self.amended.bind(&mut to);
             self.replaced.bind(&mut to);
-            self.deleted.bind(&mut to);
             self.erased.owners.bind(&mut to);
             to.column(&self.erased.first);
             to.column(&self.erased.is_kept);
@@ -446,4 +449,32 @@ impl ToSql for StoredOwnerName {
     }
 
     to_sql_checked!();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_engine::Collection;
+    use stentor_xmpp::BareJid;
+
+    /// Push notifications and rooms delete records all day. The whole statement costs about twice as much.
+    #[test]
+    fn deleting_records_does_not_need_the_whole_statement() {
+        for (keys, is_scalar, parameters) in [(&["a"][..], true, 5), (&["a", "b"][..], false, 8)] {
+            let delete = |key: &&str| StoreWrite::Delete { collection: Collection("c"), key: (*key).into() };
+            let set = WriteSet {
+                owner: EntityKey::User(BareJid::parse("romeo@example.org").unwrap()),
+                epoch: Epoch(1),
+                ticket: 1,
+                writes: keys.iter().map(delete).collect(),
+                offer_role: None,
+            };
+            let batch = WriteBatch { number: 1, sets: vec![set] };
+            let columns = BatchColumns::from_batch(&batch);
+            let shape = columns.shape();
+            assert_eq!(shape, StatementShape { is_scalar, has_deleted: true, ..StatementShape::default() });
+            assert_eq!(columns.parameters(shape, Vec::new()).len(), parameters);
+            assert_eq!(shape.statement().matches("DELETE").count(), 1);
+        }
+    }
 }

@@ -22,6 +22,7 @@ pub(super) struct StatementShape {
     pub(super) has_put: bool,
     pub(super) has_removed: bool,
     pub(super) has_trimmed: bool,
+    pub(super) has_deleted: bool,
     /// True if the statement has all parts, with arrays.
     pub(super) has_rare: bool,
 }
@@ -35,6 +36,7 @@ enum PartGroup {
     Put,
     Removed,
     Trimmed,
+    Deleted,
     Rare,
 }
 
@@ -63,24 +65,24 @@ const PARTS: &[StatementPart] = &[
     (PartGroup::Put, "puts", "p", RECORD),
     (PartGroup::Removed, "removed", "a", &[IX, OWNER, ID]),
     (PartGroup::Trimmed, "trimmed", "b", &[IX, OWNER, ID, ("last", "bigint")]),
+    (PartGroup::Deleted, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
     (PartGroup::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
     (PartGroup::Rare, "replaced", "q", RECORD),
-    (PartGroup::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
     (PartGroup::Rare, "erased", "x", &[IX, OWNER, FIRST_ID, ("is_kept", "boolean")]),
     (PartGroup::Rare, "guards", "g", &[IX, OWNER, COLLECTION, KEY, VERSION]),
     (PartGroup::Rare, "accounts", "k", &[IX, OWNER, ("skeleton", "bytea")]),
 ];
 
 /// The number of the kind that has all parts. The others are below it.
-const WHOLE: usize = 64;
+const WHOLE: usize = 128;
 
 /// The statement of each kind, from its first use on.
 static STATEMENTS: [OnceLock<String>; WHOLE + 1] = [const { OnceLock::new() }; _];
 
 impl StatementShape {
     fn number(self) -> usize {
-        let Self { is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare } = self;
-        let bits = [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed];
+        let Self { is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_deleted, has_rare } = self;
+        let bits = [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_deleted];
         if has_rare { WHOLE } else { bits.iter().rev().fold(0, |number, bit| number * 2 + usize::from(*bit)) }
     }
 
@@ -98,6 +100,7 @@ impl StatementShape {
                 PartGroup::Put => self.has_put,
                 PartGroup::Removed => self.has_removed,
                 PartGroup::Trimmed => self.has_trimmed,
+                PartGroup::Deleted => self.has_deleted,
                 PartGroup::Rare => false,
             }
     }
@@ -109,6 +112,7 @@ impl StatementShape {
             "put" => self.has(PartGroup::Put),
             "removed" => self.has(PartGroup::Removed),
             "trimmed" => self.has(PartGroup::Trimmed),
+            "deleted" => self.has(PartGroup::Deleted),
             "usual" => !self.has_rare,
             _ => self.has_rare,
         }
@@ -171,7 +175,7 @@ mod tests {
     #[test]
     fn each_statement_numbers_its_parameters_without_gaps() {
         for number in 0..=WHOLE {
-            let [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare] =
+            let [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_deleted, has_rare] =
                 std::array::from_fn(|bit| number >> bit & 1 == 1);
             let shape = StatementShape {
                 is_scalar,
@@ -180,6 +184,7 @@ mod tests {
                 has_put,
                 has_removed,
                 has_trimmed,
+                has_deleted,
                 has_rare,
             };
             assert_eq!(shape.number(), number);

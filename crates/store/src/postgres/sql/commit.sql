@@ -96,6 +96,13 @@ WITH lane AS (
 --]
 )
 --]
+--[ deleted
+, records_deleted AS (
+    DELETE FROM records r USING {deleted}
+    WHERE r.owner = d.owner AND r.collection = d.collection AND r.key = d.key
+        AND d.ix <> ALL ((SELECT refused FROM lane)::integer[])
+)
+--]
 --[ rare
 , entries_amended AS (
     UPDATE log l SET value = m.value FROM {amended}
@@ -108,11 +115,6 @@ WITH lane AS (
     SELECT q.owner, q.collection, q.key, q.long_key, q.version, q.value FROM {replaced}
     WHERE q.ix <> ALL ((SELECT refused FROM lane)::integer[])
     ON CONFLICT (owner, collection, key) DO UPDATE SET version = excluded.version, value = excluded.value
-)
-, records_deleted AS (
-    DELETE FROM records r USING {deleted}
-    WHERE r.owner = d.owner AND r.collection = d.collection AND r.key = d.key
-        AND d.ix <> ALL ((SELECT refused FROM lane)::integer[])
 )
 -- All other marks come from triggers, which also remove this one.
 , skeletons_marked AS (
