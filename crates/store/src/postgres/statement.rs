@@ -3,7 +3,6 @@
 //! arrays either.
 
 use crate::limits::INLINE_ERASE_MAX;
-use std::fmt::Write;
 use std::sync::OnceLock;
 
 const TEMPLATE: &str = include_str!("sql/commit.sql");
@@ -81,7 +80,16 @@ static STATEMENTS: [OnceLock<String>; WHOLE + 1] = [const { OnceLock::new() }; _
 
 impl StatementShape {
     fn number(self) -> usize {
-        let Self { is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_deleted, has_rare } = self;
+        let Self {
+            is_scalar,
+            has_appended,
+            has_named,
+            has_put,
+            has_removed,
+            has_trimmed,
+            has_deleted,
+            has_rare,
+        } = self;
         let bits = [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_deleted];
         if has_rare { WHOLE } else { bits.iter().rev().fold(0, |number, bit| number * 2 + usize::from(*bit)) }
     }
@@ -144,9 +152,8 @@ impl StatementShape {
     }
 
     fn rows(self, group: PartGroup, columns: &[(&str, &str)], parameters: &mut usize) -> String {
-        let mut rows = String::from(if self.is_scalar { "(VALUES (" } else { "unnest(" });
-        for (number, column) in columns.iter().enumerate() {
-            let comma = if number == 0 { "" } else { ", " };
+        let mut values = Vec::new();
+        for column in columns {
             // The only owner is the first of the batch. Its own parameters follow the common ones.
             let known = match *column {
                 _ if !self.is_scalar => None,
@@ -160,11 +167,17 @@ impl StatementShape {
                 format!("${parameters}")
             });
             let array = if self.is_scalar { "" } else { "[]" };
-            // Writing into a string cannot fail.
-            let _ = write!(rows, "{comma}{value}::{}{array}", column.1);
+            values.push(format!("{value}::{}{array}", column.1));
         }
-        rows + if self.is_scalar { "))" } else { ")" }
+        if self.is_scalar { format!("(VALUES ({}))", values.join(", ")) } else { unnest(&values) }
     }
+}
+
+/// A subquery whose columns are these arrays, which must have the same length. `FROM unnest(…)` returns the same rows,
+/// but first copies each array into a temporary table, which is a large part of the cost of a small batch.
+fn unnest(arrays: &[String]) -> String {
+    let columns: Vec<String> = arrays.iter().map(|array| format!("unnest({array})")).collect();
+    format!("(SELECT {})", columns.join(", "))
 }
 
 #[cfg(test)]
@@ -175,8 +188,16 @@ mod tests {
     #[test]
     fn each_statement_numbers_its_parameters_without_gaps() {
         for number in 0..=WHOLE {
-            let [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_deleted, has_rare] =
-                std::array::from_fn(|bit| number >> bit & 1 == 1);
+            let [
+                is_scalar,
+                has_appended,
+                has_named,
+                has_put,
+                has_removed,
+                has_trimmed,
+                has_deleted,
+                has_rare,
+            ] = std::array::from_fn(|bit| number >> bit & 1 == 1);
             let shape = StatementShape {
                 is_scalar,
                 has_appended,
