@@ -130,7 +130,7 @@ def wrong_values_are_refused(release):
         ("database.authority.name=no-key", "/database/authority"),
         ("ports.link=0", "/ports/link"),
         ("settings.acme.directory=https://ca.example/", "needs certificates.secret"),
-        ("hosts[0].settings.upload.file_bytes_max=9", "a place that all members share"),
+        ("hosts[0].settings.upload.file_bytes_max=9", "storage that all cluster members share"),
     ]:
         assert named in release.helm("template", "--set", value, refused=True), value
 

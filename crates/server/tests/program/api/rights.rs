@@ -336,7 +336,7 @@ fn standard_command_serves_its_domain_and_each_address() {
         romeo.read_until("asked");
         romeo.read_until("</iq>")
     };
-    assert!(run("announce", "announcement", &["Prices rise"]).contains("got it: 2"));
+    assert!(run("announce", "announcement", &["Prices rise"]).contains("accounts reached: 2"));
     let online = run("get-online-users-list", "max_items", &["25"]);
     assert!(online.contains(JULIET) && !online.contains("ann@"), "{online}");
     let response = run("end-user-session", "accountjids", &["away@example.org", JULIET]);
