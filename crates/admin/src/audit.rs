@@ -177,7 +177,7 @@ impl<'a> PendingAudit<'a> {
         if self.context.format_level() < AUDIT_LEVEL {
             return Ok(());
         }
-        let value = serde_json::to_string(&self.entry).map_err(ControlError::internal)?;
+        let value = serde_json::to_string(&self.entry).map_err(ControlError::unexpected)?;
         let request = match self.id {
             Some(id) => RegistryRequest::Amend(id, value),
             None => RegistryRequest::Append { domain: self.domain.as_deref().map(index), value },

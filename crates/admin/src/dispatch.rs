@@ -39,9 +39,9 @@ impl AdminContext {
     /// # Errors
     /// The input or the caller is refused, or the operation has failed.
     pub async fn call<O: Operation>(&self, caller: &Caller, operation: O) -> OperationResult<O::Output> {
-        let input = serde_json::to_value(operation).map_err(ControlError::internal)?;
+        let input = serde_json::to_value(operation).map_err(ControlError::unexpected)?;
         serde_json::from_value(self.dispatch(caller, O::METADATA.name, input).await?)
-            .map_err(ControlError::internal)
+            .map_err(ControlError::unexpected)
     }
 
     fn check_domain(&self, caller: &Caller, target: &OperationTarget) -> OperationResult<()> {

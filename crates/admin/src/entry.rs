@@ -123,7 +123,7 @@ impl<O: Operation> ErasedOperation for O {
     fn start<'a>(self: Box<Self>, context: &'a AdminContext, caller: &'a Caller) -> OperationFuture<'a> {
         Box::pin(async move {
             let output = self.run(context, caller).await?;
-            Ok((serde_json::to_value(&output).map_err(ControlError::internal)?, O::created_name(&output)))
+            Ok((serde_json::to_value(&output).map_err(ControlError::unexpected)?, O::created_name(&output)))
         })
     }
 }

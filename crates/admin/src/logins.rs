@@ -68,7 +68,7 @@ impl AdminContext {
         milliseconds: u64,
     ) -> OperationResult<String> {
         let mut random = [0; 32];
-        getrandom::fill(&mut random).map_err(ControlError::internal)?;
+        getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
         let now = Self::now();
         let secret = format!("{}.{}", now + milliseconds, HEXLOWER.encode(&random));
         let name = record_name(kind, &secret).ok_or_else(ControlError::failed)?;

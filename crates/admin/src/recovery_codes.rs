@@ -36,7 +36,7 @@ fn record_name(jid: &BareJid, code: &str) -> String {
 /// A random code, in groups of four characters.
 fn new_code() -> OperationResult<String> {
     let mut bytes = [0; CODE_BYTES];
-    getrandom::fill(&mut bytes).map_err(ControlError::internal)?;
+    getrandom::fill(&mut bytes).map_err(ControlError::unexpected)?;
     let characters = BASE32_NOPAD.encode(&bytes).to_ascii_lowercase();
     let groups: Vec<_> = characters.as_bytes().chunks(4).map(String::from_utf8_lossy).collect();
     Ok(groups.join("-"))

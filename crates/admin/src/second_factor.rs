@@ -56,7 +56,7 @@ fn record_names(jid: &BareJid) -> [String; 2] {
 /// The system has no random bytes.
 pub fn new_secret() -> OperationResult<String> {
     let mut bytes = [0; SECRET_BYTES];
-    getrandom::fill(&mut bytes).map_err(ControlError::internal)?;
+    getrandom::fill(&mut bytes).map_err(ControlError::unexpected)?;
     Ok(BASE32_NOPAD.encode(&bytes))
 }
 

@@ -52,7 +52,7 @@ impl IdempotentRequest {
                 "an idempotency key must be 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes long"
             )));
         }
-        let input = serde_json::to_string(input).map_err(ControlError::internal)?;
+        let input = serde_json::to_string(input).map_err(ControlError::unexpected)?;
         let name = digest(&format!("{} {key}", entity.jid()));
         if !IN_FLIGHT.lock().insert(name.clone()) {
             return Err(in_flight_error());

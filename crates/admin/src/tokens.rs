@@ -46,7 +46,7 @@ impl ApiToken {
     /// The system has no random numbers.
     pub fn new(name: String, role: AdminRole, domain: Option<String>) -> OperationResult<(Self, String)> {
         let mut random = [0; ID_BYTES + 32];
-        getrandom::fill(&mut random).map_err(ControlError::internal)?;
+        getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
         let (id, rest) = random.split_at(ID_BYTES);
         let id = HEXLOWER.encode(id);
         let text = format!("{}{id}_{}", Self::PREFIX, HEXLOWER.encode(rest));
@@ -91,7 +91,7 @@ impl AdminContext {
             );
             return Err(ControlError::refused(message));
         }
-        let value = serde_json::to_string(token).map_err(ControlError::internal)?;
+        let value = serde_json::to_string(token).map_err(ControlError::unexpected)?;
         let deleted = expired.iter().flat_map(ApiToken::record_names).map(|name| (name, None));
         let records = deleted.chain(token.record_names().map(|name| (name, Some(value.clone()))));
         self.update_registry(RegistryRequest::Write(records.collect())).await.map(drop)

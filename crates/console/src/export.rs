@@ -91,9 +91,9 @@ impl CsvExport {
 fn lines(rows: impl IntoIterator<Item = Vec<String>>) -> OperationResult<Vec<u8>> {
     let mut writer = csv::WriterBuilder::new().quote_style(csv::QuoteStyle::Always).from_writer(Vec::new());
     for row in rows {
-        writer.write_record(row).map_err(ControlError::internal)?;
+        writer.write_record(row).map_err(ControlError::unexpected)?;
     }
-    writer.into_inner().map_err(ControlError::internal)
+    writer.into_inner().map_err(ControlError::unexpected)
 }
 
 /// Puts an apostrophe before a text that a spreadsheet would take for a formula.

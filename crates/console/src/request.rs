@@ -109,9 +109,9 @@ impl ConsoleRequest {
 
     /// Calls an operation by its type, with the rights of the person.
     pub(crate) async fn call<O: Operation>(&self, operation: &O) -> OperationResult<O::Output> {
-        let input = serde_json::to_value(operation).map_err(ControlError::internal)?;
+        let input = serde_json::to_value(operation).map_err(ControlError::unexpected)?;
         let output = self.dispatch(O::METADATA.name, input).await?;
-        serde_json::from_value(output).map_err(ControlError::internal)
+        serde_json::from_value(output).map_err(ControlError::unexpected)
     }
 
     /// Turns the values of a form into the input of its operation. Names without a domain get `domain`.

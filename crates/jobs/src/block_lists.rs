@@ -250,7 +250,11 @@ impl Job for BlockListFetcher<'_> {
     }
 
     fn alert(_: &str, error: &ControlError) -> Option<HealthAlert> {
-        let text = format!("A block list cannot be fetched, so the stored copy stays in effect: {error}");
+        let text = format!(
+            "A block list cannot be fetched, so the stored copy stays in effect: {error}. \
+            The server retries automatically; if this continues, check the service and node of the \
+            [[block_list]]"
+        );
         Some(AlertSubject::BlockList.warning(text))
     }
 

@@ -100,6 +100,14 @@ impl ControlError {
         Self::new(ControlErrorKind::Fault, message.to_string())
     }
 
+    /// Like [`Self::internal`], for an error of the store, the system or a library, whose text has no next step.
+    pub fn unexpected(cause: impl Display) -> Self {
+        Self::internal(format!(
+            "{cause}. Try again; if you were changing something, first check whether it took effect. If the \
+             error persists, check the server's log, and the disk or the database"
+        ))
+    }
+
     /// It is unavailable until the operator changes the server.
     pub fn not_configured(message: impl Display) -> Self {
         Self { is_permanent: true, ..Self::unavailable(message) }

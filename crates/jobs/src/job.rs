@@ -39,7 +39,8 @@ pub(crate) trait Job {
 
     /// The alert for a failed round of the job with this name. `None` if its part reports that in another way.
     fn alert(name: &str, error: &ControlError) -> Option<HealthAlert> {
-        Some(AlertSubject::Job.warning(format!("The job \"{name}\" has failed: {error}")))
+        let text = format!("The job \"{name}\" has failed: {error}. {}", JobStatus::ADVICE);
+        Some(AlertSubject::Job.warning(text))
     }
 
     /// Resolves if the pause has to end early.
@@ -60,6 +61,12 @@ pub struct JobStatus {
     pub ended: Option<String>,
     /// Why that round failed, if it did.
     pub error: Option<String>,
+}
+
+impl JobStatus {
+    /// The next step after a failed round. It holds for every job, because the loop of a job never gives up.
+    pub const ADVICE: &str = "The server retries automatically; if the job keeps failing, check the \
+        server's log and fix the cause";
 }
 
 /// A job's status, with the alert for its last round.

@@ -88,8 +88,14 @@ pub fn check_reply(key: &EntityKey, reply: Option<CommandReply>) -> ControlResul
         None | Some(CommandReply::Failed) => Err(ControlError::failed()),
         Some(CommandReply::NotFound) => Err(missing(key)),
         Some(CommandReply::Exists) => Err(ControlError::conflict(match key {
-            EntityKey::User(jid) => format!("the account {jid} already exists"),
-            _ => format!("the room {} already exists", key.jid()),
+            EntityKey::User(jid) => format!(
+                "the account {jid} already exists; choose another name, or use \
+                the existing account"
+            ),
+            _ => format!(
+                "the room {} already exists; choose another name, or use the existing room",
+                key.jid()
+            ),
         })),
         Some(reply) => Ok(reply),
     }

@@ -46,7 +46,8 @@ impl MongoContext {
             match chunks {
                 Ok(chunks) => cached.0 = Arc::new(ShardPlacement::from_chunks(&chunks)),
                 Err(error) => {
-                    tracing::debug!(trouble = %error, "could not read which slots are on which shard")
+                    tracing::debug!(trouble = %error, "could not read which slots are on which shard; \
+                        retrying later, so no action is needed")
                 }
             }
         }

@@ -34,7 +34,9 @@ impl<T> LateHandler<T> {
         if dropped > 0 {
             tracing::warn!(
                 dropped,
-                "too many requests of entities arrived during the start; some were dropped"
+                "too many requests of entities arrived during the start; some were dropped. Calls of \
+                    scripts, or the cleanup after removed accounts, may be missing; please report this as a \
+                    bug"
             );
         }
         let _ = self.handler.set(handler);

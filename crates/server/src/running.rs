@@ -90,7 +90,11 @@ impl RunningServer {
                 self.connections.jobs.keystore.request_rescan();
                 wiring::warn_of_certificates(&self.config(), &self.connections.jobs.keystore);
                 if let Some(warning) = pending_warning {
-                    tracing::warn!(warning, "the reload is waiting for other cluster members");
+                    tracing::warn!(
+                        warning,
+                        "the reload is waiting for other cluster members; the warning \
+                        field says what remains to be done"
+                    );
                     report.warnings.push(warning);
                 }
                 Ok(report)

@@ -298,7 +298,7 @@ impl StandardCommand {
         let form: Vec<_> =
             self.fixed_fields.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
         serde_json::from_value(OperationEntry::find(self.operation)?.parse_form(&form)?)
-            .map_err(ControlError::internal)
+            .map_err(ControlError::unexpected)
     }
 
     /// The operation's input for each call.

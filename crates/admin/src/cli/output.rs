@@ -1,6 +1,7 @@
 //! The output of commands, for people or as JSON, and their exit codes.
 
 use std::io::{self, BufWriter, ErrorKind, Write};
+use std::path::Path;
 use std::process::ExitCode;
 
 use serde::Serialize;
@@ -56,6 +57,19 @@ impl CliError {
     /// A refusal by the server or the system.
     pub fn new(kind: ControlErrorKind, message: impl Into<String>) -> Self {
         Self::with_kind(CliErrorKind::Refused(kind), message)
+    }
+
+    /// A file or a directory cannot be read or written.
+    pub fn for_file(path: &Path, error: &io::Error) -> Self {
+        let advice = match error.kind() {
+            ErrorKind::PermissionDenied => {
+                "Check its permissions, or run the command as a user who has access"
+            }
+            ErrorKind::AlreadyExists => "Move it away, or choose another path",
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "Free some disk space, and try again",
+            _ => "Check the path, and try again",
+        };
+        Self::new(ControlErrorKind::from_io_error(error), format!("{}: {error}. {advice}", path.display()))
     }
 }
 
@@ -247,6 +261,16 @@ mod tests {
         ];
         assert_eq!(lines, expected);
         assert_eq!(table(&["NAME", "N"], &rows[1..]), ["NAME  N", "b     2"]);
+    }
+
+    #[test]
+    fn file_error_has_the_path_and_a_next_step() {
+        let error = CliError::for_file(Path::new("users.csv"), &ErrorKind::PermissionDenied.into());
+        assert_eq!(error.kind, CliErrorKind::Refused(ControlErrorKind::Forbidden));
+        assert!(
+            error.message.starts_with("users.csv: permission denied. Check its permissions"),
+            "{error:?}"
+        );
     }
 
     #[test]

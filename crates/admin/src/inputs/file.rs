@@ -36,7 +36,7 @@ impl TextFile {
     pub fn read(&mut self) -> Result<(), CliError> {
         let cli_error =
             |kind, why: &dyn fmt::Display| CliError::new(kind, format!("{}: {why}", self.path.display()));
-        let unreadable = |error: io::Error| cli_error(ControlErrorKind::from_io_error(&error), &error);
+        let unreadable = |error: io::Error| CliError::for_file(&self.path, &error);
         let file: Box<dyn Read> = match self.path.as_os_str() == "-" {
             true => Box::new(io::stdin()),
             false => Box::new(File::open(&self.path).map_err(unreadable)?),

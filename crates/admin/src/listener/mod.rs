@@ -144,7 +144,8 @@ async fn accept(
             let Some(stream) = secure(stream, security, &context).await else { return };
             tokio::select! {
                 served = service.call((stream, Some(peer))) => if let Err(error) = served {
-                    tracing::debug!(%peer, ?error, "an admin connection failed");
+                    tracing::debug!(%peer, ?error, "an admin connection failed; the client can reconnect, \
+                        so no action is needed");
                 },
                 () = permit.wait_until_stalled() => {}
             }

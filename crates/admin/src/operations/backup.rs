@@ -54,7 +54,7 @@ impl Operation for Backup {
         let store = context.administration.store().clone();
         tokio::task::spawn_blocking(move || write_backup(&store, self.path))
             .await
-            .map_err(ControlError::internal)?
+            .map_err(ControlError::unexpected)?
     }
 
     fn format_output(&self, report: &BackupReport) -> Vec<String> {

@@ -109,7 +109,7 @@ impl Operation for Bulk {
         let Self { file, dry_run, .. } = self;
         let sheet = tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text)).await;
         let AccountSheet { rows, account_column, has_passwords, ignored } =
-            sheet.map_err(ControlError::internal)?.map_err(ControlError::refused)?;
+            sheet.map_err(ControlError::unexpected)?.map_err(ControlError::refused)?;
         let has_provider = |row| {
             address(row, &host, &account_column)
                 .is_ok_and(|jid| context.providers.for_domain(jid.domain()).is_some())

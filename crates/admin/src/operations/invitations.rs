@@ -98,7 +98,7 @@ impl Operation for Invite {
             Some(name) => Some(check_name_available(context, caller, &host, name).await?),
         };
         let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(ControlError::internal)?;
+        getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
         let token = data_encoding::HEXLOWER.encode(&random);
         let ends = AdminContext::now() + u64::from(self.days) * 24 * 3_600_000;
         let contact = self.contact.as_ref().map(|contact| contact.as_str());
@@ -221,7 +221,7 @@ impl Invite {
         }
         let url = (!config.web.listen.is_empty()).then(|| config.web.url(&host.domain));
         Ok(InvitationHost {
-            host: BareJid::parse(&host.domain).map_err(ControlError::internal)?,
+            host: BareJid::parse(&host.domain).map_err(ControlError::unexpected)?,
             is_open,
             url,
         })

@@ -67,7 +67,7 @@ impl Operation for Synchronise {
         };
         let report = redact_report(LdapSyncRound::run(context, &self.domain, ldap, options).await, caller);
         match &report.error {
-            Some(error) if report.server.is_none() => Err(ControlError::unavailable(error)),
+            Some(error) if report.server.is_none() => Err(directory_error(error)),
             Some(error) if !self.dry_run => Err(ControlError::refused(error)),
             _ => Ok(report),
         }
@@ -143,7 +143,7 @@ impl Operation for Relink {
         }
         let status =
             gate.account_status(jid.local().unwrap_or_default(), domain, &mut LoginTrace::default()).await;
-        match status.map_err(|why| ControlError::unavailable(caller.redact_provider_reason(why)))? {
+        match status.map_err(|why| directory_error(&caller.redact_provider_reason(why)))? {
             ProviderUserStatus::Enabled(person) => context.providers.relink(jid, &person).await.and(Done::OK),
             ProviderUserStatus::Disabled(why) => {
                 Err(ControlError::refused(caller.redact_provider_reason(why)))
@@ -175,6 +175,13 @@ fn gate(context: &AdminContext, domain: &str) -> OperationResult<Arc<LimitedProv
         .for_domain(domain)
         .filter(|provider| provider.ldap().is_some())
         .ok_or_else(|| no_directory_error(domain))
+}
+
+fn directory_error(reason: &str) -> ControlError {
+    ControlError::unavailable(format!(
+        "{reason}. Check the LDAP server and the login.ldap settings with `stentor check login JID`, and try \
+         again"
+    ))
 }
 
 fn no_directory_error(domain: &str) -> ControlError {

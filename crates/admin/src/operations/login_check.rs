@@ -188,7 +188,7 @@ async fn check_local_credentials(
     login_trace: &mut LoginTrace,
 ) -> OperationResult<LoginStepResult> {
     login_trace.record(format_args!("this server checks the logins of {}", jid.domain()));
-    let lookup = context.services.credentials.credential(jid).await.map_err(ControlError::internal)?;
+    let lookup = context.services.credentials.credential(jid).await.map_err(ControlError::unexpected)?;
     let credential = match &lookup {
         CredentialLookup::NotFound(_) => return denied("there is no such account"),
         CredentialLookup::Disabled(_) => return denied("the account is disabled"),
@@ -209,7 +209,7 @@ async fn check_local_credentials(
     };
     let secret = context.services.settings.load().secret().clone();
     let check = PasswordCheck::new(lookup, jid, password.into_owned().into(), &secret, Iterations::default());
-    if !tokio::task::spawn_blocking(move || check.run()).await.map_err(ControlError::internal)?.is_valid() {
+    if !tokio::task::spawn_blocking(move || check.run()).await.map_err(ControlError::unexpected)?.is_valid() {
         return denied("the password is wrong");
     }
     login_trace.record("the password is right");

@@ -210,12 +210,17 @@ impl Operation for Show {
             let concerns = member.concerns.iter().filter(|concern| concern.subject != AlertSubject::Job);
             lines.extend(concerns.map(|concern| format!("{}: {}", member.name, concern.text)));
             let failed = member.jobs.iter().filter_map(|job| Some((&job.name, job.error.as_ref()?)));
-            lines.extend(
-                failed.map(|(job, error)| format!("{}: the job \"{job}\" has failed: {error}", member.name)),
-            );
+            lines.extend(failed.map(|(job, error)| {
+                format!("{}: the job \"{job}\" has failed: {error}. {}", member.name, JobStatus::ADVICE)
+            }));
         }
-        let unreachable = overview.unreachable.iter();
-        lines.extend(unreachable.map(|server| format!("cannot reach {}: {}", server.domain, server.reason)));
+        lines.extend(overview.unreachable.iter().map(|server| {
+            let domain = &server.domain;
+            format!(
+                "cannot reach {domain}: {}. `stentor s2s check {domain}` shows which step fails",
+                server.reason
+            )
+        }));
         lines
     }
 }

@@ -71,7 +71,7 @@ impl Operation for Reset {
             return Err(ControlError::not_configured(message));
         }
         let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(ControlError::internal)?;
+        getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
         let token = data_encoding::HEXLOWER.encode(&random);
         let ends = AdminContext::now() + u64::from(hours) * 3_600_000;
         context.send_request(&jid, CreateReset { token: token.clone(), ends }).await?;

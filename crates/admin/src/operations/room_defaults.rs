@@ -49,7 +49,7 @@ impl RoomDefaults {
     fn for_host(context: &AdminContext, host: String) -> OperationResult<Self> {
         let changes =
             context.hosts().domains.rules(&host).map(|rules| rules.room_defaults.clone()).unwrap_or_default();
-        let settings = room_defaults(&changes).map_err(ControlError::internal)?;
+        let settings = room_defaults(&changes).map_err(ControlError::unexpected)?;
         Ok(Self {
             host,
             values: RoomValues::from_texts(&settings),

@@ -292,7 +292,7 @@ impl Operation for SendStanza {
 
 fn random_id() -> OperationResult<String> {
     let mut random = [0; 12];
-    getrandom::fill(&mut random).map_err(ControlError::internal)?;
+    getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
     Ok(data_encoding::HEXLOWER.encode(&random))
 }
 

@@ -34,7 +34,7 @@ pub struct StoreCheckReport {
 impl Check {
     /// Checks an open store. This function blocks.
     pub fn run_on(&self, store: &Store) -> OperationResult<StoreCheckReport> {
-        let mut damage = store.repair().map_err(ControlError::internal)?;
+        let mut damage = store.repair().map_err(ControlError::unexpected)?;
         let (rows, unreadable) = if self.files_only { (0, None) } else { store.read_all() };
         damage.extend(unreadable);
         Ok(StoreCheckReport { rows, damage })
@@ -56,7 +56,7 @@ impl Operation for Check {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<StoreCheckReport> {
         let store = context.administration.store().clone();
-        tokio::task::spawn_blocking(move || self.run_on(&store)).await.map_err(ControlError::internal)?
+        tokio::task::spawn_blocking(move || self.run_on(&store)).await.map_err(ControlError::unexpected)?
     }
 
     fn format_output(&self, report: &StoreCheckReport) -> Vec<String> {

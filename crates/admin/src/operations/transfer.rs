@@ -266,7 +266,7 @@ async fn imported_owners(
             let after = after.and_then(|jid| BareJid::parse(&jid).ok());
             let page =
                 context.administration.accounts(Some(&host.domain), after, CONTROL_PAGE_ENTRIES_MAX).await;
-            let page = page.map_err(ControlError::internal)?;
+            let page = page.map_err(ControlError::unexpected)?;
             page.iter()
                 .map(|owner| (owner.address.to_string(), EntityKey::from_parts(owner.kind, &owner.address)))
                 .unzip()

@@ -69,7 +69,7 @@ impl Operation for Export {
                     EXPORT_BYTES_MAX >> 20
                 )));
             }
-            let page: ExportPage = serde_json::from_value(page).map_err(ControlError::internal)?;
+            let page: ExportPage = serde_json::from_value(page).map_err(ControlError::unexpected)?;
             next = page.next;
             unreadable += page.unreadable.len();
             let owner = owner.clone();
@@ -85,7 +85,10 @@ impl Operation for Export {
         let xml = run_blocking(move || {
             write_export(&spool, &domain, &mut xml, "the export".as_ref()).map(|()| xml)
         });
-        Ok(AccountExport { xml: String::from_utf8(xml.await?).map_err(ControlError::internal)?, unreadable })
+        Ok(AccountExport {
+            xml: String::from_utf8(xml.await?).map_err(ControlError::unexpected)?,
+            unreadable,
+        })
     }
 
     fn format_output(&self, account_export: &AccountExport) -> Vec<String> {
@@ -103,5 +106,5 @@ fn is_secret(record: &TransferRecord) -> bool {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, stentor_import::MigrationError> + Send + 'static,
 ) -> OperationResult<T> {
-    spawn_blocking(work).await.map_err(ControlError::internal)?.map_err(ControlError::internal)
+    spawn_blocking(work).await.map_err(ControlError::unexpected)?.map_err(ControlError::unexpected)
 }

@@ -93,7 +93,8 @@ impl Operation for List {
         let limit = range.limit;
         let index_entries =
             tokio::task::spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit + 1)).await;
-        let index_entries = index_entries.map_err(ControlError::internal)?.map_err(ControlError::internal)?;
+        let index_entries =
+            index_entries.map_err(ControlError::unexpected)?.map_err(ControlError::unexpected)?;
         let owners = index_entries
             .iter()
             .map(|index_entry| &index_entry.owner)
@@ -127,7 +128,7 @@ async fn entries(administration: &RuntimeHandle, accounts: Vec<BareJid>) -> Oper
     let reading: Vec<_> = accounts.into_iter().zip(sessions).map(read).collect();
     let mut entries = Vec::with_capacity(reading.len());
     for entry in reading {
-        entries.push(entry.await.map_err(ControlError::internal)??);
+        entries.push(entry.await.map_err(ControlError::unexpected)??);
     }
     Ok(entries)
 }
@@ -304,7 +305,7 @@ impl Operation for Show {
             sessions::account_sessions(context, &jid).await?.iter().map(SessionEntry::from_info).collect();
         let disabled = disabled(context, &jid).await?;
         let credential =
-            context.services.credentials.credential(&jid).await.map_err(ControlError::internal)?;
+            context.services.credentials.credential(&jid).await.map_err(ControlError::unexpected)?;
         let mechanisms = match context.providers.for_domain(jid.domain()) {
             Some(gate) => vec![format!("by {}", gate.provider.description())],
             None => credential.into_account().as_ref().map(mechanisms).unwrap_or_default(),

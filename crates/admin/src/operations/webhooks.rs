@@ -181,7 +181,7 @@ impl Operation for Test {
             ))
         };
         let endpoint = context.webhooks.endpoint(&name).ok_or_else(unknown)?;
-        let random = getrandom::u64().map_err(ControlError::internal)?;
+        let random = getrandom::u64().map_err(ControlError::unexpected)?;
         let event = WebhookEvent::new(
             "webhook.test",
             &random.to_string(),

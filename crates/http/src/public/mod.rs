@@ -173,7 +173,8 @@ async fn serve(
         actix_web::rt::spawn(async move {
             tokio::select! {
                 served = served => if let Err(error) = served {
-                    tracing::debug!(%address, ?error, "an HTTP connection failed");
+                    tracing::debug!(%address, ?error, "an HTTP connection failed; the client can reconnect, \
+                        so no action is needed");
                 },
                 () = progress.stalled(STALL_TIMEOUT) => tracing::debug!(%address, "closed an idle HTTP connection"),
             }

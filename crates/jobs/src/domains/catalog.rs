@@ -250,7 +250,9 @@ pub(crate) async fn read(
         .iter()
         .find_map(|query_result| if let QueryResult::Failed(why) = query_result { Some(why) } else { None })
     {
-        Some(why) => Err(ControlError::unavailable(format!("the store failed: {why}"))),
+        Some(why) => Err(ControlError::unavailable(format!(
+            "the store failed: {why}. Check the disk or the database, and try again"
+        ))),
         None => Ok(query_result),
     }
 }
@@ -261,8 +263,8 @@ fn unavailable() -> ControlError {
 
 fn unreadable(record: &str, error: DecodeError) -> ControlError {
     let why = match error {
-        DecodeError::NewerVersion => "was written by a newer version of Stentor",
-        DecodeError::Corrupt => "is damaged",
+        DecodeError::NewerVersion => "was written by a newer version of Stentor; upgrade this server",
+        DecodeError::Corrupt => "is damaged; run `stentor store check`, and restore a backup",
     };
     ControlError::internal(format!("the record {record} in the domain catalog {why}"))
 }

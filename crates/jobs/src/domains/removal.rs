@@ -153,7 +153,8 @@ async fn retry_until_done(runtime_handle: &RuntimeHandle, key: &EntityKey, reque
             Some(CommandReply::Done) => return true,
             Some(CommandReply::Exists) => sleep(ERASE_BACKOFF.delay(attempt)).await,
             _ => {
-                tracing::debug!(entity = %key.jid(), "an entity of a removed domain could not be erased");
+                tracing::debug!(entity = %key.jid(), "an entity of a removed domain could not be erased; \
+                    retrying later");
                 break;
             }
         }

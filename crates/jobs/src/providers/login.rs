@@ -167,9 +167,12 @@ impl ProviderRegistry {
                 provider.log_outage(account.domain(), &reason);
                 let is_trusted =
                     JobContext::now() < seen.saturating_add(OUTAGE_GRACE_PERIOD.as_millis() as u64);
-                is_trusted
-                    .then_some(true)
-                    .ok_or_else(|| ControlError::unavailable("the login provider does not respond"))
+                is_trusted.then_some(true).ok_or_else(|| {
+                    ControlError::unavailable(
+                        "the login provider does not respond; run \
+                        `stentor check login` to find the failing step",
+                    )
+                })
             }
         }
     }

@@ -73,7 +73,8 @@ impl ComponentAcceptor {
             {
                 Ok(accepted) => peer_socket = accepted,
                 Err(error) => {
-                    tracing::info!(%address, %error, "the TLS handshake of a component failed");
+                    tracing::info!(%address, %error, "the TLS handshake of a component failed; check that \
+                        the component uses direct TLS on this port, and trusts this server's certificate");
                     return;
                 }
             }

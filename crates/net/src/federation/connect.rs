@@ -88,7 +88,8 @@ impl FederationManager {
                 }
                 Err(error) => {
                     tracing::debug!(domain = to, host = %target.host, port = target.port, %error,
-                        "could not connect to a server's address");
+                        "could not connect to a server's address; trying its other addresses, if any. If \
+                            the domain stays unreachable, run `stentor s2s check DOMAIN`");
                     attempts.push(TargetAttempt { target, failure: Some(error.to_string()) });
                     domain_error = domain_error.combine(error);
                 }

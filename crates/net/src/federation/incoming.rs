@@ -43,7 +43,9 @@ pub(super) async fn run(
         match accepted.unwrap_or(Err(S2sError::Silent)) {
             Ok(accepted) => peer_socket = accepted,
             Err(error) => {
-                tracing::debug!(%address, %error, "a server's TLS failed");
+                tracing::debug!(%address, %error, "a server's TLS failed; closed the connection. No action \
+                    is needed unless a known server cannot connect: then check the certificates with \
+                    `stentor check`");
                 return;
             }
         }
@@ -246,7 +248,9 @@ impl IncomingS2sConnection {
         {
             Ok(accepted) => peer_socket = accepted,
             Err(error) => {
-                tracing::debug!(address = %self.address, %error, "a server's TLS failed");
+                tracing::debug!(address = %self.address, %error, "a server's TLS failed; closed the \
+                    connection. No action is needed unless a known server cannot connect: then check the \
+                    certificates with `stentor check`");
                 return None;
             }
         }

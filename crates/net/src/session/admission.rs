@@ -90,7 +90,8 @@ impl Session {
                 Poll::Ready(true) => login.permit_wait = Some(login.clock.waited(now)),
                 Poll::Ready(false) => {
                     tracing::debug!(address = %self.address, "refused a connection: too many earlier connections \
-                         from this address have not logged in");
+                         from this address have not logged in. The client can retry; if the address is your \
+                             load balancer, check listen.load_balancers");
                     self.phase = ConnectionPhase::Closed;
                 }
                 Poll::Pending => {}

@@ -140,7 +140,9 @@ impl Session {
             Poll::Pending => return Poll::Pending,
             Poll::Ready(Ok(())) => {}
             Poll::Ready(Err(error)) => {
-                tracing::debug!(address = %self.address, %error, "a TLS handshake failed");
+                tracing::debug!(address = %self.address, %error, "a TLS handshake failed; closed the \
+                    connection. No action is needed unless a user cannot connect: then check the \
+                    certificates with `stentor check`");
                 return Poll::Ready(false);
             }
         }

@@ -208,7 +208,7 @@ impl Session {
                 return;
             }
             tracing::debug!(target: LOG_TARGET, address = %self.address, "a client is not acknowledging stanzas; \
-                 closed its connection");
+                 closed its connection. The client can reconnect, so no action is needed");
             self.on_connection_lost();
         }
     }

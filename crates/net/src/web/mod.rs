@@ -83,7 +83,8 @@ impl WebAcceptor {
             let is_proxy = TrustedProxy::is_trusted(&self.proxies, address);
             // A load balancer may handle TLS itself, or stand between the proxy and this server.
             if !self.proxies.is_empty() && !is_proxy && !TrustedProxy::is_trusted(&self.proxies, peer) {
-                tracing::debug!(%address, "refused a connection that is not from a trusted proxy");
+                tracing::debug!(%address, "refused a connection that is not from a trusted proxy; if the \
+                    address is your proxy, add it to web.proxies");
                 continue;
             }
             // All clients of a proxy share its address.

@@ -392,7 +392,8 @@ impl ClusterCore {
     /// Sends a datagram. Gossip can handle the loss of datagrams.
     fn send_datagram(&self, to: SocketAddr, datagram: &[u8]) {
         if let Err(error) = self.socket.try_send_to(datagram, to) {
-            tracing::debug!(%to, %error, "could not send a gossip datagram");
+            tracing::debug!(%to, %error, "could not send a gossip datagram; gossip is sent again regularly. \
+                If this continues, check the network route to that cluster member");
         }
     }
 

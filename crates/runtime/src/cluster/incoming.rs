@@ -72,7 +72,9 @@ impl ClusterCore {
                  `stentor cluster members` on both"
             );
         } else if was_linked {
-            tracing::info!(member = member.0, %name, why = %lost, "lost the connection to a cluster member");
+            tracing::info!(member = member.0, %name, why = %lost, "lost the connection to a cluster member; \
+                the cluster members reconnect automatically. If this continues, check that cluster member \
+                and the network");
         }
         if was_linked {
             self.coordinator.on_link_changed(now, member, false);
@@ -120,7 +122,8 @@ impl ClusterCore {
         // The other member has just joined, and this table does not contain it yet. It will connect again.
         let is_early = matches!(error, LinkAcceptError::Refused(_, HandshakeError::UnknownMember));
         if is_early {
-            tracing::debug!(%from, why = %error, "refused a connection to the cluster's port");
+            tracing::debug!(%from, why = %error, "refused a connection to the cluster's port; the cluster \
+                member has just joined and will connect again, so no action is needed");
         } else if self.may_warn(now, error.kind()) {
             tracing::warn!(
                 %from, why = %error,

@@ -77,7 +77,11 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
              is nothing to check",
         ));
     }
-    let unavailable = |error: String| CliError::new(ControlErrorKind::Unavailable, format!("store: {error}"));
+    let unavailable = |error: String| {
+        let message =
+            format!("store: {error}. Check the database and the settings under [store], and try again");
+        CliError::new(ControlErrorKind::Unavailable, message)
+    };
     if config.store.engine == StoreEngine::MongoDb {
         let risks = risks(&config).map_err(unavailable)?;
         warn(&risks, output);

@@ -83,7 +83,7 @@ pub(super) fn certificate(
     let (member_certificate, own_key) = sign_with_ca_in(authority, name)?;
     files::create_private_folder(folder)?;
     for file in written.iter().filter(|file| may_replace && file.symlink_metadata().is_ok()) {
-        std::fs::remove_file(file).map_err(|error| files::failure(file, &error))?;
+        std::fs::remove_file(file).map_err(|error| CliError::for_file(file, &error))?;
     }
     write_member(folder, name, &member_certificate, &own_key)?;
     print_written(&written, output, &[])

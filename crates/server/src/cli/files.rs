@@ -31,19 +31,14 @@ pub(super) fn ensure_absent<'a>(
     Err(CliError::new(ControlErrorKind::Conflict, lines.join("\n")))
 }
 
-/// Converts an I/O error on `path` into a command error.
-pub(super) fn failure(path: &Path, error: &std::io::Error) -> CliError {
-    CliError::new(ControlErrorKind::from_io_error(error), format!("{}: {error}", path.display()))
-}
-
 /// Creates a folder that only its owner may enter. An existing one is not changed.
 pub(super) fn create_private_folder(path: &Path) -> Result<(), CliError> {
-    stentor_files::create_folder(path, 0o700).map_err(|error| failure(path, &error))
+    stentor_files::create_folder(path, 0o700).map_err(|error| CliError::for_file(path, &error))
 }
 
 /// Writes a new file. It is on disk when this returns.
 pub(super) fn write(path: &Path, mode: u32, bytes: &[u8]) -> Result<(), CliError> {
     let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
     let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
-    written.and_then(|()| stentor_files::sync_name(path)).map_err(|error| failure(path, &error))
+    written.and_then(|()| stentor_files::sync_name(path)).map_err(|error| CliError::for_file(path, &error))
 }

@@ -11,7 +11,7 @@ use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_config::limits::SOCKET_PATH_BYTES_MAX;
 
 use super::arguments::InitArguments;
-use super::files::{CLOCK_TOLERANCE, VALIDITY, create_private_folder, ensure_absent, failure, write};
+use super::files::{CLOCK_TOLERANCE, VALIDITY, create_private_folder, ensure_absent, write};
 
 /// The commented example, from which every configuration is made.
 const EXAMPLE: &str = include_str!("../../../../config/stentor.toml");
@@ -46,7 +46,7 @@ pub(super) fn run(
         .flat_map(|domain| ["crt", "key"].map(|ending| certificate_file(folder, domain, ending)))
         .collect();
     ensure_absent(std::iter::once(&config).chain(&certificates), "choose another folder with --folder")?;
-    stentor_files::create_folder(folder, 0o777).map_err(|error| failure(folder, &error))?;
+    stentor_files::create_folder(folder, 0o777).map_err(|error| CliError::for_file(folder, &error))?;
     write(&config, 0o644, configuration(&domains).as_bytes())?;
     for private in [folder.join("data"), folder.join("certificates")] {
         create_private_folder(&private)?;

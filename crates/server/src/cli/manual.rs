@@ -9,12 +9,11 @@ use clap_mangen::roff::{Roff, roman};
 use stentor_admin::cli::{CliError, CliOutput};
 
 use super::arguments::program;
-use super::files::failure;
 
 /// Writes a page for the program and one for each command.
 pub(super) fn run(folder: &Path, output: &CliOutput) -> Result<(), CliError> {
     let page = folder.join("stentor.1");
-    write_pages(folder, &page).map_err(|error| failure(folder, &error))?;
+    write_pages(folder, &page).map_err(|error| CliError::for_file(folder, &error))?;
     let data = serde_json::json!({ "folder": folder.display().to_string() });
     output.print(&data, |_| vec![format!("written: {} and a page for each command", page.display())])
 }

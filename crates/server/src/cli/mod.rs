@@ -117,7 +117,11 @@ fn run_server(source: ConfigSource, output: &CliOutput) -> Result<(), CliError> 
     let system = actix_rt::System::new();
     let ended = system.block_on(serve::serve(loaded.config, source, logs));
     if let Err(ServeError::RestartRequired(reason)) = &ended {
-        tracing::warn!(reason, "restarting the server");
+        tracing::warn!(
+            reason,
+            "restarting the server; this is automatic. If it happens again, fix the \
+            cause in the reason field"
+        );
         let error = wiring::reexec();
         let message = format!("could not restart the process: {error}. Start the server again manually");
         return Err(CliError::new(ControlErrorKind::Fault, message));

@@ -16,7 +16,6 @@ use stentor_engine::MemberId;
 use stentor_files::TextReader;
 use stentor_store::{LaneId, OwnerList, RestoreError, RestoreSummary, Store, StoreBackend, StoreSecret};
 
-use super::files::failure;
 use super::progress::{ByteProgress, CountingIo};
 use crate::wiring::{self, SharedDatabase};
 
@@ -34,7 +33,7 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
     }
     let file: Box<dyn Read> = match path == Path::new("-") {
         true => Box::new(std::io::stdin()),
-        false => Box::new(File::open(path).map_err(|error| failure(path, &error))?),
+        false => Box::new(File::open(path).map_err(|error| CliError::for_file(path, &error))?),
     };
     let count = AtomicU64::new(0);
     let total = if path == Path::new("-") { None } else { path.metadata().ok().map(|file| file.len()) };
@@ -117,10 +116,10 @@ pub(super) fn chown_like(path: &Path, folder: &Path) -> Result<(), CliError> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
-    let owner = folder.metadata().map_err(|error| failure(folder, &error))?;
+    let owner = folder.metadata().map_err(|error| CliError::for_file(folder, &error))?;
     let mut paths = vec![path.to_owned()];
     while let Some(path) = paths.pop() {
-        let failed = |error: std::io::Error| failure(&path, &error);
+        let failed = |error: std::io::Error| CliError::for_file(&path, &error);
         let metadata = match path.symlink_metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             metadata => metadata.map_err(failed)?,

@@ -36,7 +36,9 @@ pub struct ScriptTryArguments {
 
 fn object(text: &str) -> Result<Value, String> {
     let value: Value = serde_json::from_str(text).map_err(|why| why.to_string())?;
-    Some(value).filter(Value::is_object).ok_or_else(|| "expected a JSON object".to_owned())
+    Some(value)
+        .filter(Value::is_object)
+        .ok_or_else(|| r#"expected a JSON object, such as '{"age": 60}'"#.to_owned())
 }
 
 fn fields(object: Option<&Value>) -> impl Iterator<Item = (String, Value)> + use<> {
@@ -53,7 +55,12 @@ fn stanza(given: &str, from: &str, to: &str, hook: ScriptHook) -> Result<Stanza,
             given.replace('&', "&amp;").replace('<', "&lt;")
         )),
     }
-    .map_err(|why| format!("the stanza cannot be read: {why}"))?;
+    .map_err(|why| {
+        format!(
+            "the stanza cannot be read: {why}. Pass one complete XML stanza in quotes, or just the text \
+             of a message"
+        )
+    })?;
     stanza.set_from(stanza.from().cloned().or(from.parse().ok()));
     stanza.set_to(stanza.to().cloned().or(to.parse().ok()));
     Ok(stanza)
@@ -102,8 +109,18 @@ pub(super) fn run(
     let stanza = match (&arguments.stanza, hook.has_stanza()) {
         (Some(given), true) => Some(stanza(given, &format!("{from}/phone"), to, hook).map_err(usage)?),
         (None, false) => None,
-        (_, needs) => {
-            return Err(usage(format!("{} needs {} stanza", hook.name(), if needs { "a" } else { "no" })));
+        (None, true) => {
+            let hook = hook.name();
+            return Err(usage(format!(
+                "the hook {hook} needs a stanza; pass XML or the text of a message as the argument STANZA: \
+                 `stentor script try {name} {hook} STANZA`"
+            )));
+        }
+        (Some(_), false) => {
+            let hook = hook.name();
+            return Err(usage(format!(
+                "the hook {hook} needs no stanza; remove that argument, and use --with to set the hook's input"
+            )));
         }
     };
     let default_context = json!({
@@ -193,7 +210,12 @@ fn check_operations(actions: &[ScriptAction]) -> Result<(), String> {
     for action in actions {
         if let ScriptAction::Call { operation, input } = action {
             let checked = OperationEntry::find(operation).and_then(|entry| entry.check_input(input.clone()));
-            checked.map_err(|error| format!("the call of {operation} would fail: {error}"))?;
+            checked.map_err(|error| {
+                format!(
+                    "the call of {operation} would fail: {error}. Correct the call in the script; \
+                     docs/operations.md lists the operations"
+                )
+            })?;
         }
     }
     Ok(())

@@ -19,7 +19,7 @@ use stentor_files::TextReader;
 use toml_edit::{Array, DocumentMut, Item, TomlError, Value};
 
 use super::arguments::SetupArguments;
-use super::files::{failure, write};
+use super::files::write;
 use super::{ConfigSource, cluster};
 use crate::limits::{SETUP_POLL_INTERVAL, SETUP_TIMEOUT};
 
@@ -91,7 +91,7 @@ fn write_files(arguments: &SetupArguments, path: &Path, before: &Config) -> Resu
     let old = File::open(path)
         .map(TextReader::new)
         .and_then(io::read_to_string)
-        .map_err(|error| failure(path, &error))?;
+        .map_err(|error| CliError::for_file(path, &error))?;
     let text = edit_config(&old, before, arguments).map_err(to_failure)?;
     let config = Config::parse(path, &text, &[])?.config;
     if arguments.agree {
@@ -211,7 +211,12 @@ fn set(document: &mut DocumentMut, section: &str, key: &str, value: impl Into<Va
     if is_list {
         item = item.and_then(|list| list.get_mut(0));
     }
-    let table = item.and_then(Item::as_table_like_mut).ok_or_else(|| format!("{section} is not a table"))?;
+    let table = item.and_then(Item::as_table_like_mut).ok_or_else(|| {
+        format!(
+            "{section} is not a table; \
+        write it as a section of the configuration, and run the command again"
+        )
+    })?;
     let mut value = value.into();
     if let Some(old) = table.get_mut(key).and_then(Item::as_value_mut) {
         *value.decor_mut() = old.decor().clone();
@@ -237,7 +242,7 @@ fn replace(
     if placed.is_err() {
         let _ = fs::remove_file(&new);
     }
-    placed.map_err(|error| failure(path, &error))
+    placed.map_err(|error| CliError::for_file(path, &error))
 }
 
 /// Waits until the ACME order has finished. If an earlier order failed, requests a new one at once.

@@ -102,7 +102,8 @@ fn warn_of_risks(settings: &dyn DatabaseConnector) {
                 );
             }
         }
-        Err(error) => tracing::debug!(%error, "could not read the database's settings"),
+        Err(error) => tracing::debug!(%error, "could not read the database's settings; continuing without \
+            this check. `stentor check database` repeats it"),
     }
 }
 

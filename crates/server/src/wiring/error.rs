@@ -18,7 +18,10 @@ use super::ports::listen_hint;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServeError {
     /// The data folder cannot be created or used.
-    #[error("{}: {source}", path.display())]
+    #[error(
+        "{}: {source}. Create this directory, and give the server's user write access to it",
+        path.display()
+    )]
     Data {
         /// The folder.
         path: PathBuf,
@@ -91,7 +94,7 @@ pub(crate) enum ServeError {
         source: io::Error,
     },
     /// The thread of HTTP did not start.
-    #[error("http: {0}")]
+    #[error("http: {0}. Check the system's limits on threads and open files")]
     Http(io::Error),
     /// A file that the configuration names, or one of the server's own, cannot be used.
     #[error(transparent)]
@@ -106,7 +109,7 @@ pub(crate) enum ServeError {
     #[error(transparent)]
     Control(#[from] ControlBindError),
     /// The system does not deliver signals.
-    #[error("signals: {0}")]
+    #[error("signals: {0}. Check the system's limit on open files, and start the server again")]
     Signals(io::Error),
 }
 

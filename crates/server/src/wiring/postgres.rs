@@ -52,7 +52,8 @@ impl DatabaseConnector for PostgresConfig {
                      store.readers and store.lanes"
                 )
             }
-            Err(error) => tracing::debug!(%error, "could not read the database's connection limit"),
+            Err(error) => tracing::debug!(%error, "could not read the database's connection limit; \
+                continuing without this check. `stentor check database` repeats it"),
         }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) fn warn_of_level(hosts: &Hosts) {
     if !hosts.scripts.is_empty()
         && let Err(error) = hosts.level.require(FormatLevel::V3, "running scripts")
     {
-        tracing::warn!(%error, "no script runs yet");
+        tracing::warn!(%error, "no script runs yet; scripts start after `stentor cluster upgrade finish`");
     }
 }
 

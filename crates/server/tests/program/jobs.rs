@@ -33,6 +33,9 @@ fn overview_shows_each_job_and_its_failure() {
         lines.lines().any(|line| line.contains("the job \"webhook backend, queue") && line.contains("500"))
     };
     wait_for("a courier fails", has_failed);
+    wait_for("the overview names the next step", || {
+        String::from_utf8(server.command(&["overview"]).stdout).unwrap().contains("retries automatically")
+    });
     receiver.respond_always(200, "");
     wait_for("it succeeds again", || !has_failed());
 

@@ -24,7 +24,8 @@ pub(super) fn check_size(stanza: &Stanza) -> Result<(), StreamError> {
     if is_result && stanza.to().is_some_and(|to| to.local().is_none()) {
         return Ok(());
     }
-    Err(StreamError::new(StreamCondition::PolicyViolation).with_text("The stanza is too large."))
+    Err(StreamError::new(StreamCondition::PolicyViolation)
+        .with_text("The stanza is too large. Send a smaller one."))
 }
 
 #[cfg(test)]

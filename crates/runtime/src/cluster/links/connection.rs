@@ -141,7 +141,8 @@ impl LinkDriver {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(error) => {
-                    tracing::debug!(member = self.member.0, %error, "a connection to a cluster member ended");
+                    tracing::debug!(member = self.member.0, %error, "a connection to a cluster member ended; \
+                        the cluster members reconnect automatically");
                     self.on_disconnected(Some(connection));
                     return;
                 }

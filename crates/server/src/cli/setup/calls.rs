@@ -12,7 +12,6 @@ use zeroize::Zeroizing;
 
 use super::{INSTALLED_COTURN_CONFIG, replace, set, to_failure};
 use crate::cli::arguments::SetupArguments;
-use crate::cli::files::failure;
 use crate::wiring;
 
 /// The ports of [`SETTINGS`], for the operator.
@@ -56,7 +55,7 @@ pub(super) fn ensure_replaceable(path: &Path) -> Result<(), CliError> {
              the manual's page on calls describes, or pass another file to --coturn-config",
             path.display()
         ))),
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(failure(path, &error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(CliError::for_file(path, &error)),
         // Only the package can give the file the group that lets its service read the secret.
         Err(_) if path == Path::new(INSTALLED_COTURN_CONFIG) => Err(to_failure(format!(
             "{INSTALLED_COTURN_CONFIG} does not exist, so nothing was changed. Install coturn with `apt install \

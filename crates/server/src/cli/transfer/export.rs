@@ -17,7 +17,7 @@ use stentor_transfer::{ExportCursor, ExportPage, FileRequest, FileResponse, Tran
 
 use super::server::{ProgressTicker, TransferAbortError, call, call_json, request_file, unexpected};
 use super::summary::TransferSummary;
-use crate::cli::files::{create_private_folder, failure};
+use crate::cli::files::create_private_folder;
 
 /// `stentor export`
 #[derive(Debug, Args)]
@@ -77,7 +77,7 @@ struct ExportRun<'a> {
 
 pub(in crate::cli) fn run(arguments: &ExportArguments, cli_session: &mut CliSession) -> Result<(), CliError> {
     let folder = arguments.folder.clone().unwrap_or_else(|| arguments.address.to_string().into());
-    DirBuilder::new().mode(0o700).create(&folder).map_err(|error| failure(&folder, &error))?;
+    DirBuilder::new().mode(0o700).create(&folder).map_err(|error| CliError::for_file(&folder, &error))?;
     let summary = export(arguments, &folder, cli_session);
     if summary.is_err() {
         // A partial export could be mistaken for a complete one.
@@ -119,10 +119,10 @@ fn export(
         let path = folder.join("export.xml");
         let mut out = BufWriter::new(create(&path)?);
         write_export(&run.spool, &domain, &mut out, &path)?;
-        out.flush().map_err(|error| failure(&path, &error))?;
+        out.flush().map_err(|error| CliError::for_file(&path, &error))?;
     }
     let synced = stentor_files::sync_tree(folder).and_then(|()| stentor_files::sync_name(folder));
-    synced.map_err(|error| failure(folder, &error))?;
+    synced.map_err(|error| CliError::for_file(folder, &error))?;
     Ok(run.summary)
 }
 
@@ -132,7 +132,7 @@ fn create(path: &Path) -> Result<File, CliError> {
         .create_new(true)
         .mode(0o600)
         .open(path)
-        .map_err(|error| failure(path, &error))
+        .map_err(|error| CliError::for_file(path, &error))
 }
 
 impl ExportRun<'_> {
@@ -244,13 +244,15 @@ impl ExportRun<'_> {
                             format!("{owner} {slot}"),
                             "files: it is listed, but does not exist",
                         );
-                        return Ok(std::fs::remove_file(&path).map_err(|error| failure(&path, &error))?);
+                        return Ok(
+                            std::fs::remove_file(&path).map_err(|error| CliError::for_file(&path, &error))?
+                        );
                     }
                 };
             if part.is_empty() {
                 return self.add(owner, 0, TransferRecord::File { slot, path: name });
             }
-            file.write_all(&part).map_err(|error| failure(&path, &error))?;
+            file.write_all(&part).map_err(|error| CliError::for_file(&path, &error))?;
             offset += part.len() as u64;
         }
     }

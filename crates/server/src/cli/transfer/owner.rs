@@ -25,7 +25,6 @@ use super::domains::SourceDomain;
 use super::renewal::{IN_USE, IncrementalImport, OwnerDiff, USED};
 use super::server::{ProgressTicker, TransferAbortError, call_json, progress, request_file};
 use super::summary::TransferSummary;
-use crate::cli::files::failure;
 
 /// The state of a running import, shared by its threads.
 pub(super) struct ImportRun<'a> {
@@ -339,7 +338,7 @@ impl<'a> ImportRun<'a> {
 
     /// Sends a file to the server, unless an earlier run has. Returns its size. A dry run only opens it.
     fn import_file(&self, plan: &OwnerImportPlan<'_>, slot: String, path: &Path) -> Result<u64, CliError> {
-        let failed = |error: std::io::Error| failure(path, &error);
+        let failed = |error: std::io::Error| CliError::for_file(path, &error);
         let mut file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.summary

@@ -35,7 +35,9 @@ impl From<stentor_import::MigrationError> for TransferAbortError {
     fn from(error: stentor_import::MigrationError) -> Self {
         let kind = match &error {
             stentor_import::MigrationError::Unreadable { .. } => ControlErrorKind::Refused,
-            stentor_import::MigrationError::File { error, .. } => ControlErrorKind::from_io_error(error),
+            stentor_import::MigrationError::File { path, error } => {
+                return Self(CliError::for_file(path, error));
+            }
             stentor_import::MigrationError::Spool(_) => ControlErrorKind::Fault,
         };
         Self(CliError::new(kind, error.to_string()))

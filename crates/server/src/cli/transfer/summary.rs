@@ -8,6 +8,12 @@ use stentor_import::{MigrationFinding, MigrationReport};
 /// The number of names printed as text for one reason. The JSON has up to a thousand.
 const NAMES_DISPLAYED_MAX: usize = 10;
 
+const OMITTED_ADVICE: &str = "\
+    These items are not transferred; the source still has them. If you do not need them, no action is needed.\n\
+    Otherwise, fix the cause in the source or the settings, and run the command again. See docs/migrate.md.";
+const CHANGED_ADVICE: &str =
+    "No action is needed, unless a reason names one. Tell the users who are affected.";
+
 /// The outcome of an import or an export.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct TransferSummary {
@@ -40,8 +46,8 @@ impl TransferSummary {
         let sections = [
             ("Sources:", sources.clone()),
             (title, counts),
-            ("Left out:", findings(left_out)),
-            ("Different here:", findings(changed)),
+            ("Left out:", findings(left_out, OMITTED_ADVICE)),
+            ("Different here:", findings(changed, CHANGED_ADVICE)),
             ("Settings that are needed:", self.settings.clone()),
             ("Notes:", self.notes.clone()),
         ];
@@ -74,7 +80,8 @@ fn count_line(kind: &str, count: u64) -> String {
     format!("{count:>9}  {noun}")
 }
 
-fn findings(findings: &BTreeMap<String, MigrationFinding>) -> Vec<String> {
+/// Formats the findings of one section, followed by `advice` if there are any.
+fn findings(findings: &BTreeMap<String, MigrationFinding>, advice: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for (reason, MigrationFinding { count, names }) in findings {
         lines.push(format!("{count:>9}  {reason}"));
@@ -88,5 +95,22 @@ fn findings(findings: &BTreeMap<String, MigrationFinding>) -> Vec<String> {
                 .map(|name| format!("{:13}{name}", "")),
         );
     }
+    if !lines.is_empty() {
+        lines.extend(advice.lines().map(str::to_owned));
+    }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_section_with_findings_has_advice() {
+        let mut summary = TransferSummary::default();
+        assert!(summary.lines("Imported:").is_empty());
+        summary.report.record_omitted("juliet@example.org", "vCards: its XML is invalid");
+        let text = summary.lines("Imported:").join("\n");
+        assert!(text.contains("If you do not need them") && !text.contains(CHANGED_ADVICE), "{text}");
+    }
 }

@@ -236,6 +236,10 @@ fn script_try_prints_the_verdict_and_the_effects() {
         "rule.luau:4: oh",
     );
     assert_contains(&run(&server, "script try rule login").unwrap_err(), "rule has no function login");
+    assert_contains(
+        &run(&server, "script try rule sent").unwrap_err(),
+        "`stentor script try rule sent STANZA`",
+    );
 }
 
 #[test]
