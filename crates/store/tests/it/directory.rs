@@ -59,7 +59,8 @@ fn directory_belongs_to_one_engine_and_format() {
         ("{", "EOF while parsing an object at line 1 column 1"),
     ] {
         fs::write(parent.path().join("store.json"), marker).unwrap();
-        assert!(failure(&config).ends_with(reason), "{}", failure(&config));
+        let expected = format!("{reason}. Check store.path, and the version of this program");
+        assert!(failure(&config).ends_with(&expected), "{}", failure(&config));
     }
 }
 
