@@ -334,5 +334,5 @@ fn request_beyond_a_limit_gets_an_error() {
     for number in 1..=500 {
         assert_eq!(subscribe(number, "hi"), None);
     }
-    assert!(subscribe(501, "hi").unwrap().contains("500 requests"));
+    assert!(subscribe(501, "hi").unwrap().contains("500 pending subscription requests"));
 }

@@ -87,7 +87,7 @@ fn service_without_data_disables_nobody() {
     service.respond_always(200, r#"{"allow":false}"#);
     // A reload begins a recheck round, and no earlier one is in flight then.
     run(&server, "reload").unwrap();
-    wait_for("the round", || server.log().concat().contains("knows none of 10 people"));
+    wait_for("the round", || server.log().concat().contains("knows none of the checked users (10)"));
     for client in clients.iter_mut() {
         drop(client.sync());
     }
