@@ -117,18 +117,18 @@ chat catch-up
 
 follow operate.md "Is the server well?"
 follow operate.md "Logs"
-follow rooms.md "Commands"
+follow rooms.md "Create, configure and delete rooms"
 follow history.md "Export or delete a user's messages"
-follow web.md "Invitations"
+follow web.md "Invite users with a link or QR code"
 step "web.md: Devices"
 # The page removes a device that does not exist here.
-bash -ex -c "$(fenced sh web.md Devices | grep -v 'device remove')"
+bash -ex -c "$(fenced sh web.md "List and remove devices (FAST tokens)" | grep -v 'device remove')"
 
 step "A backup, and back to it"
 chat to-absent
-follow operate.md "Back up"
+follow operate.md "Make a backup of the database"
 chat catch-up
-follow operate.md "Restore"
+follow operate.md "Restore a backup"
 chat catch-up
 
 step "cluster.md: the certificates of members"
