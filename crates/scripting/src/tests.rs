@@ -92,7 +92,7 @@ fn bad_calls_end_in_a_failure() {
         ("string.rep('a', 2e6):find(string.rep('a', 1e6) .. 'b', 1, true)", "too long for find"),
         ("local t = table.create(2e5, 1) while true do table.find(t, 2) end", "too much time"),
         ("local function f() return 1 + f() end f()", "t.luau:2"),
-        ("local t = {} t.t = t set('t', t)", "in 32 levels"),
+        ("local t = {} t.t = t set('t', t)", "and 32 levels of nesting"),
         ("local t = {} for _ = 1, 30 do t = { t, t } end set('t', t)", "a value can have"),
         ("for i = 1, 17 do send('a@x', 'x') end", "t.luau:2: a call can have at most 16 actions"),
         ("for i = 1, 65 do set(i, 1) end", "can change at most 64"),

@@ -368,7 +368,7 @@ mod tests {
             ("", "must have 1 to 8 keys, but has 0"),
             ("# no\nc2hvcnQ=\n", "has an invalid key in line 2"),
             ("nonsense", "has an invalid key in line 1"),
-            (&text.repeat(9), "has 9 keys"),
+            (&text.repeat(9), "must have 1 to 8 keys, but has 9"),
         ] {
             fs::write(&file, text).expect("written");
             let error = read_gossip_keys(&file).expect_err("no keys").to_string();
