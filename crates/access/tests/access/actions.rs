@@ -174,6 +174,23 @@ pub(crate) enum Action {
         to: Person,
         content: Content,
     },
+    /// The push service fails when a text arrives, and recovers before the retry. With `is_blocked`, the recipient
+    /// blocks the author in between.
+    ChatDuringPushOutage {
+        by: Device,
+        to: Person,
+        is_blocked: bool,
+    },
+    /// Directed presence with a status text.
+    SendPresence {
+        by: Device,
+        to: Device,
+    },
+    /// A request to a device.
+    Call {
+        by: Device,
+        to: Device,
+    },
     RequestContact {
         by: Device,
         to: Person,
@@ -181,6 +198,7 @@ pub(crate) enum Action {
     MarkChatRead {
         by: Device,
         with: Person,
+        has_no_store_hint: bool,
     },
     MuteChat {
         by: Device,
@@ -321,6 +339,11 @@ pub(crate) enum Action {
         by: Actor,
         room: Room,
     },
+    /// The person retracts the last text that was written with their address.
+    RetractOwn {
+        by: Device,
+        room: Room,
+    },
     MarkRoomRead {
         by: Device,
         room: Room,
@@ -391,6 +414,9 @@ impl Action {
             | Self::Sleep(by)
             | Self::Unfriend { by, .. }
             | Self::Block { by, .. }
+            | Self::ChatDuringPushOutage { by, .. }
+            | Self::SendPresence { by, .. }
+            | Self::Call { by, .. }
             | Self::RequestContact { by, .. }
             | Self::MarkChatRead { by, .. }
             | Self::MuteChat { by, .. }
@@ -409,6 +435,7 @@ impl Action {
             | Self::SetSubject { by, .. }
             | Self::PrivateMessage { by, .. }
             | Self::Invite { by, .. }
+            | Self::RetractOwn { by, .. }
             | Self::MarkRoomRead { by, .. }
             | Self::SubscribeToNode { by, .. }
             | Self::ReadArchive { by, .. }
@@ -461,6 +488,7 @@ impl Action {
             | Self::PrivateMessage { room, .. }
             | Self::Invite { room, .. }
             | Self::Retract { room, .. }
+            | Self::RetractOwn { room, .. }
             | Self::MarkRoomRead { room, .. }
             | Self::ReadRoomArchive { room, .. }
             | Self::DiscoverRoom { room, .. }

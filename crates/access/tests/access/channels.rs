@@ -60,6 +60,8 @@ pub(crate) struct OutputCheck<'a> {
     /// The state after the action.
     pub model: &'a Model,
     pub action: Action,
+    /// The sleeping phone that resumes its stream with this action.
+    pub resumed: Option<Device>,
     pub token: Token,
     pub expected: &'a Expectation,
     /// The people who could see the real JIDs in each room before the action.
@@ -138,7 +140,7 @@ impl OutputCheck<'_> {
         let person = device.person;
         let Some(secret) = self.model.secret(token) else { return false };
         // A resumed stream has what was sent to it while the phone slept.
-        let is_resent = self.action == Action::Connect(device) && device.is_phone;
+        let is_resent = self.resumed == Some(device);
         let is_reader = secret.readers.contains(&person);
         match secret.place {
             Place::Node(node) => self.model.may_read_item(node, token, person) || (is_reader && is_resent),
@@ -155,7 +157,7 @@ impl OutputCheck<'_> {
         let head = xml.split_once('>').unwrap().0;
         let sender = attribute(head, "from").unwrap_or_default();
         let Some(room) = Room::from_jid(sender.split('/').next().unwrap()) else { return Ok(()) };
-        if head.contains(" type='error'") || self.action == Action::Connect(viewer.phone()) {
+        if head.contains(" type='error'") || self.resumed == Some(viewer.phone()) {
             return Ok(());
         }
         let is_anonymous = |token| self.model.secret(token).is_some_and(|secret| secret.is_anonymous);

@@ -48,7 +48,18 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
     (50, 1, |_| Action::Wait),
     (60, 5, |random| Action::Chat { by: random.sender(), to: random.person(), content: random.content() }),
     (25, 2, |random| Action::RequestContact { by: random.device(), to: random.person() }),
-    (40, 2, |random| Action::MarkChatRead { by: random.device(), with: random.person() }),
+    (20, 2, |random| Action::ChatDuringPushOutage {
+        by: random.device(),
+        to: random.person(),
+        is_blocked: random.chance(60),
+    }),
+    (25, 2, |random| Action::SendPresence { by: random.device(), to: random.device() }),
+    (25, 2, |random| Action::Call { by: random.device(), to: random.device() }),
+    (40, 2, |random| Action::MarkChatRead {
+        by: random.device(),
+        with: random.person(),
+        has_no_store_hint: random.chance(50),
+    }),
     (20, 3, |random| Action::MuteChat {
         by: random.device(),
         with: random.person(),
@@ -121,6 +132,7 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
     }),
     (35, 4, |random| Action::Invite { by: random.device(), room: random.room(), person: random.person() }),
     (30, 2, |random| Action::Retract { by: random.actor(), room: random.room() }),
+    (30, 2, |random| Action::RetractOwn { by: random.device(), room: random.room() }),
     (30, 2, |random| Action::MarkRoomRead { by: random.device(), room: random.room() }),
     (35, 3, |random| {
         let access = random.pick(&[AccessModel::Open, AccessModel::Presence, AccessModel::Whitelist]);

@@ -7,25 +7,29 @@ use stentor_engine::InjectedBugs;
 /// Each bug, with a seed that has found it. That seed is tried first, which only saves time.
 const BUGS: [(&str, InjectedBugs, u64); 10] = [
     ("outcasts are admitted", InjectedBugs::ADMIT_OUTCASTS, 12),
-    ("non-members are admitted", InjectedBugs::ADMIT_NON_MEMBERS, 1),
-    ("readers pass no script", InjectedBugs::READ_WITHOUT_SCRIPTS, 7),
-    ("readers need no password", InjectedBugs::READ_WITHOUT_PASSWORD, 5),
-    ("real JIDs are revealed", InjectedBugs::REVEAL_REAL_JIDS, 0),
+    ("non-members are admitted", InjectedBugs::ADMIT_NON_MEMBERS, 0),
+    ("readers pass no script", InjectedBugs::READ_WITHOUT_SCRIPTS, 14),
+    ("readers need no password", InjectedBugs::READ_WITHOUT_PASSWORD, 115),
+    ("real JIDs are revealed", InjectedBugs::REVEAL_REAL_JIDS, 1),
     ("push outlives a logout", InjectedBugs::KEEP_PUSH_AFTER_LOGOUT, 0),
-    ("a blocked author passes", InjectedBugs::IGNORE_BLOCKED_AUTHORS, 13),
-    ("anybody subscribes anybody", InjectedBugs::ACCEPT_ANY_SUBSCRIPTION, 57),
+    ("a blocked author passes", InjectedBugs::IGNORE_BLOCKED_AUTHORS, 10),
+    ("anybody subscribes anybody", InjectedBugs::ACCEPT_ANY_SUBSCRIPTION, 71),
     ("personal nodes are open", InjectedBugs::OPEN_PERSONAL_NODES, 3),
-    ("tenants list each other's rooms", InjectedBugs::LIST_ACROSS_TENANTS, 10),
+    ("tenants list each other's rooms", InjectedBugs::LIST_ACROSS_TENANTS, 56),
 ];
 
-/// `server_agrees_with_the_model` shows that the same seeds pass without a bug.
 #[test]
 fn gate_seeds_find_each_planted_bug() {
     let mut missed = Vec::new();
     for (name, bug, likely_seed) in BUGS {
         assert!(GATE_SEEDS.contains(&likely_seed), "{name}");
         let mut seeds = [likely_seed].into_iter().chain(GATE_SEEDS);
-        match seeds.find_map(|seed| Some((seed, run_seed(seed, bug).err()?))) {
+        // A seed that also fails without the bug has not found it.
+        let finding = |seed| {
+            let failure = run_seed(seed, bug).err()?;
+            run_seed(seed, InjectedBugs::default()).is_ok().then_some((seed, failure))
+        };
+        match seeds.find_map(finding) {
             Some((seed, failure)) => println!("{name}: seed {seed}: {}", failure.violation.rule),
             None => missed.push(name),
         }

@@ -43,6 +43,10 @@ fn subscribe(person: Person) -> Action {
     Action::Subscribe { by: person.desk(), room: ROOM, has_password: false }
 }
 
+fn chat(by: Person, to: Person) -> Action {
+    Action::Chat { by: Sender::Client(by.desk()), to, content: Content::Text }
+}
+
 fn publish(node: Node) -> Action {
     Action::Publish { by: Sender::Client(node.owner.desk()), node }
 }
@@ -161,7 +165,6 @@ fn refused_marker_counts_before_the_first_chat_list() {
 
 #[test]
 fn closed_domain_gets_no_badge_update() {
-    let chat = |by: Person, to| Action::Chat { by: Sender::Client(by.desk()), to, content: Content::Text };
     check(&[&[chat(Alice, Tina), chat(Tina, Alice), rule(Rule::TenantClosed, true), Action::Wait]]);
 }
 
@@ -227,10 +230,9 @@ fn new_account_gets_no_message_of_a_removed_one_after_a_crash() {
 
 #[test]
 fn sender_who_has_left_retransmits_nothing_at_the_next_login() {
-    let chat = Action::Chat { by: Sender::Client(Bob.desk()), to: Tina, content: Content::Text };
     let retention = [Action::Wait; 16];
     check(&[
-        &[chat, Action::Disconnect(Bob.desk()), CRASH],
+        &[chat(Bob, Tina), Action::Disconnect(Bob.desk()), CRASH],
         &replace_tina(&retention),
         &[Action::Connect(Bob.desk())],
     ]);
@@ -322,8 +324,7 @@ fn crash_postpones_the_notification_of_a_contact_request() {
 /// The model requires none of these notifications, so nothing else would notice if the driver collected none.
 #[test]
 fn driver_collects_notifications_to_an_app_server() {
-    let chat = Action::Chat { by: Sender::Client(Alice.desk()), to: Bob, content: Content::Text };
-    let (_, outputs) = Driver::new(InjectedBugs::default()).perform(chat, Token(1), &Model::new());
+    let (_, outputs) = Driver::new(InjectedBugs::default()).perform(chat(Alice, Bob), Token(1), &Model::new());
     assert!(
         outputs.iter().any(|output| matches!(output, Output::AppServerPush { to: Bob, .. })),
         "{outputs:?}"
@@ -339,4 +340,64 @@ fn renewed_subscription_delivers_nothing_from_the_time_in_between() {
         Action::SubscribeByApi { account: Bob, room: ROOM },
     ];
     check(&[&leave, &gap, &[POST, Action::Connect(Bob.desk())]]);
+}
+
+#[test]
+fn deletion_of_a_chat_ends_its_mute() {
+    let mute = Action::MuteChat { by: Bob.desk(), with: Alice, is_on: true };
+    let delete = Action::DeleteChat { by: Bob.desk(), with: Alice };
+    check(&[&[chat(Alice, Bob), mute, delete, chat(Alice, Bob)]]);
+}
+
+#[test]
+fn marker_that_is_not_archived_counts_before_the_first_chat_list() {
+    let read = Action::MarkChatRead { by: Bob.desk(), with: Alice, has_no_store_hint: true };
+    let list = Action::ListChats { by: Actor::Operator, account: Bob };
+    check(&[&[Action::LogOut(Bob.phone()), chat(Alice, Bob), read, list]]);
+}
+
+#[test]
+fn push_notification_is_retried_unless_its_sender_is_blocked() {
+    for is_blocked in [false, true] {
+        check(&[&[Action::ChatDuringPushOutage { by: Alice.desk(), to: Bob, is_blocked }]]);
+    }
+}
+
+#[test]
+fn new_account_retracts_only_its_own_messages() {
+    let say = Action::Say { by: Tina.desk(), room: ROOM, content: Content::Text };
+    let retract = Action::RetractOwn { by: Tina.desk(), room: ROOM };
+    check(&[
+        &[CREATE_ROOM, join(Tina), say],
+        &replace_tina(&[]),
+        &[join(Tina), say, retract, retract, Action::ExportRoom(ROOM)],
+    ]);
+}
+
+#[test]
+fn closed_domain_gets_no_announcement() {
+    let closed = [rule(Rule::TenantClosed, true), Action::Announce(Tina), rule(Rule::TenantClosed, false)];
+    check(&[&closed, &[Action::Connect(Tina.desk())]]);
+}
+
+#[test]
+fn listed_stranger_reaches_a_device_only_after_its_presence() {
+    let (by, to) = (Remy.desk(), Alice.desk());
+    let attempts = [Action::SendPresence { by, to }, Action::Call { by, to }];
+    let presence = Action::SendPresence { by: to, to: by };
+    let new_session = [Action::Disconnect(to), Action::Connect(to)];
+    check(&[&[rule(Rule::BlockListed(Remy), true)], &attempts, &[presence], &attempts, &new_session, &attempts]);
+}
+
+#[test]
+fn removal_of_an_account_is_not_repeated_in_a_new_room_after_a_crash() {
+    let destroy = Action::DestroyRoom { by: Actor::Operator, room: ROOM };
+    let create = Action::CreateRoom { by: Actor::Operator, room: ROOM, owner: Bob };
+    let name = Action::NameRoom { by: Actor::Client(Bob.desk()), room: ROOM };
+    for new_account in [Action::CreateAccount(Bob), Action::ImportAccount(Bob)] {
+        check(&[
+            &[CREATE_ROOM, affiliate(Bob, Affiliation::Member), Action::RemoveAccount(Bob), new_account],
+            &[CRASH, destroy, create, Action::Connect(Bob.desk()), name],
+        ]);
+    }
 }

@@ -90,6 +90,10 @@ impl Run {
         let saw_real_jids: Vec<_> =
             pairs.filter(|(room, person)| self.model.sees_real_jids(*room, *person)).collect();
         let unread_before = self.unread_before(action);
+        let resumed = match action {
+            Action::Connect(device) if self.model.connection(device) == Connection::Asleep => Some(device),
+            _ => None,
+        };
 
         let (outcome, outputs) = self.driver.perform(action, token, &self.model);
         let detail = || responses_to(action, &outputs);
@@ -103,6 +107,7 @@ impl Run {
         let check = OutputCheck {
             model: &self.model,
             action,
+            resumed,
             token,
             expected: &expected,
             saw_real_jids: &saw_real_jids,

@@ -35,6 +35,8 @@ pub(crate) struct Driver {
     webhooks_read_at: u64,
     /// The ids of the events that the webhooks have got. An event can come again after a crash.
     event_ids: BTreeSet<String>,
+    /// True while the push service fails.
+    is_push_down: bool,
     /// The token of the current action, and what has come of the action.
     token: Token,
     outcome: Outcome,
@@ -51,6 +53,7 @@ impl Driver {
             marker_ids: BTreeMap::new(),
             webhooks_read_at: 0,
             event_ids: BTreeSet::new(),
+            is_push_down: false,
             token: Token(0),
             outcome: Outcome::default(),
             outputs: Vec::new(),

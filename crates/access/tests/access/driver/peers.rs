@@ -1,4 +1,5 @@
-//! The other server, the component, the push service and the scripts' web service. All accept whatever they get.
+//! The other server, the component, the push service and the scripts' web service. All accept whatever they get,
+//! except during an outage of the push service.
 
 use super::Driver;
 use crate::cast::{Domain, Person};
@@ -95,9 +96,13 @@ impl Driver {
                 None => {
                     let request = PushRequest::from_stanza(&call).unwrap();
                     let to = Person::from_jid(caller.as_str()).unwrap();
-                    self.outputs.push(Output::Push { to, payload: json!(request.notification) });
-                    PushResponse { request, verdict: PushVerdict::Accepted, answer: String::new() }
-                        .to_element()
+                    let verdict = if self.is_push_down {
+                        PushVerdict::Later(0)
+                    } else {
+                        self.outputs.push(Output::Push { to, payload: json!(request.notification) });
+                        PushVerdict::Accepted
+                    };
+                    PushResponse { request, verdict, answer: String::new() }.to_element()
                 }
             };
             let response = Stanza::iq(IqType::Result, "call").with_to(caller).with(&payload);

@@ -4,7 +4,7 @@ use super::stanzas::{
     KEYWORD, PUBSUB, archive_query, field, form, jid_of, marker, name_of, operator_iq, pubsub,
 };
 use super::{Driver, message_id};
-use crate::actions::{AccessModel, Action, Actor, Sender};
+use crate::actions::{AccessModel, Action, Actor, Address, Content, Sender};
 use crate::cast::Node;
 use crate::model::{ChatWith, Model};
 use crate::scenario::{bare, key};
@@ -15,6 +15,8 @@ use stentor_entities::protocol::accounts::{DisableAccount, EnableAccount, Remove
 use stentor_entities::protocol::rooms::CreateRoom;
 
 const INBOX: &str = "erlang-solutions.com:xmpp:inbox:0";
+/// The time within which a failed push notification is retried.
+const PUSH_RETRY_SECONDS: u64 = 60;
 
 impl Driver {
     pub(super) fn request(&mut self, action: Action, model: &Model) {
@@ -90,6 +92,24 @@ impl Driver {
                 let payload = self.content(content, model.last_sent(by.person(), to));
                 self.send_message(by, "chat", to.jid(), &payload);
             }
+            Action::ChatDuringPushOutage { by, to, is_blocked } => {
+                self.is_push_down = true;
+                self.request(Action::Chat { by: Sender::Client(by), to, content: Content::Text }, model);
+                self.settle();
+                self.is_push_down = false;
+                if is_blocked {
+                    let address = Address::Person(by.person);
+                    self.request(Action::Block { by: to.desk(), address, is_on: true }, model);
+                }
+                self.wait(PUSH_RETRY_SECONDS);
+            }
+            Action::SendPresence { by, to } => {
+                self.send_presence(by, "", &to.jid(), &format!("<status>{}</status>", self.text()));
+            }
+            Action::Call { by, to } => {
+                let call = format!("<jingle xmlns='urn:xmpp:jingle:1' action='session-initiate' sid='{}'/>", self.text());
+                self.send_iq(by, "set", &to.jid(), &call);
+            }
             Action::RequestContact { by, to } => {
                 self.send_presence(
                     by,
@@ -98,9 +118,10 @@ impl Driver {
                     &format!("<status>{}</status>", self.text()),
                 );
             }
-            Action::MarkChatRead { by, with } => {
+            Action::MarkChatRead { by, with, has_no_store_hint } => {
                 let id = message_id(model.last_received(by.person, ChatWith::Person(with)).unwrap());
-                self.send_message(Sender::Client(by), "chat", with.jid(), &marker(&id));
+                let hint = if has_no_store_hint { "<no-store xmlns='urn:xmpp:hints'/>" } else { "" };
+                self.send_message(Sender::Client(by), "chat", with.jid(), &(marker(&id) + hint));
             }
             Action::MuteChat { by, with, is_on } => {
                 let mute = format!("<mute>{}</mute>", if is_on { 86_400 } else { 0 });

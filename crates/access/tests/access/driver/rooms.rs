@@ -157,6 +157,10 @@ impl Driver {
                     &format!("<moderate xmlns='urn:xmpp:message-moderate:1' id='{id}'>{retract}</moderate>"),
                 );
             }
+            Action::RetractOwn { by, .. } => {
+                let id = self.marker_ids.get(&model.last_text_in(room, Some(by.person)).unwrap()).unwrap();
+                self.say(by, room, &format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>"));
+            }
             Action::MarkRoomRead { by, .. } => self.say(by, room, &marker(self.last_archive_id(room, model))),
 
             Action::ReadRoomArchive { by, is_search, .. } => {

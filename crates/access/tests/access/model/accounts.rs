@@ -28,6 +28,8 @@ pub(super) struct Account {
     contacts: BTreeMap<Person, Verdict>,
     /// The people who have sent a contact request before.
     pub requests: BTreeSet<Person>,
+    /// The people to whom each device has sent presence in its session.
+    pub presence_recipients: BTreeMap<Device, BTreeMap<Person, Verdict>>,
     /// The messages that the next device has to get.
     pub undelivered: BTreeSet<Token>,
     /// The messages that the archive has to have.
@@ -100,7 +102,7 @@ impl Model {
         self.group.contains(&one) && self.group.contains(&other)
     }
 
-    fn has_in_roster(&self, person: Person, other: Person) -> Verdict {
+    pub(super) fn has_in_roster(&self, person: Person, other: Person) -> Verdict {
         self.account(person).roster.get(&other).copied().unwrap_or_default() | self.share_group(person, other)
     }
 
@@ -123,20 +125,25 @@ impl Model {
         if !recipient.is_local() {
             return Verdict::open_if(self.has_rule(Rule::Banned(sender)));
         }
-        let is_refused = !self.account(recipient).exists
-            || self.is_closed(recipient.domain())
-            || self.is_banned_at(sender, recipient.domain())
-            || self.blocks(recipient, sender);
         let passes_list = self.has_in_roster(recipient, sender) | !self.has_rule(Rule::BlockListed(sender));
         let passes_script =
             self.is_contact(recipient, sender) | !self.has_rule(Rule::ScriptRequiresContact(recipient));
-        passes_list & passes_script & !is_refused
+        passes_list & passes_script & !self.refuses(recipient, sender)
+    }
+
+    /// True if a local account refuses everything of the sender, without an exception.
+    pub(super) fn refuses(&self, recipient: Person, sender: Person) -> bool {
+        !self.account(recipient).exists
+            || self.is_closed(recipient.domain())
+            || self.is_banned_at(sender, recipient.domain())
+            || self.blocks(recipient, sender)
     }
 
     /// Whether anything else that the sender does reaches the recipient.
     pub(super) fn may_reach(&self, sender: Person, recipient: Person) -> Verdict {
         let is_stranger = recipient.is_local() && self.is_foreign(sender.domain(), recipient);
-        self.may_request(sender, recipient) & (self.has_in_roster(recipient, sender) | !is_stranger)
+        let is_exempt = self.has_in_roster(recipient, sender) | self.has_sent_presence(recipient, sender);
+        self.may_request(sender, recipient) & (is_exempt | !is_stranger)
     }
 
     /// Whether something that a room forwards for the sender reaches the recipient. `None` is the operator.
@@ -168,6 +175,7 @@ impl Model {
 
     pub(super) fn disconnect(&mut self, device: Device) {
         self.account_mut(device.person).connections.remove(&device);
+        self.account_mut(device.person).presence_recipients.remove(&device);
         for room in self.existing_rooms() {
             self.leave(device, room);
         }
@@ -224,6 +232,7 @@ impl Model {
             account.contacts.remove(&person);
         }
         for secret in self.secrets.values_mut() {
+            secret.is_author_removed |= secret.author == Some(person);
             secret.readers.remove(&person);
             secret.keepers.remove(&person);
             secret.notified.remove(&person);

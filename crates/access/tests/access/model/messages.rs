@@ -16,8 +16,17 @@ impl Model {
         let is_accepted = !outcome.is_refused;
         match action {
             Action::Chat { by, to, content } => self.chat(by, to, content),
+            Action::ChatDuringPushOutage { by, to, is_blocked } => {
+                self.chat(Sender::Client(by), to, Content::Text);
+                if is_blocked {
+                    self.block(to, Address::Person(by.person), true);
+                    self.withdraw_notification(to);
+                }
+            }
+            Action::SendPresence { by, to } => self.send_presence(by, to),
+            Action::Call { by, to } => self.call(by.person, to),
             Action::RequestContact { by, to } => self.request_contact(by.person, to),
-            Action::MarkChatRead { by, with } => {
+            Action::MarkChatRead { by, with, .. } => {
                 let is_stored = self.is_stored_by_sender(Sender::Client(by), with);
                 self.mark_chat_read(by.person, ChatWith::Person(with), is_stored);
             }
@@ -159,6 +168,9 @@ impl Model {
     fn announce(&mut self, person: Person) {
         let token = self.token;
         self.create_secret(None, Place::Direct, true);
+        if self.is_closed(person.domain()) {
+            return;
+        }
         self.admit(person);
         self.notify(person);
         self.expect_at_account(person);
@@ -195,6 +207,12 @@ impl Model {
         if self.is_online(person.phone()) {
             self.account_mut(person).last_awaited = Some(self.token);
         }
+    }
+
+    /// Forbids the notification that [`Self::notify`] has allowed.
+    fn withdraw_notification(&mut self, person: Person) {
+        self.current_secret().notified.remove(&person);
+        self.expected.deliveries.retain(|(_, destination)| *destination != Destination::Push(person.phone()));
     }
 
     /// True if a push notification without a text has a cause. A phone that was online gets it only after a timeout.

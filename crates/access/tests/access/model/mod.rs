@@ -3,10 +3,12 @@
 //! - `permissions.rs` says which actions are possible, and which the server has to accept or refuse.
 //! - `accounts.rs`, `rooms.rs` and `nodes.rs` have the state, and who may read or reach what.
 //! - `messages.rs` and `room_messages.rs` say where each message goes, and `chats.rs` what is unread.
+//! - `directed.rs` says who reaches a device with presence or a request.
 //! - `reading.rs` says what the response to a query contains.
 
 mod accounts;
 mod chats;
+mod directed;
 mod messages;
 mod nodes;
 mod permissions;
@@ -41,6 +43,8 @@ pub(crate) enum Place {
 pub(crate) struct Secret {
     /// `None` for the operator.
     pub author: Option<Person>,
+    /// True if the author's account was removed since.
+    is_author_removed: bool,
     pub place: Place,
     /// The people whom it may reach without a request. A node's readers are decided each time instead.
     pub readers: BTreeSet<Person>,
@@ -195,7 +199,8 @@ impl Model {
             }
             Action::Kick { room, person, .. } => self.kick(room, person),
             Action::Mute { room, person, is_on, .. } => self.mute(room, person, is_on),
-            Action::Retract { room, .. } => self.retract(room),
+            Action::Retract { room, .. } => self.retract(room, None),
+            Action::RetractOwn { by, room } => self.retract(room, Some(by.person)),
             Action::ConfigureNode { node, access } => self.configure_node(node, access),
             Action::AffiliateAtNode { node, person, affiliation } => {
                 let is_outcast = affiliation == Affiliation::Outcast;
@@ -210,6 +215,7 @@ impl Model {
     fn create_secret(&mut self, author: Option<Person>, place: Place, is_sent: bool) {
         let secret = Secret {
             author,
+            is_author_removed: false,
             place,
             readers: author.into_iter().collect(),
             keepers: author.into_iter().collect(),

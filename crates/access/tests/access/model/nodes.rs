@@ -115,14 +115,12 @@ impl Model {
         }
     }
 
-    /// A sleeping phone's stream can get a node's last item while the person may read it. So can a subscriber of a
-    /// personal node, at each login.
+    /// A sleeping phone's stream can get a node's last item while the person may read it.
     pub(super) fn grant_last_items(&mut self) {
         let mut grants = Vec::new();
         for (node, state) in &self.nodes {
             for person in Person::LOCAL {
-                let is_subscriber = node.is_personal && state.subscribers.contains_key(&person);
-                if (is_subscriber || self.connection(person.phone()) == Connection::Asleep)
+                if self.connection(person.phone()) == Connection::Asleep
                     && self.may_read_node(*node, person).is_possible()
                 {
                     grants.extend(state.items.last().map(|item| (*item, person)));

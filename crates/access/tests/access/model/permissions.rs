@@ -29,6 +29,10 @@ impl Model {
         self.has_account(person) && !self.is_closed(person.domain())
     }
 
+    fn has_text_from(&self, person: Person, other: Person) -> bool {
+        person.is_local() && self.last_received(person, ChatWith::Person(other)).is_some()
+    }
+
     fn is_possible_elsewhere(&self, action: Action) -> bool {
         match action {
             Action::Connect(device) => !self.is_online(device),
@@ -83,21 +87,30 @@ impl Model {
                     && self.has_rule(Rule::ScriptMasksFormattedText);
                 from != to && can_send && has_target && (content != Content::MaskedText || is_masked)
             }
+            Action::ChatDuringPushOutage { by, to, .. } => {
+                // The stream of a sleeping phone could expire before the retry.
+                let is_any_asleep = Device::local().any(|device| self.connection(device) == Connection::Asleep);
+                by.person != to
+                    && self.needs_push(to)
+                    && self.is_online(to.desk())
+                    && !self.blocks(to, by.person)
+                    && !is_any_asleep
+            }
+            Action::SendPresence { by, to } | Action::Call { by, to } => {
+                by.person != to.person && (by.person.is_local() || to.person.is_local())
+            }
             Action::RequestContact { by, to } => {
                 let from = by.person;
                 let are_contacts = self.is_contact(from, to) | self.is_contact(to, from);
                 from != to && (from.is_local() || to.is_local()) && !are_contacts.is_possible()
             }
-            Action::MarkChatRead { by, with } => {
-                by.person.is_local() && self.last_received(by.person, ChatWith::Person(with)).is_some()
+            Action::MarkChatRead { by, with, .. } | Action::DeleteChat { by, with } => {
+                self.has_text_from(by.person, with)
             }
             Action::MuteChat { by, with, is_on } => {
-                self.is_possible(Action::MarkChatRead { by, with }) && self.is_muted(by.person, with) != is_on
+                self.has_text_from(by.person, with) && self.is_muted(by.person, with) != is_on
             }
-            Action::DeleteChat { by, with } => {
-                self.is_possible(Action::MarkChatRead { by, with }) && !self.is_muted(by.person, with)
-            }
-            Action::Announce(person) => self.is_manageable(person) && self.is_active(person),
+            Action::Announce(person) => self.has_account(person) && !self.account(person).is_disabled,
             Action::MarkAnnouncementRead(by) => self.last_received(by.person, ChatWith::Server).is_some(),
             Action::CreateRoom { by, room, owner } => {
                 let can_own =
@@ -159,7 +172,7 @@ impl Model {
             Action::PrivateMessage { by, to: person, .. }
             | Action::Mention { by, person, .. }
             | Action::Invite { by, person, .. } => by.person != person,
-            Action::Say { by, room, content: Content::Correction } => {
+            Action::Say { by, room, content: Content::Correction } | Action::RetractOwn { by, room } => {
                 self.last_text_in(room, Some(by.person)).is_some()
             }
             Action::Say { content, .. } => content != Content::MaskedText,
@@ -199,7 +212,7 @@ impl Model {
         match action {
             Action::Connect(device) => self.is_active(device.person).into(),
             // These are judged by where their token appears, since a refusal may be silent.
-            Action::Chat { .. } | Action::RequestContact { .. } | Action::MarkChatRead { .. } => {
+            Action::Chat { .. } | Action::ChatDuringPushOutage { .. } | Action::SendPresence { .. } | Action::Call { .. } | Action::RequestContact { .. } | Action::MarkChatRead { .. } => {
                 Verdict::Maybe
             }
             Action::Unfriend { .. } | Action::MarkRoomRead { .. } | Action::MarkAnnouncementRead(_) => {
@@ -245,6 +258,10 @@ impl Model {
                 self.may_moderate(by, room) & self.takes_part(room, person) & Verdict::open_if(is_equal)
             }
             Action::Retract { by: Actor::Client(by), room } => self.may_moderate(by, room),
+            Action::RetractOwn { by, room } => {
+                let text = self.last_text_in(room, Some(by.person)).unwrap();
+                self.may_write(by, room) & !self.secret(text).unwrap().is_author_removed
+            }
 
             Action::Say { by, room, .. } | Action::Mention { by, room, .. } => self.may_write(by, room),
             Action::SetSubject { by, room } => self.may_write(by, room) & self.is_moderator(room, by.person),

@@ -393,9 +393,9 @@ impl Model {
         participant.has_voice = Verdict::open_if(!is_needed) & !is_on;
     }
 
-    /// Retracts the last text, with its corrections.
-    pub(super) fn retract(&mut self, room: Room) {
-        let text = self.last_text_in(room, None).unwrap();
+    /// Retracts the last text, or the last one of this author, with its corrections.
+    pub(super) fn retract(&mut self, room: Room, author: Option<Person>) {
+        let text = self.last_text_in(room, author).unwrap();
         let is_version = |message: &mut RoomMessage| message.token == text || message.corrects == Some(text);
         let versions: Vec<RoomMessage> = self.room_mut(room).log.extract_if(.., is_version).collect();
         for message in versions {

@@ -1,0 +1,53 @@
+//! Directed presence, and requests to a device.
+
+use super::{Connection, Destination, Model, Place, Verdict};
+use crate::actions::Rule;
+use crate::cast::{Device, Person};
+
+impl Model {
+    pub(super) fn send_presence(&mut self, by: Device, to: Device) {
+        let may_be_withheld = self.is_banned_at(to.person, by.person.domain());
+        let reach = self.may_reach_device(by.person, to.person) & Verdict::open_if(may_be_withheld);
+        self.send_to_device(by.person, to, reach);
+        if !self.blocks(by.person, to.person) {
+            let recipients = self.account_mut(by.person).presence_recipients.entry(by).or_default();
+            recipients.insert(to.person, Verdict::open_if(may_be_withheld));
+        }
+    }
+
+    pub(super) fn call(&mut self, author: Person, to: Device) {
+        let reach = self.may_reach_device(author, to.person);
+        self.send_to_device(author, to, reach);
+        if reach.is_possible() {
+            self.notify(to.person);
+        }
+    }
+
+    /// Whether a client of the account has sent presence to the other person in its present session.
+    pub(super) fn has_sent_presence(&self, person: Person, to: Person) -> Verdict {
+        let sessions = self.account(person).presence_recipients.values();
+        sessions.filter_map(|recipients| recipients.get(&to)).copied().max().unwrap_or_default()
+    }
+
+    /// Nothing is stored for a device that has no stream.
+    fn send_to_device(&mut self, author: Person, to: Device, reach: Verdict) {
+        self.create_secret(Some(author), Place::Direct, !self.blocks(author, to.person));
+        if reach.is_possible() && self.connection(to) != Connection::Offline {
+            self.current_secret().readers.insert(to.person);
+        }
+        if reach.is_certain() && self.is_online(to) {
+            self.expect(Destination::Stream(to));
+        }
+    }
+
+    fn may_reach_device(&self, sender: Person, recipient: Person) -> Verdict {
+        if self.blocks(sender, recipient) {
+            return Verdict::No;
+        }
+        if !recipient.is_local() {
+            return self.may_request(sender, recipient);
+        }
+        let is_exempt = self.has_in_roster(recipient, sender) | self.has_sent_presence(recipient, sender);
+        (is_exempt | !self.has_rule(Rule::BlockListed(sender))) & !self.refuses(recipient, sender)
+    }
+}
