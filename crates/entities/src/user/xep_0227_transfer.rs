@@ -172,7 +172,8 @@ impl Importer for User {
     fn end_batch(&mut self, now: Now, effects: &mut Effects) {
         self.emit(now, AccountFact::ImportBatchEnd, effects);
         self.delivery.record_unsettled(effects);
-        if self.delivery.is_idle() {
+        // A removed account of this name can have left confirmed entries, which a crash has to retransmit at once.
+        if self.delivery.is_idle() && self.delivery.settled_count() == 0 {
             self.delivery.record_idle(true, effects);
         }
     }
