@@ -324,7 +324,8 @@ fn crash_postpones_the_notification_of_a_contact_request() {
 /// The model requires none of these notifications, so nothing else would notice if the driver collected none.
 #[test]
 fn driver_collects_notifications_to_an_app_server() {
-    let (_, outputs) = Driver::new(InjectedBugs::default()).perform(chat(Alice, Bob), Token(1), &Model::new());
+    let (_, outputs) =
+        Driver::new(InjectedBugs::default()).perform(chat(Alice, Bob), Token(1), &Model::new());
     assert!(
         outputs.iter().any(|output| matches!(output, Output::AppServerPush { to: Bob, .. })),
         "{outputs:?}"
@@ -386,7 +387,14 @@ fn listed_stranger_reaches_a_device_only_after_its_presence() {
     let attempts = [Action::SendPresence { by, to }, Action::Call { by, to }];
     let presence = Action::SendPresence { by: to, to: by };
     let new_session = [Action::Disconnect(to), Action::Connect(to)];
-    check(&[&[rule(Rule::BlockListed(Remy), true)], &attempts, &[presence], &attempts, &new_session, &attempts]);
+    check(&[
+        &[rule(Rule::BlockListed(Remy), true)],
+        &attempts,
+        &[presence],
+        &attempts,
+        &new_session,
+        &attempts,
+    ]);
 }
 
 #[test]

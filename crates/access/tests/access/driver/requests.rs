@@ -107,7 +107,10 @@ impl Driver {
                 self.send_presence(by, "", &to.jid(), &format!("<status>{}</status>", self.text()));
             }
             Action::Call { by, to } => {
-                let call = format!("<jingle xmlns='urn:xmpp:jingle:1' action='session-initiate' sid='{}'/>", self.text());
+                let call = format!(
+                    "<jingle xmlns='urn:xmpp:jingle:1' action='session-initiate' sid='{}'/>",
+                    self.text()
+                );
                 self.send_iq(by, "set", &to.jid(), &call);
             }
             Action::RequestContact { by, to } => {

@@ -89,7 +89,8 @@ impl Model {
             }
             Action::ChatDuringPushOutage { by, to, .. } => {
                 // The stream of a sleeping phone could expire before the retry.
-                let is_any_asleep = Device::local().any(|device| self.connection(device) == Connection::Asleep);
+                let is_any_asleep =
+                    Device::local().any(|device| self.connection(device) == Connection::Asleep);
                 by.person != to
                     && self.needs_push(to)
                     && self.is_online(to.desk())
@@ -212,9 +213,12 @@ impl Model {
         match action {
             Action::Connect(device) => self.is_active(device.person).into(),
             // These are judged by where their token appears, since a refusal may be silent.
-            Action::Chat { .. } | Action::ChatDuringPushOutage { .. } | Action::SendPresence { .. } | Action::Call { .. } | Action::RequestContact { .. } | Action::MarkChatRead { .. } => {
-                Verdict::Maybe
-            }
+            Action::Chat { .. }
+            | Action::ChatDuringPushOutage { .. }
+            | Action::SendPresence { .. }
+            | Action::Call { .. }
+            | Action::RequestContact { .. }
+            | Action::MarkChatRead { .. } => Verdict::Maybe,
             Action::Unfriend { .. } | Action::MarkRoomRead { .. } | Action::MarkAnnouncementRead(_) => {
                 Verdict::Maybe
             }
