@@ -341,7 +341,7 @@ def newest_backup_version(program: str) -> int:
         backup.write_text('{"stentor_export": 9999}\n')
         command = [program, "restore", str(backup), "--config", str(config)]
         error = subprocess.run(command, capture_output=True, text=True, check=False).stderr
-    versions = re.search(r"where 1 to (\d+) are known", error)
+    versions = re.search(r"1 to (\d+) are (?:known|supported)", error)
     if not versions:
         sys.exit(f"{program} does not say which versions of backups it restores: {error}")
     return int(versions[1])
