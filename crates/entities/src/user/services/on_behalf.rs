@@ -1,12 +1,13 @@
 //! Requests that an operator or a backend sends in the name of an account or a host. They get the response that a
 //! client would get.
 
+use crate::pubsub::model::action_element;
 use crate::user::User;
 use crate::user::feature::{IqTarget, StanzaDirection};
 use crate::user::iq::RequestOrigin;
 use crate::{RouteTarget, protocol};
 use stentor_engine::{CommandReply, Effects, EntityEvent, Now, RequestId};
-use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
+use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, ns};
 
 impl User {
     /// Handles the request here, or forwards it to its recipient.
@@ -25,8 +26,8 @@ impl User {
         request.set_to(Some(to.clone()));
         let is_own = to.as_str() == self.jid.as_str();
         // A disabled account's data can still be changed, but it sends nothing.
-        let stopped =
-            if !is_own && self.jid.local().is_some() { self.status().check_active().err() } else { None };
+        let is_sending = !is_own && self.jid.local().is_some() && !self.is_node_management(&request);
+        let stopped = if is_sending { self.status().check_active().err() } else { None };
         let refusal =
             stopped.map(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()));
         let refusal = refusal.or(protocol::strip(&mut request).err().map(Into::into));
@@ -56,5 +57,23 @@ impl User {
             request_id,
             request.error_reply(refusal).map_or(CommandReply::Failed, CommandReply::Response),
         );
+    }
+
+    /// True if a request to a PubSub service of this server only reads, or creates or deletes a node or a subscription.
+    /// These are the account's data, although the service stores them. A closed domain has no service.
+    fn is_node_management(&self, request: &Stanza) -> bool {
+        let status = self.status();
+        let is_to_service = request.to().is_some_and(|to| self.hosts.is_pubsub_service(to.domain()));
+        if !status.exists || status.is_closed || !is_to_service {
+            return false;
+        }
+        let Some(payload) = request.payload() else { return false };
+        let action = action_element(&payload).map_or("", |action| action.name());
+        matches!(
+            (payload.namespace(), request.iq_type(), action),
+            (ns::PUBSUB | ns::PUBSUB_OWNER, IqType::Get, _)
+                | (ns::PUBSUB, IqType::Set, "create" | "subscribe" | "unsubscribe")
+                | (ns::PUBSUB_OWNER, IqType::Set, "delete")
+        )
     }
 }

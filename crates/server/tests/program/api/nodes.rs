@@ -6,6 +6,9 @@ use super::{ApiFixture, JULIET, ROMEO};
 use stentor_testkit::checked::{address, wait_for};
 use stentor_testkit::client::TestClient;
 
+const PUBSUB: &str = "http://jabber.org/protocol/pubsub";
+const SERVICE: &str = "pubsub.example.org";
+
 #[test]
 fn node_is_managed_through_the_api_alone() {
     let api = ApiFixture::start(&[]);
@@ -31,5 +34,32 @@ fn node_is_managed_through_the_api_alone() {
     });
     assert_eq!([status("node.unsubscribe", ROMEO), status("node.delete", ROMEO)], [200, 422]);
     assert_eq!([status("node.delete", JULIET), status("node.subscribe", ROMEO)], [200, 404]);
+    api.stop();
+}
+
+#[test]
+fn nodes_of_a_disabled_account_are_managed_but_it_cannot_publish() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    api.call("user.disable", json!({ "jid": JULIET }));
+    let node = json!({ "jid": JULIET, "node": "news" });
+    api.call("node.create", node.clone());
+    api.call("node.subscribe", node.clone());
+    wait_for("the list", || {
+        api.call("node.list", json!({ "jid": JULIET }))["entries"]
+            == json!([{ "node": "news", "affiliation": "owner", "subscription": "subscribed" }])
+    });
+    let payload = "<a xmlns='urn:example'/>";
+    let item = json!({ "from": JULIET, "node": "news", "xml": payload });
+    assert_eq!(api.call_with_token(&api.token, "node.publish", &item).0, 422);
+    let publish = format!(
+        "<iq type='set' id='p' to='{SERVICE}'><pubsub xmlns='{PUBSUB}'><publish node='news'>\
+         <item>{payload}</item></publish></pubsub></iq>"
+    );
+    let (_, response) =
+        api.call_with_token(&api.token, "stanza.send", &json!({ "from": JULIET, "xml": publish }));
+    assert!(response.to_string().contains("the sender is disabled"), "{response}");
+    api.call("node.unsubscribe", node.clone());
+    api.call("node.delete", node);
     api.stop();
 }
