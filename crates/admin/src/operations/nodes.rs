@@ -146,7 +146,10 @@ impl Operation for List {
                 let entry = nodes.entry(node.clone()).or_insert(NodeEntry { node, ..NodeEntry::default() });
                 let field =
                     if kind == "affiliations" { &mut entry.affiliation } else { &mut entry.subscription };
-                *field = item.attribute(item.name()).map(str::to_owned);
+                // A device's pending subscription must not hide an approved one.
+                if field.as_deref() != Some("subscribed") {
+                    *field = item.attribute(item.name()).map(str::to_owned);
+                }
             }
         }
         Ok(CursorPage::paginate(nodes.into_values(), self.after, |entry| &entry.node))
@@ -233,8 +236,20 @@ impl Operation for Unsubscribe {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        let unsubscribe = verb(ns::PUBSUB, "unsubscribe", &self.node)?.attr("jid", self.jid.as_str());
-        send_request(context, &self.jid, IqType::Set, unsubscribe).await.and(Done::OK)
+        // The account's devices can have subscriptions of their own.
+        let list = verb(ns::PUBSUB, "subscriptions", &self.node)?;
+        let list = send_request(context, &self.jid, IqType::Get, list).await?;
+        let mut addresses: Vec<String> =
+            response_items(&list).filter_map(|item| item.attribute("jid")).map(str::to_owned).collect();
+        if addresses.is_empty() {
+            // The node responds with the error for a missing subscription.
+            addresses.push(self.jid.as_str().to_owned());
+        }
+        for address in addresses {
+            let unsubscribe = verb(ns::PUBSUB, "unsubscribe", &self.node)?.attr("jid", address.as_str());
+            send_request(context, &self.jid, IqType::Set, unsubscribe).await?;
+        }
+        Done::OK
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {

@@ -63,3 +63,24 @@ fn nodes_of_a_disabled_account_are_managed_but_it_cannot_publish() {
     api.call("node.delete", node);
     api.stop();
 }
+
+#[test]
+fn unsubscribing_an_account_includes_its_devices() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    let node = json!({ "jid": JULIET, "node": "news" });
+    api.call("node.create", node.clone());
+    api.call("node.subscribe", node.clone());
+    let send = |kind: &str, action: &str| {
+        let xml =
+            format!("<iq type='{kind}' id='s' to='{SERVICE}'><pubsub xmlns='{PUBSUB}'>{action}</pubsub></iq>");
+        api.call("stanza.send", json!({ "from": JULIET, "xml": xml })).to_string()
+    };
+    send("set", &format!("<subscribe node='news' jid='{JULIET}/phone'/>"));
+    let count = || send("get", "<subscriptions node='news'/>").matches("<subscription ").count();
+    assert_eq!(count(), 2);
+    api.call("node.unsubscribe", node.clone());
+    assert_eq!(count(), 0);
+    assert_eq!(api.call_with_token(&api.token, "node.unsubscribe", &node).0, 422);
+    api.stop();
+}
