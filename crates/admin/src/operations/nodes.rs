@@ -51,7 +51,8 @@ impl Operation for Create {
             .filter_map(|field| field.attribute("var"))
             .collect();
         let field = |option: &'_ SettingAssignment| {
-            let name = known.iter().find(|known| known.strip_prefix("pubsub#") == Some(&option.name));
+            let short_name = option.name.strip_prefix("pubsub#").unwrap_or(option.name.as_str());
+            let name = known.iter().find(|known| known.strip_prefix("pubsub#") == Some(short_name));
             name.copied().ok_or_else(|| {
                 ControlError::refused(format!(
                     "a node has no option {}; check the spelling against XEP-0060",

@@ -19,7 +19,8 @@ fn node_is_managed_through_the_api_alone() {
         |operation, jid| api.call_with_token(&api.token, operation, &json!({ "jid": jid, "node": "news" })).0;
     let create = |option| json!({ "jid": JULIET, "node": "news", "options": [option] });
     assert_eq!(api.call_with_token(&api.token, "node.create", &create("colour=red")).0, 422);
-    api.call("node.create", create("notification_type=normal"));
+    let options = ["title=News", "pubsub#notification_type=normal"];
+    api.call("node.create", json!({ "jid": JULIET, "node": "news", "options": options }));
     assert_eq!([status("node.create", JULIET), status("node.subscribe", ROMEO)], [409, 200]);
     api.call("node.publish", json!({ "from": JULIET, "node": "news", "xml": "<a xmlns='urn:example'/>" }));
     // Because of the option, the notification was stored as an offline message.
