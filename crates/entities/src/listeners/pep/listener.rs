@@ -6,7 +6,7 @@ use super::rights::{NodeGrants, RIGHTS_RECORD};
 use super::xep_0398_avatars::{self as avatars, AVATAR_RECORD, METADATA_NODE};
 use super::{
     PepListener, PepView, ROUND_TIMER, SUSPECT_CLIENTS_TIMER, USAGE_RECORD, last_items, maintenance,
-    relation, transfer, xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep,
+    read, relation, transfer, xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep,
     xep_0292_vcard4 as vcard4, xep_0402_bookmarks as bookmarks, xep_0490_displayed as displayed,
 };
 use crate::protocol::InternalElement;
@@ -143,6 +143,9 @@ impl AccountListener for PepListener {
             }
             (OwnAccount | Account, ns::DISCO_ITEMS) if account.sees_presence(request.from) => {
                 account.disco_items(request)
+            }
+            (Account, ns::DISCO_ITEMS) if account.status().exists => {
+                read::disco_items_for_non_contact(request, request.payload.attribute("node")?)
             }
             (OwnAccount, ns::PRIVATE) => private::handle_request(request),
             (OwnAccount, ns::VCARD) if request.kind == IqType::Set => exclusive(vcard::handle_set),

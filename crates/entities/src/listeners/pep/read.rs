@@ -91,21 +91,8 @@ fn with_legacy_bookmarks(
     query_then(vec![query(OLD_BOOKMARKS), query(BOOKMARKS)], next)
 }
 
-impl PepView<'_> {
-    /// The nodes that the sender may read (XEP-0163 6.2), or the items of one of them (5.5).
-    pub(crate) fn disco_items(&self, request: &IqRequest<'_>) -> HandlerResult {
-        require_get(request)?;
-        if let Some(name) = request.payload.attribute("node") {
-            if self.is_legacy_bookmarks(request, name) {
-                return with_legacy_bookmarks(|account, _, _| {
-                    let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", OLD_BOOKMARKS);
-                    let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
-                    Ok(HandlerResponse::Payload(item.attr("name", CURRENT).build()))
-                });
-            }
-            let name: Box<str> = name.into();
-            return with_node(&name.clone(), move |account, request, node| {
-                account.check_access(&node, request.from)?;
+/// Responds with the ids of a node's items (5.5). The caller has checked the sender's access.
+fn list_item_ids(name: Box<str>, node: NodeRecord) -> HandlerResult {
                 let all = if node.count == 0 { Vec::new() } else { vec![item::query_all(&name, node.count)] };
                 let next = move |account: &mut PepView<'_>,
                                  request: &IqRequest<'_>,
@@ -122,6 +109,42 @@ impl PepView<'_> {
                     ))
                 };
                 query_then(all, next)
+}
+
+/// The items of a node, for somebody who does not see the owner's presence. If the node is missing or closed to them,
+/// they get the empty response of an account that does not exist (XEP-0030 8).
+pub(super) fn disco_items_for_non_contact(request: &IqRequest<'_>, name: &str) -> HandlerResult {
+    require_get(request)?;
+    let queries = vec![query(name)];
+    let name: Box<str> = name.into();
+    let next = move |account: &mut PepView<'_>,
+                     request: &IqRequest<'_>,
+                     query_result: Vec<QueryResult>|
+          -> HandlerResult {
+        match parse_node(query_result.first()) {
+            Some(node) if account.check_access(&node, request.from).is_ok() => list_item_ids(name, node),
+            _ => Ok(HandlerResponse::Payload(ElementBuilder::new("query", DISCO_ITEMS).build())),
+        }
+    };
+    query_then(queries, next)
+}
+
+impl PepView<'_> {
+    /// The nodes that the sender may read (XEP-0163 6.2), or the items of one of them (5.5).
+    pub(crate) fn disco_items(&self, request: &IqRequest<'_>) -> HandlerResult {
+        require_get(request)?;
+        if let Some(name) = request.payload.attribute("node") {
+            if self.is_legacy_bookmarks(request, name) {
+                return with_legacy_bookmarks(|account, _, _| {
+                    let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", OLD_BOOKMARKS);
+                    let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
+                    Ok(HandlerResponse::Payload(item.attr("name", CURRENT).build()))
+                });
+            }
+            let name: Box<str> = name.into();
+            return with_node(&name.clone(), move |account, request, node| {
+                account.check_access(&node, request.from)?;
+                list_item_ids(name, node)
             });
         }
         if self.usage.nodes == 0 {

@@ -96,3 +96,20 @@ fn access_follows_presence() {
     scenario.sends(JULIET, &publish("n", "2", "<e xmlns='e'/>", &[]));
     assert_eq!(events(&mut scenario, ROMEO).len(), 0);
 }
+
+/// XEP-0060 5.5. For other nodes, the response is that of an account that does not exist (XEP-0030 8).
+#[test]
+fn non_contact_discovers_only_the_items_of_an_open_node() {
+    const DISCO_ITEMS: &str = "http://jabber.org/protocol/disco#items";
+    let mut scenario = contacts_scenario();
+    scenario.sends(JULIET, &publish("open", "post", "<e xmlns='e'/>", &[("access_model", "open")]));
+    scenario.sends(JULIET, &publish("closed", "post", "<e xmlns='e'/>", &[]));
+    scenario.clear();
+    let empty = format!("<query xmlns='{DISCO_ITEMS}'/>");
+    for (node, expected) in [("open", "name='post'"), ("closed", empty.as_str()), ("missing", empty.as_str())] {
+        let query = format!("<query xmlns='{DISCO_ITEMS}' node='{node}'/>");
+        scenario.sends(PARIS, &format!("<iq type='get' id='d' to='juliet@a.example'>{query}</iq>"));
+        let got = scenario.take(PARIS).concat();
+        assert!(got.contains("type='result'") && got.contains(expected), "{node}: {got}");
+    }
+}
