@@ -4,6 +4,7 @@
 use super::item::ItemRecord;
 use super::options::{
     ITEMS_MAX, MAX, NodeHost, NodeOptionError, OptionText, PAYLOAD_MAX, is_noop_option, normalise, row,
+    treats_zero_as_default,
 };
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -54,7 +55,11 @@ impl Serialize for NodeConfig {
 
 impl<'de> Deserialize<'de> for NodeConfig {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let stored = BTreeMap::<Box<str>, Vec<Box<str>>>::deserialize(deserializer)?;
+        let mut stored = BTreeMap::<Box<str>, Vec<Box<str>>>::deserialize(deserializer)?;
+        // Earlier versions stored a zero, which must still equal the same publishing option.
+        stored.retain(|name, values| {
+            !treats_zero_as_default(name) || values.iter().any(|value| &**value != "0")
+        });
         let read = |(name, values): (Box<str>, Vec<Box<str>>)| {
             let row = row(&name);
             let name: OptionText = row.map_or_else(|| Cow::Owned(name.into()), |row| Cow::Borrowed(row.0));
@@ -372,6 +377,16 @@ mod tests {
         assert_eq!((config.access_model(), config.items_max()), (AccessModel::Open, 10));
         assert_eq!(config.values("contact"), ["a@b", "c@d"]);
         assert_eq!(serde_json::to_string(&config).unwrap(), stored);
+    }
+
+    #[test]
+    fn zero_is_shown_as_the_value_in_effect() {
+        let stored: NodeConfig = serde_json::from_str(r#"{"item_expire":["0"],"max_items":["0"]}"#).unwrap();
+        let form = submitted(&[("pubsub#item_expire", "0"), ("pubsub#max_items", "0")]);
+        let config = NodeConfig::with_options(&[("max_items", "10")]).submit(NodeHost::Service, &form).unwrap();
+        assert_eq!(config.values("max_items"), ["1"]);
+        assert_eq!(config.values("item_expire"), ["max"]);
+        assert_eq!(stored, config);
     }
 
     #[test]

@@ -213,6 +213,12 @@ pub(super) fn row(name: &str) -> Option<&'static OptionSpec> {
     OPTIONS.iter().find(|option_spec| option_spec.0 == name)
 }
 
+/// True if zero has the effect of the option's default in the table: a node keeps at least one item, and items without a
+/// lifetime do not expire. Zero is not refused, because other servers accept it.
+pub(super) fn treats_zero_as_default(name: &str) -> bool {
+    matches!(name, "max_items" | "item_expire")
+}
+
 /// True if the values ask for nothing that a node lacks, although the table does not have the option.
 pub(super) fn is_noop_option(name: &str, values: &[String]) -> bool {
     let harmless = UNSUPPORTED.iter().find(|(unused, _)| *unused == name).map(|(_, harmless)| harmless);
@@ -265,6 +271,7 @@ pub(super) fn normalise(
         }
         OptionType::Count(_) if value == MAX => MAX.into(),
         OptionType::Count(most) => match value.parse::<u64>() {
+            Ok(0) if treats_zero_as_default(option_spec.0) => Cow::Borrowed(option_spec.3),
             Ok(count) if count >= u64::from(most) => MAX.into(),
             Ok(count) => count.to_string().into(),
             Err(_) => return Err(error),
