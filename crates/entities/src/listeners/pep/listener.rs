@@ -5,8 +5,8 @@ use super::publish_tracker::{PublishTracker, ROUNDS_RECORD};
 use super::rights::{NodeGrants, RIGHTS_RECORD};
 use super::xep_0398_avatars::{self as avatars, AVATAR_RECORD, METADATA_NODE};
 use super::{
-    PepListener, PepView, ROUND_TIMER, SUSPECT_CLIENTS_TIMER, USAGE_RECORD, last_items, maintenance,
-    read, relation, transfer, xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep,
+    PepListener, PepView, ROUND_TIMER, SUSPECT_CLIENTS_TIMER, USAGE_RECORD, last_items, maintenance, read,
+    relation, transfer, xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep,
     xep_0292_vcard4 as vcard4, xep_0402_bookmarks as bookmarks, xep_0490_displayed as displayed,
 };
 use crate::protocol::InternalElement;

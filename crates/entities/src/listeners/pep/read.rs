@@ -93,22 +93,18 @@ fn with_legacy_bookmarks(
 
 /// Responds with the ids of a node's items (5.5). The caller has checked the sender's access.
 fn list_item_ids(name: Box<str>, node: NodeRecord) -> HandlerResult {
-                let all = if node.count == 0 { Vec::new() } else { vec![item::query_all(&name, node.count)] };
-                let next = move |account: &mut PepView<'_>,
-                                 request: &IqRequest<'_>,
-                                 query_result: Vec<QueryResult>| {
-                    let all = item::parse_items(&name, query_result.into_iter().next());
-                    let (items, set) = select_items(request, &node, all, None, |id, _| id.len())?;
-                    let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", &*name);
-                    let list = items.iter().fold(list, |list, (id, _)| {
-                        let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
-                        item.attr("name", &**id).close()
-                    });
-                    Ok(HandlerResponse::Payload(
-                        set.iter().map(Element::root).fold(list, ElementBuilder::child).build(),
-                    ))
-                };
-                query_then(all, next)
+    let all = if node.count == 0 { Vec::new() } else { vec![item::query_all(&name, node.count)] };
+    let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+        let all = item::parse_items(&name, query_result.into_iter().next());
+        let (items, set) = select_items(request, &node, all, None, |id, _| id.len())?;
+        let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", &*name);
+        let list = items.iter().fold(list, |list, (id, _)| {
+            let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
+            item.attr("name", &**id).close()
+        });
+        Ok(HandlerResponse::Payload(set.iter().map(Element::root).fold(list, ElementBuilder::child).build()))
+    };
+    query_then(all, next)
 }
 
 /// The items of a node, for somebody who does not see the owner's presence. If the node is missing or closed to them,

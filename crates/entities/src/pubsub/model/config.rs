@@ -383,7 +383,8 @@ mod tests {
     fn zero_is_shown_as_the_value_in_effect() {
         let stored: NodeConfig = serde_json::from_str(r#"{"item_expire":["0"],"max_items":["0"]}"#).unwrap();
         let form = submitted(&[("pubsub#item_expire", "0"), ("pubsub#max_items", "0")]);
-        let config = NodeConfig::with_options(&[("max_items", "10")]).submit(NodeHost::Service, &form).unwrap();
+        let config =
+            NodeConfig::with_options(&[("max_items", "10")]).submit(NodeHost::Service, &form).unwrap();
         assert_eq!(config.values("max_items"), ["1"]);
         assert_eq!(config.values("item_expire"), ["max"]);
         assert_eq!(stored, config);

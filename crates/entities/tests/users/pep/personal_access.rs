@@ -106,7 +106,8 @@ fn non_contact_discovers_only_the_items_of_an_open_node() {
     scenario.sends(JULIET, &publish("closed", "post", "<e xmlns='e'/>", &[]));
     scenario.clear();
     let empty = format!("<query xmlns='{DISCO_ITEMS}'/>");
-    for (node, expected) in [("open", "name='post'"), ("closed", empty.as_str()), ("missing", empty.as_str())] {
+    for (node, expected) in [("open", "name='post'"), ("closed", empty.as_str()), ("missing", empty.as_str())]
+    {
         let query = format!("<query xmlns='{DISCO_ITEMS}' node='{node}'/>");
         scenario.sends(PARIS, &format!("<iq type='get' id='d' to='juliet@a.example'>{query}</iq>"));
         let got = scenario.take(PARIS).concat();

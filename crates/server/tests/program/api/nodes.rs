@@ -73,8 +73,9 @@ fn unsubscribing_an_account_includes_its_devices() {
     api.call("node.create", node.clone());
     api.call("node.subscribe", node.clone());
     let send = |kind: &str, action: &str| {
-        let xml =
-            format!("<iq type='{kind}' id='s' to='{SERVICE}'><pubsub xmlns='{PUBSUB}'>{action}</pubsub></iq>");
+        let xml = format!(
+            "<iq type='{kind}' id='s' to='{SERVICE}'><pubsub xmlns='{PUBSUB}'>{action}</pubsub></iq>"
+        );
         api.call("stanza.send", json!({ "from": JULIET, "xml": xml })).to_string()
     };
     send("set", &format!("<subscribe node='news' jid='{JULIET}/phone'/>"));
