@@ -223,7 +223,7 @@ impl PieReader<'_> {
         let root = element.root();
         let attribute = |name| root.attribute(name).unwrap_or_default().to_owned();
         // Prosody leaves stanzas in the namespace of the file.
-        let stanza = || serialize(element.clone().with_namespace(PIE, CLIENT).root());
+        let stanza = || client_stanza(root, PIE);
         match (parent, root.name(), root.namespace()) {
             (ParentElement::Host | ParentElement::Owner, "data", OWN) => {
                 match serde_json::from_str(&root.text()) {
@@ -335,11 +335,20 @@ fn contact(item: ElementRef<'_>) -> TransferContact {
     }
 }
 
+/// The XML of a stanza, in `jabber:client` if it has inherited `outer` from the element around it. If the stanza
+/// declares its namespace, elements in `outer` are payload, such as a forwarded message, and stay as they are.
+fn client_stanza(stanza: ElementRef<'_>, outer: &str) -> String {
+    if stanza.namespace() != outer {
+        return serialize(stanza);
+    }
+    serialize(stanza.to_element().with_namespace(outer, CLIENT).root())
+}
+
 fn archived(result: ElementRef<'_>) -> Option<TransferMessage> {
     let forwarded = result.child("forwarded", FORWARD)?;
     let at = forwarded.child("delay", DELAY).and_then(|delay| xml::milliseconds(delay.attribute("stamp")?));
-    let message = forwarded.children().find(|child| child.name() == "message")?.to_element();
-    let xml = serialize(message.with_namespace(FORWARD, CLIENT).root());
+    let message = forwarded.children().find(|child| child.name() == "message")?;
+    let xml = client_stanza(message, FORWARD);
     let id = result.attribute("id").map(Into::into);
     Some(TransferMessage { id, at: at.unwrap_or(0), xml, is_archived: true, ..TransferMessage::default() })
 }

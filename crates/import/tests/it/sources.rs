@@ -337,6 +337,36 @@ fn message_keeps_its_timestamp_or_is_reported() {
     }
 }
 
+/// An entry of an archive in XEP-0227. All have the same time.
+fn archive_result(id: &str, message: &str) -> String {
+    format!(
+        "<result xmlns='urn:xmpp:mam:2' id='{id}'><forwarded xmlns='urn:xmpp:forward:0'>\
+         <delay xmlns='urn:xmpp:delay' stamp='2016-01-21T13:17:35Z'/>{message}</forwarded></result>"
+    )
+}
+
+/// Reads an account with these offline messages and archive entries. Returns the records of its messages.
+fn imported_messages(offline: &str, archive: &str) -> Vec<Value> {
+    let file = users(&format!(
+        "<user name='a'><offline-messages>{offline}</offline-messages>\
+         <archive xmlns='urn:xmpp:pie:0#mam'>{archive}</archive></user>"
+    ));
+    let (all, _) = pieces(&[("a.xml", &file)], "").unwrap();
+    pieces_by_kind(&all, "a@h", "message")
+}
+
+#[test]
+fn payload_keeps_the_namespace_of_an_element_around_its_message() {
+    let payload = "<forwarded xmlns='urn:xmpp:forward:0'/><user xmlns='urn:xmpp:pie:0'/>";
+    let declared = format!("<message xmlns='jabber:client'>{payload}</message>");
+    let archive = archive_result("1", &declared) + &archive_result("2", "<message><body>b</body></message>");
+    let messages = imported_messages(&declared, &archive);
+    let xml: Vec<&str> = messages.iter().map(|message| message["xml"].as_str().unwrap()).collect();
+    let inherited = "<message xmlns='jabber:client'><body>b</body></message>";
+    // The offline message has no time, so it comes last.
+    assert_eq!(xml, [declared.as_str(), inherited, declared.as_str()]);
+}
+
 #[test]
 fn messages_with_same_id_are_imported_once() {
     let spool = ImportSpool::new().unwrap();
