@@ -5,6 +5,7 @@ use crate::error::Result;
 use crate::limits::SPOOL_ROW_BYTES;
 use crate::spool::{ImportSpool, owner_key, parse_piece, rank, stable_hash};
 use rusqlite::params;
+use std::collections::BTreeMap;
 use stentor_transfer::{TransferMessage, TransferOwner, TransferRecord};
 
 /// The location of a record's JSON in the spool.
@@ -30,6 +31,28 @@ pub(crate) struct MessageHeader {
     pub at: u64,
     has_id: bool,
     pub is_archived: bool,
+}
+
+/// The row and the byte range of a message. They ascend in the order in which messages were added.
+type SpoolOffset = (i64, Option<(u32, u32)>);
+
+impl MessageHeader {
+    fn offset(&self) -> SpoolOffset {
+        (self.location.row, self.location.byte_range)
+    }
+
+    /// Orders messages by position, and then as they were added. An offline message that is not archived follows the
+    /// one before it in the queue, if both have the same position. `archived_copies` has the archive entries of offline
+    /// messages, by the offsets of those in the queue.
+    fn sort_key(&self, archived_copies: &BTreeMap<SpoolOffset, Self>) -> (u64, SpoolOffset, Option<SpoolOffset>) {
+        if !self.is_archived
+            && let Some((_, previous)) = archived_copies.range(..self.offset()).next_back()
+            && previous.position == self.position
+        {
+            return (self.position, previous.offset(), Some(self.offset()));
+        }
+        (self.position, self.offset(), None)
+    }
 }
 
 /// The messages for the next row.
@@ -145,11 +168,10 @@ impl ImportSpool {
                 start += length;
             }
         }
-        all.sort_unstable_by_key(|message_header| {
-            (message_header.hash, message_header.location.row, message_header.location.byte_range)
-        });
+        all.sort_unstable_by_key(|message_header| (message_header.hash, message_header.offset()));
         let mut row_cache = RowCache::default();
         let mut duplicates = Vec::new();
+        let mut archived_copies = BTreeMap::new();
         let mut failure = Ok(());
         // Sources have an offline message both in the queue and in the archive.
         all.dedup_by(|second, first| {
@@ -171,14 +193,14 @@ impl ImportSpool {
                 return true;
             }
             let is_pending = first.location.is_pending || second.location.is_pending;
-            *first = if first.is_archived { *first } else { *second };
+            let (archived, queued) = if first.is_archived { (*first, *second) } else { (*second, *first) };
+            archived_copies.insert(queued.offset(), archived);
+            *first = archived;
             first.location.is_pending = is_pending;
             first.location.is_plain = !is_pending;
             true
         });
-        all.sort_unstable_by_key(|message_header| {
-            (message_header.position, message_header.location.row, message_header.location.byte_range)
-        });
+        all.sort_unstable_by_key(|message_header| message_header.sort_key(&archived_copies));
         failure.map(|()| (all, duplicates))
     }
 }

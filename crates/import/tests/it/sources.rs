@@ -368,6 +368,21 @@ fn payload_keeps_the_namespace_of_an_element_around_its_message() {
 }
 
 #[test]
+fn offline_messages_with_the_same_time_keep_their_order_if_only_some_are_archived() {
+    let ids = ["0", "1", "2", "3", "4", "5"];
+    let offline = ids.map(|id| {
+        format!(
+            "<message><delay xmlns='urn:xmpp:delay' stamp='2016-01-21T13:17:35Z'/>\
+             <stanza-id xmlns='urn:xmpp:sid:0' by='a@h' id='{id}'/></message>"
+        )
+    });
+    let archive = ["1", "4"].map(|id| archive_result(id, "<message/>"));
+    let messages = imported_messages(&offline.concat(), &archive.concat());
+    let imported: Vec<&str> = messages.iter().map(|message| message["id"].as_str().unwrap()).collect();
+    assert_eq!(imported, ids);
+}
+
+#[test]
 fn messages_with_same_id_are_imported_once() {
     let spool = ImportSpool::new().unwrap();
     let owner = stentor_transfer::TransferOwner::Account("a@h".into());
