@@ -368,11 +368,13 @@ fn push_notification_is_retried_unless_its_sender_is_blocked() {
 fn new_account_retracts_only_its_own_messages() {
     let say = Action::Say { by: Tina.desk(), room: ROOM, content: Content::Text };
     let retract = Action::RetractOwn { by: Tina.desk(), room: ROOM };
-    check(&[
-        &[CREATE_ROOM, join(Tina), say],
-        &replace_tina(&[]),
-        &[join(Tina), say, retract, retract, Action::ExportRoom(ROOM)],
-    ]);
+    for new_account in [Action::CreateAccount(Tina), Action::ImportAccount(Tina)] {
+        check(&[
+            &[CREATE_ROOM, join(Tina), say],
+            &[Action::RemoveAccount(Tina), new_account, Action::Connect(Tina.desk())],
+            &[join(Tina), say, retract, retract, Action::ExportRoom(ROOM)],
+        ]);
+    }
 }
 
 #[test]

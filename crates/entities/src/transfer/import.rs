@@ -30,6 +30,10 @@ pub(crate) struct ImportState {
     /// True once somebody has used the entity here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_used: bool,
+    /// When an earlier account with this name was removed, in milliseconds since 1970 UTC. The log's last id shows that
+    /// only until the first message is imported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_removed: Option<u64>,
 }
 
 impl ImportState {
@@ -90,6 +94,11 @@ pub(crate) trait Importer {
 
     /// True if the entity cannot be imported, because it exists.
     fn already_exists(&self) -> bool;
+
+    /// When an earlier account with this name was removed. `None` if none was, or if the entity is no account.
+    fn previous_removed(&self) -> Option<u64> {
+        None
+    }
 
     /// Erases the data of an unfinished import, if there is one.
     fn discard_import(&mut self, now: Now, effects: &mut Effects);
@@ -232,6 +241,7 @@ pub(super) fn import_batch<E: Importer>(
     } else if pieces != batch.from {
         return ImportProgress::Stored(pieces);
     } else if pieces == 0 {
+        let previous_removed = entity.previous_removed();
         let contents = match batch.renewal {
             Some(_) => entity.import_state().take().and_then(|state| state.contents),
             None => {
@@ -241,7 +251,7 @@ pub(super) fn import_batch<E: Importer>(
         };
         let source = (*batch.source).into();
         *entity.import_state() =
-            Some(Box::new(ImportState { v: 1, source, contents, is_used, ..ImportState::default() }));
+            Some(Box::new(ImportState { v: 1, source, contents, is_used, previous_removed, ..ImportState::default() }));
     }
     match &batch.renewal {
         Some(renewal) if renewal.is_removed => {

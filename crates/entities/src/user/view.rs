@@ -13,7 +13,6 @@ use crate::Hosts;
 use crate::account_status::AccountStatus;
 use crate::archive::ArchiveIdCipher;
 use crate::delivery::ReliableDelivery;
-use crate::delivery::id_timestamp;
 use crate::stanza::notification_filter::NotificationKind;
 use crate::state::{ListenerEffects, READS_MAX};
 use crate::transfer::ImportState;
@@ -143,11 +142,9 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.all_listeners()
     }
 
-    /// When the last account with this name was removed, in milliseconds since 1970 UTC. Zero if none was. A removal
-    /// keeps the log's last id.
+    /// When the last account with this name was removed, in milliseconds since 1970 UTC. Zero if none was.
     pub(crate) fn last_removal(&self) -> u64 {
-        let account = self.user.account.as_ref();
-        account.map_or_else(|| id_timestamp(self.user.delivery.tail()), |account| account.previous_removed)
+        self.user.last_removal()
     }
 
     /// When the account was created here, in milliseconds since 1970 UTC.

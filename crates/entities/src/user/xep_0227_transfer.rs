@@ -111,6 +111,11 @@ impl Importer for User {
         self.account.is_some() || is_guest(&self.jid)
     }
 
+    fn previous_removed(&self) -> Option<u64> {
+        let removed_at = self.last_removal();
+        (removed_at > 0).then_some(removed_at)
+    }
+
     fn discard_import(&mut self, _: Now, effects: &mut Effects) {
         // A host only adds names, which does no harm twice.
         if self.jid.local().is_none() || self.imported.as_ref().is_none_or(|imported| imported.is_finished) {

@@ -99,8 +99,7 @@ impl User {
         self.discard_import(now, effects);
         self.cancel_history_expiry(effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
-        // A removal keeps the log's last id. An import has ids of its own.
-        let previous_removed = if self.imported.is_none() { id_timestamp(self.delivery.tail()) } else { 0 };
+        let previous_removed = self.last_removal();
         let previous =
             if previous_removed > 0 { format!(",\"previous\":{previous_removed}") } else { String::new() };
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1{previous}}}", now.unix));
@@ -113,6 +112,16 @@ impl User {
             crate::user::admin_tasks::welcome(self, now, effects);
         }
         CommandReply::Done
+    }
+
+    /// When the last account with this name was removed, in milliseconds since 1970 UTC. Zero if none was. A removal
+    /// keeps the log's last id. An import adds ids of its own, so it records the time first.
+    pub(crate) fn last_removal(&self) -> u64 {
+        match (&self.account, &self.imported) {
+            (Some(account), _) => account.previous_removed,
+            (None, Some(imported)) => imported.previous_removed.unwrap_or(0),
+            (None, None) => id_timestamp(self.delivery.tail()),
+        }
     }
 
     /// Replaces the credentials. Ends all access that the old ones gave, except that of the requesting client.
