@@ -1,9 +1,9 @@
 //! XEP-0431 Full Text Search in MAM, version 0.2.0. There is no index: a request reads a bounded part of one archive.
 
 use super::fold_for_search;
-use crate::stanza::notification_filter::readable_text;
+use crate::stanza::notification_filter::has_substitute_body;
 use stentor_engine::{LogRow, StoreQuery};
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{Stanza, ns};
 
 /// The names of the field: the specification's, ejabberd's and MongooseIM's.
 pub(super) const FIELDS: [&str; 3] = ["{urn:xmpp:fulltext:0}fulltext", "withtext", "full-text-search"];
@@ -46,7 +46,16 @@ impl FullTextFilter {
 
     /// True if the message has all words. Parts of its words count, because some scripts have no blanks.
     pub fn matches(&self, message: &Stanza) -> bool {
-        self.is_empty() || readable_text(message).is_some_and(|text| self.matches_text(&text))
+        if self.is_empty() {
+            return true;
+        }
+        if has_substitute_body(message) {
+            return false;
+        }
+        // RFC 6121 5.2.3: a message can have one body for each language.
+        let bodies = message.children().filter(|child| child.is("body", ns::CLIENT));
+        let texts: Vec<String> = bodies.map(|body| message.element(body).text()).collect();
+        self.matches_text(&texts.join(" "))
     }
 
     /// False if the stored entry certainly lacks a word. This saves parsing an entry of plain ASCII.
@@ -110,6 +119,8 @@ mod tests {
             ("東京", "<body>明日東京へ行く</body>", true),
             ("omemo", "<body>OMEMO</body><encrypted xmlns='urn:xmpp:omemo:2'><payload/></encrypted>", false),
             ("retract", "<body>retracted</body><retract xmlns='urn:xmpp:message-retract:1' id='1'/>", false),
+            ("rechnung", "<body>invoice</body><body xml:lang='de'>Rechnung</body>", true),
+            ("invoicerechnung", "<body>invoice</body><body xml:lang='de'>Rechnung</body>", false),
             ("body", "<body>text</body>", false),
             ("a<b", "<body>a&lt;b</body>", true),
             ("ab", "<body>a<![CDATA[b]]></body>", true),

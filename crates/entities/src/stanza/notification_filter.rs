@@ -48,13 +48,18 @@ pub(crate) fn is_room_history(message: &Stanza) -> bool {
     })
 }
 
-/// The text of a message. `None` if it has only a substitute for old clients, as an encrypted one has.
-pub(crate) fn readable_text(message: &Stanza) -> Option<String> {
+/// True if the body of a message is only a substitute for old clients, as that of an encrypted one is.
+pub(crate) fn has_substitute_body(message: &Stanza) -> bool {
     let is_substituted = |named: (&str, &str)| {
         NON_NOTIFYING.contains(&named)
             || ENCRYPTED.iter().any(|(namespace, name, _)| named == (namespace, name))
     };
-    if message.children().any(|child| is_substituted((child.namespace, child.name))) {
+    message.children().any(|child| is_substituted((child.namespace, child.name)))
+}
+
+/// The text of a message. `None` if it has only a substitute for old clients.
+pub(crate) fn readable_text(message: &Stanza) -> Option<String> {
+    if has_substitute_body(message) {
         return None;
     }
     message.child_text("body")
