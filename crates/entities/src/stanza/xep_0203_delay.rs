@@ -68,6 +68,30 @@ pub(crate) fn add(stanza: &mut Stanza, domain: &str, unix: u64) {
     stanza.push(&delay.build());
 }
 
+/// Removes the delays that a sender has written in the name of an address of this server. A client may name itself
+/// (section 2). Its stamp stays without `from`, because a room would otherwise reveal the address to all occupants.
+pub(crate) fn strip_forged(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) {
+    if !stanza.has_child("delay", ns::DELAY) {
+        return;
+    }
+    let client = stanza.from().filter(|from| from.resource().is_some() && is_ours(from.as_str()));
+    let own_stamp = client.and_then(|client| stamp_by(stanza, client.as_str()));
+    strip(stanza, is_ours);
+    if let Some(own_stamp) = own_stamp {
+        stanza.push(&ElementBuilder::new("delay", ns::DELAY).attr("stamp", own_stamp).build());
+    }
+}
+
+/// The stamp of the first delay with this `from`.
+fn stamp_by(stanza: &Stanza, from: &str) -> Option<String> {
+    let delay = stanza
+        .children()
+        .filter(|child| child.is("delay", ns::DELAY))
+        .map(|child| stanza.element(child))
+        .find(|delay| delay.attribute("from") == Some(from))?;
+    delay.attribute("stamp").map(str::to_owned)
+}
+
 /// Removes delays that only this server may write, according to their `from`.
 pub(crate) fn strip(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) {
     if !stanza.has_child("delay", ns::DELAY) {
@@ -77,4 +101,22 @@ pub(crate) fn strip(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) {
     stanza.remove(|child| {
         child.is("delay", ns::DELAY) && whole.element(child).attribute("from").is_some_and(&is_ours)
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_keeps_only_the_stamp_of_its_own_delay() {
+        let time = "2001-01-01T00:00:00Z";
+        for (from, is_kept) in [("a@h/r", true), ("a@h/other", false), ("a@h", false), ("h", false)] {
+            let delay = format!("<delay xmlns='urn:xmpp:delay' from='{from}' stamp='{time}'/>");
+            let mut message = Stanza::parse(&format!("<message from='a@h/r'>{delay}</message>")).unwrap();
+            strip_forged(&mut message, |_| true);
+            let kept = message.child("delay", ns::DELAY);
+            let attributes = kept.as_ref().map(|kept| (kept.attribute("from"), kept.attribute("stamp")));
+            assert_eq!(attributes, is_kept.then_some((None, Some(time))), "{from}");
+        }
+    }
 }

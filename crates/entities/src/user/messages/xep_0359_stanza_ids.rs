@@ -32,7 +32,7 @@ pub(crate) fn strip_own(stanza: &mut Stanza, by: &BareJid) {
 pub(crate) fn strip_forged(stanza: &mut Stanza, hosts: &Hosts) {
     let is_ours = |by: &str| Jid::parse(by).map_or(true, |by| hosts.serves(by.domain()));
     strip(stanza, is_ours);
-    crate::stanza::xep_0203_delay::strip(stanza, is_ours);
+    crate::stanza::xep_0203_delay::strip_forged(stanza, is_ours);
 }
 
 fn strip(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) {
