@@ -84,7 +84,7 @@ impl Operation for Invite {
                 "an invitation must be valid for 1 to {DAYS_MAX} days"
             )));
         }
-        let InvitationHost { host, is_open, url } = self.invitation_host(context, caller)?;
+        let InvitationHost { host, is_open, refuses_lookalikes, url } = self.invitation_host(context, caller)?;
         if let Some(contact) = &self.contact {
             // The guest who uses the link becomes that account's contact.
             if caller.identity != CallerIdentity::Account(contact.0.clone()) {
@@ -95,7 +95,11 @@ impl Operation for Invite {
         let groups = self.group_ids(context, caller, &host, is_open).await?;
         let name = match &self.name {
             None => None,
-            Some(name) => Some(check_name_available(context, caller, &host, name).await?),
+            Some(name) => {
+                let name = check_name_available(context, caller, &host, name).await?;
+                check_name_registrable(context, &host, &name, refuses_lookalikes).await?;
+                Some(name)
+            }
         };
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
@@ -140,6 +144,8 @@ struct InvitationHost {
     host: BareJid,
     /// True if guests can create accounts there.
     is_open: bool,
+    /// True if nobody can register a name that looks like that of an account.
+    refuses_lookalikes: bool,
     /// The base URL of the invitation page. `None` if the server has no web pages.
     url: Option<String>,
 }
@@ -223,6 +229,7 @@ impl Invite {
         Ok(InvitationHost {
             host: BareJid::parse(&host.domain).map_err(ControlError::unexpected)?,
             is_open,
+            refuses_lookalikes: host.refuse_lookalikes,
             url,
         })
     }
@@ -249,4 +256,21 @@ async fn check_name_available(
         }
         _ => Err(ControlError::failed()),
     }
+}
+
+/// Fails if the registration would refuse the name. The guest could not choose another one.
+async fn check_name_registrable(
+    context: &AdminContext,
+    host: &BareJid,
+    name: &str,
+    refuses_lookalikes: bool,
+) -> OperationResult<()> {
+    let account = stentor_net::validate_username(host.domain(), name)
+        .map_err(|error| ControlError::refused(format!("{name}: {}", error.text.unwrap_or_default())))?;
+    if refuses_lookalikes && context.administration.has_lookalike(&account).await.map_err(ControlError::unexpected)? {
+        return Err(ControlError::conflict(format!(
+            "{account} looks like the name of another account, and refuse_lookalikes is set; choose another name"
+        )));
+    }
+    Ok(())
 }

@@ -21,7 +21,7 @@ mod websocket;
 mod xep_0352;
 
 pub use login_policy::LoginAttempt;
-pub use register::invitation_label;
+pub use register::{invitation_label, validate_username};
 pub use services::{SessionLimits, SessionServices};
 
 use crate::addresses::{ConnectionGuard, PreAuthGuard};

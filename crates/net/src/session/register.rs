@@ -130,6 +130,21 @@ pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Re
     if username.is_empty() || password.is_empty() {
         return Err(refused("A username and a password are needed."));
     }
+    let account = validate_username(host, username)?;
+    if stentor_xmpp::prepare_password(password).is_err() {
+        return Err(refused(
+            "The password is too long, or contains a character that is not allowed. Choose a different one.",
+        ));
+    }
+    Ok(account)
+}
+
+/// The account with this username, if people may register that name.
+///
+/// # Errors
+/// `not-acceptable`, with a text that says why.
+pub fn validate_username(host: &str, username: &str) -> Result<BareJid, StanzaError> {
+    let refused = |text: &str| StanzaError::from(StanzaCondition::NotAcceptable).with_text(text);
     let wrong = |_| {
         refused(
             "The username is too long, or contains a character that is not allowed, such as a space or @.",
@@ -144,11 +159,6 @@ pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Re
     let account = BareJid::parse(&format!("{username}@{host}")).map_err(wrong)?;
     if account.local() != Some(&*username) || account.domain() != host {
         return Err(refused("The username is the part of the address before the @."));
-    }
-    if stentor_xmpp::prepare_password(password).is_err() {
-        return Err(refused(
-            "The password is too long, or contains a character that is not allowed. Choose a different one.",
-        ));
     }
     Ok(account)
 }

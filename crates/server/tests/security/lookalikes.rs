@@ -35,6 +35,11 @@ fn s091_similar_name_is_refused() {
         let response = register(&server, username);
         assert!(response.contains(expected), "{username}: {response}");
     }
+    // An invitation cannot reserve a name that the registration would refuse.
+    for (name, is_created) in [("paypa1", false), ("wei\u{df}", false), ("weiss", true)] {
+        let output = server.command(&["invite", "--host", "example.net", "--name", name]);
+        assert_eq!(output.status.success(), is_created, "{name}: {output:?}");
+    }
     server.ensure_account("ju1iet@example.org");
     // The name of a removed account is free again.
     assert!(server.command(&["user", "remove", "paypal@example.net"]).status.success());
