@@ -44,7 +44,10 @@ impl MessageHeader {
     /// Orders messages by position, and then as they were added. An offline message that is not archived follows the
     /// one before it in the queue, if both have the same position. `archived_copies` has the archive entries of offline
     /// messages, by the offsets of those in the queue.
-    fn sort_key(&self, archived_copies: &BTreeMap<SpoolOffset, Self>) -> (u64, SpoolOffset, Option<SpoolOffset>) {
+    fn sort_key(
+        &self,
+        archived_copies: &BTreeMap<SpoolOffset, Self>,
+    ) -> (u64, SpoolOffset, Option<SpoolOffset>) {
         if !self.is_archived
             && let Some((_, previous)) = archived_copies.range(..self.offset()).next_back()
             && previous.position == self.position

@@ -84,7 +84,8 @@ impl Operation for Invite {
                 "an invitation must be valid for 1 to {DAYS_MAX} days"
             )));
         }
-        let InvitationHost { host, is_open, refuses_lookalikes, url } = self.invitation_host(context, caller)?;
+        let InvitationHost { host, is_open, refuses_lookalikes, url } =
+            self.invitation_host(context, caller)?;
         if let Some(contact) = &self.contact {
             // The guest who uses the link becomes that account's contact.
             if caller.identity != CallerIdentity::Account(contact.0.clone()) {
@@ -267,7 +268,9 @@ async fn check_name_registrable(
 ) -> OperationResult<()> {
     let account = stentor_net::validate_username(host.domain(), name)
         .map_err(|error| ControlError::refused(format!("{name}: {}", error.text.unwrap_or_default())))?;
-    if refuses_lookalikes && context.administration.has_lookalike(&account).await.map_err(ControlError::unexpected)? {
+    if refuses_lookalikes
+        && context.administration.has_lookalike(&account).await.map_err(ControlError::unexpected)?
+    {
         return Err(ControlError::conflict(format!(
             "{account} looks like the name of another account, and refuse_lookalikes is set; choose another name"
         )));

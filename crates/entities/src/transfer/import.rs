@@ -250,8 +250,14 @@ pub(super) fn import_batch<E: Importer>(
             }
         };
         let source = (*batch.source).into();
-        *entity.import_state() =
-            Some(Box::new(ImportState { v: 1, source, contents, is_used, previous_removed, ..ImportState::default() }));
+        *entity.import_state() = Some(Box::new(ImportState {
+            v: 1,
+            source,
+            contents,
+            is_used,
+            previous_removed,
+            ..ImportState::default()
+        }));
     }
     match &batch.renewal {
         Some(renewal) if renewal.is_removed => {
