@@ -14,7 +14,7 @@ use crate::webhooks::{EventDraft, EventText, WebhookEventKind};
 use serde_json::json;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, ElementRef as Xml};
-use stentor_xmpp::{StanzaError, ns};
+use stentor_xmpp::ns;
 
 /// An item in a publication: its id, if the publisher gave one, and its payload.
 type SubmittedItem = (Option<Box<str>>, Box<str>);
@@ -49,9 +49,6 @@ impl ServiceNode {
             }
             return Ok(self.publish_response(None));
         };
-        if let Some(id) = &id {
-            self.check_overwrite(id, requester.as_str())?;
-        }
         let id = id.unwrap_or_else(|| self.node.next_id(now.unix));
         let mut item = ItemRecord::new(0, now.unix, xml);
         item.by = Some(requester.as_str().into());
@@ -61,22 +58,6 @@ impl ServiceNode {
         }
         self.store_item(now, &id, item, effects)?;
         Ok(self.publish_response(Some(&id)))
-    }
-
-    /// Checks that somebody may replace the item with this id, if there is one. Owners and publishers may replace any
-    /// item (7.1.3). Others must not remove the items of other people (4.1), and so cannot replace them either, as in
-    /// ejabberd. The exception is a node in which every publication replaces the only item.
-    fn check_overwrite(&self, id: &str, who: &str) -> StanzaResult {
-        let config = &self.node.config;
-        let is_singleton = config.items_max() == 1 && !config.rejects_when_full();
-        let may_replace_any =
-            matches!(self.node.affiliation(who), Some(NodeAffiliation::Owner | NodeAffiliation::Publisher));
-        let is_own_or_new = self.items.get(id).is_none_or(|header| &*header.by == who);
-        if is_singleton || may_replace_any || is_own_or_new {
-            return Ok(());
-        }
-        let text = "Somebody else has published an item with this id. Choose another id.";
-        Err(StanzaError::from(PubSubError::Forbidden).with_text(text))
     }
 
     /// 7.1.2: the response to the publisher of this item.

@@ -118,32 +118,6 @@ fn publisher_can_retract_only_own_items() {
     assert_eq!(set(&mut scenario, HAMLET, "", &retract("a")), [empty_result(HAMLET)]);
 }
 
-/// 4.1, 7.1.3: (Francisco's affiliation, `max_items`, whether he may replace Horatio's item).
-#[test]
-fn item_of_another_is_replaced_only_by_owners_and_publishers() {
-    let cases = [
-        ("none", "10", false),
-        ("member", "10", false),
-        ("publish-only", "10", false),
-        ("publisher", "10", true),
-        ("owner", "10", true),
-        ("none", "1", true),
-    ];
-    for (affiliation, max_items, is_allowed) in cases {
-        let mut scenario = with_node(&[("publish_model", "open"), ("max_items", max_items)]);
-        let named = format!("<affiliation jid='francisco@b.example' affiliation='{affiliation}'/>");
-        set(&mut scenario, HAMLET, "#owner", &format!("<affiliations node='{NODE}'>{named}</affiliations>"));
-        publishes(&mut scenario, HORATIO, "a", "first");
-        publishes(&mut scenario, HORATIO, "a", "corrected");
-        scenario.clear();
-        let got = publishes(&mut scenario, FRANCISCO, "a", "replaced").concat();
-        assert_eq!(got.contains("<forbidden "), !is_allowed, "{affiliation}: {got}");
-        let items = get(&mut scenario, HAMLET, "", &format!("<items node='{NODE}'/>")).concat();
-        let expected = if is_allowed { "replaced" } else { "corrected" };
-        assert!(items.contains(&entry(expected)), "{affiliation}: {items}");
-    }
-}
-
 /// Only the service passes on requests to create a node. It checks the sender and the limits. Other requests go
 /// directly to the node, and must not create it.
 #[test]
