@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use stentor_testkit::checked::wait_for;
 use stentor_testkit::program::{ServerProcess, initialised, run};
 
 const ROOM: &str = "lounge@rooms.example.org";
@@ -61,7 +62,7 @@ fn operator_creates_changes_and_destroys_a_room() {
     assert_rejected(
         folder,
         &["affiliate", ROOM, "juliet@example.org", "none"],
-        "refused the request: conflict",
+        "must keep at least one owner",
     );
 
     let room = run_json(folder, &["show", ROOM]);
@@ -92,4 +93,19 @@ fn operator_creates_changes_and_destroys_a_room() {
     wait_until_listed(folder, &json!([]));
     assert!(run(folder, &["stop"]).status.success());
     assert_eq!(server.wait_for_exit(), Some(0));
+}
+
+#[test]
+fn room_whose_only_owner_was_deleted_can_be_configured() {
+    let folder = initialised();
+    let folder = folder.path();
+    let _server = ServerProcess::start(folder);
+    assert!(run(folder, &["user", "add", "juliet@example.org", "--password", "hunter2"]).status.success());
+    run_json(folder, &["create", ROOM, "--owner", "juliet@example.org"]);
+    run_json(folder, &["affiliate", ROOM, "romeo@example.org", "member"]);
+    assert!(run(folder, &["user", "remove", "juliet@example.org"]).status.success());
+    let people = json!([{"jid": "romeo@example.org", "affiliation": "member"}]);
+    wait_for("the room has no owner", || run_json(folder, &["show", ROOM])["people"] == people);
+    run_json(folder, &["config", ROOM, "membersonly=1"]);
+    assert_eq!(run_json(folder, &["show", ROOM])["settings"]["membersonly"], "1");
 }

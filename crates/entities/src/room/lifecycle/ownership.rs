@@ -84,7 +84,7 @@ impl Room {
     fn affiliation_changes(
         &self,
         form: &SubmittedForm,
-    ) -> Result<Vec<(BareJid, RoomAffiliation)>, StanzaCondition> {
+    ) -> Result<Vec<(BareJid, RoomAffiliation)>, StanzaError> {
         let mut changes = Vec::new();
         let mut named: Vec<BareJid> = Vec::new();
         for (var, _, affiliation, _) in AFFILIATION_FIELDS.iter().rev() {
@@ -107,14 +107,14 @@ impl Room {
                 changes.extend(left.map(|user| (user.clone(), remaining)));
             }
         }
-        // 10.2: a room needs at least one owner, unless it is a group's.
         let is_owner = |user: &BareJid| match changes.iter().find(|(changed, _)| changed == user) {
             Some((_, affiliation)) => *affiliation == RoomAffiliation::Owner,
             None => self.affiliations.effective(user) == RoomAffiliation::Owner,
         };
         let before = self.affiliations.list(RoomAffiliation::Owner).map(|(user, _)| user);
         let has_owner = before.chain(changes.iter().map(|(user, _)| user)).any(is_owner);
-        if has_owner || self.is_membership_managed() { Ok(changes) } else { Err(StanzaCondition::Conflict) }
+        self.protect_last_owner(has_owner)?;
+        Ok(changes)
     }
 
     /// Applies this configuration. Occupants are notified by the codes of 10.2.1.

@@ -279,12 +279,19 @@ impl Room {
         )))
     }
 
-    /// 10.4: a room keeps at least one owner, unless it is a group's.
-    fn check_owner_remains(&self, changes: &[MucAdminChange]) -> Result<(), StanzaCondition> {
-        // A room whose only owner was deleted can still be moderated.
-        if self.affiliations.list(RoomAffiliation::Owner).next().is_none() {
+    /// 10.2, 10.4: refuses a change that takes away the last owner, unless the room is a group's. A room whose only
+    /// owner was deleted can still be moderated and configured.
+    pub(crate) fn protect_last_owner(&self, has_owner_afterwards: bool) -> Result<(), StanzaError> {
+        let has_owner = self.affiliations.list(RoomAffiliation::Owner).next().is_some();
+        if has_owner_afterwards || !has_owner || self.is_membership_managed() {
             return Ok(());
         }
+        Err(StanzaError::new(StanzaCondition::Conflict)
+            .with_text("A room must keep at least one owner. Make somebody else an owner first."))
+    }
+
+    /// Checks that the room has an owner after these changes, if it needs one.
+    fn check_owner_remains(&self, changes: &[MucAdminChange]) -> Result<(), StanzaError> {
         let is_changed_to = |user: &BareJid| {
             changes.iter().rev().find_map(|change| match change {
                 MucAdminChange::Affiliation { user: changed, to } if changed == user => Some(to.affiliation),
@@ -298,7 +305,7 @@ impl Room {
         });
         let has_owner =
             new_owner || self.affiliations.list(RoomAffiliation::Owner).any(|(owner, _)| stays(owner));
-        if has_owner || self.is_membership_managed() { Ok(()) } else { Err(StanzaCondition::Conflict) }
+        self.protect_last_owner(has_owner)
     }
 
     /// Gives an occupant another role.
