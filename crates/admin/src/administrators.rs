@@ -86,6 +86,20 @@ impl AdminContext {
             .unwrap_or(0))
     }
 
+    /// When an account got the role and domain of `grant`, if it has them now.
+    pub(crate) async fn same_role_since(
+        &self,
+        jid: &BareJid,
+        grant: &RoleGrant,
+    ) -> OperationResult<Option<u64>> {
+        let Some(current) = self.role_grant(jid).await? else { return Ok(None) };
+        let is_same = current.role == grant.role
+            && current.domain == grant.domain
+            && !current.is_expired()
+            && self.is_same_domain_since(current.domain.as_deref(), current.since).await?;
+        Ok(is_same.then_some(current.since))
+    }
+
     /// Gives an account these rights, or none. The list never lacks an account that has some.
     pub(crate) async fn set_grant(&self, jid: &BareJid, grant: Option<RoleGrant>) -> OperationResult<()> {
         let name = format!("administrator {}", index_key(jid).join(" "));

@@ -62,7 +62,7 @@ impl Operation for Grant {
                 .map_err(ControlError::not_configured)?;
         }
         let domain = limit(context, caller, self.domain)?;
-        let grant = administrators::RoleGrant::new(self.role, domain, caller.expires);
+        let mut grant = administrators::RoleGrant::new(self.role, domain, caller.expires);
         if stentor_xmpp::is_guest(&self.jid) {
             return Err(ControlError::refused("a guest cannot have a role; choose a registered account"));
         }
@@ -71,6 +71,10 @@ impl Operation for Grant {
         let _guard = context
             .protect_last_administrator(caller, AffectedAccounts::Account(&self.jid), is_allowed)
             .await?;
+        // A login ends if it is older than the role, so an unchanged role keeps its time.
+        if let Some(since) = context.same_role_since(&self.jid, &grant).await? {
+            grant.since = since;
+        }
         context.set_grant(&self.jid, Some(grant)).await.and(Done::OK)
     }
 
