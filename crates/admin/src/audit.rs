@@ -12,7 +12,7 @@ use stentor_entities::registry::{self, RegistryRequest};
 use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 
-use crate::limits::{AUDIT_LEVEL, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
+use crate::limits::{AUDIT_ADDRESSES_MAX, AUDIT_LEVEL, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
 use crate::operations::users;
 use crate::registry::VERSION;
 use crate::{
@@ -65,6 +65,15 @@ pub(crate) struct AuditRecord {
     pub(crate) event: AuditEvent,
 }
 
+/// What the output of an operation adds to its entry.
+#[derive(Clone, Default)]
+pub(crate) struct AuditedOutput {
+    /// The name of what the operation has created.
+    pub(crate) created: Option<String>,
+    /// If set, it replaces the detail of the target.
+    pub(crate) detail: Option<String>,
+}
+
 /// The entry of an operation in flight.
 pub(crate) struct PendingAudit<'a> {
     context: &'a AdminContext,
@@ -78,6 +87,15 @@ pub(crate) struct PendingAudit<'a> {
 /// The name by which a domain's entries are found.
 pub(crate) fn index(domain: &str) -> String {
     if domain.len() > CONTACT_BYTES_MAX { crate::tokens::digest(domain) } else { domain.to_owned() }
+}
+
+/// Lists the first addresses for an entry, and counts the others.
+pub(crate) fn list_addresses(addresses: &[&str]) -> String {
+    let named: Vec<&str> = addresses.iter().copied().take(AUDIT_ADDRESSES_MAX).collect();
+    match addresses.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
 }
 
 fn truncate_text(text: String) -> String {
@@ -131,12 +149,15 @@ impl<'a> PendingAudit<'a> {
         Ok(Some(audit))
     }
 
-    /// Ends the entry with the name of what the operation has created, or with its error.
-    pub(crate) async fn finish(mut self, result: Result<Option<String>, ControlError>) {
+    /// Ends the entry with what the operation has done, or with its error.
+    pub(crate) async fn finish(mut self, result: Result<AuditedOutput, ControlError>) {
         let command = self.metadata.command();
         let AuditEvent { by, account, room, detail, outcome, created, error, .. } = &mut self.entry.event;
         match result {
-            Ok(name) => {
+            Ok(AuditedOutput { created: name, detail: changes }) => {
+                if let Some(changes) = changes {
+                    *detail = Some(truncate_text(changes));
+                }
                 let invitation = if command == "invite" { &name } else { &None };
                 let made = if command == "invite" { &None } else { &name };
                 tracing::info!(
@@ -193,7 +214,7 @@ impl AdminContext {
         let target = OperationTarget::account(&account).detail("in an app".to_owned());
         let metadata = users::Remove::METADATA;
         match PendingAudit::begin(&self, &metadata, &Caller::owner(&account), target).await {
-            Ok(Some(audit)) => audit.finish(Ok(None)).await,
+            Ok(Some(audit)) => audit.finish(Ok(AuditedOutput::default())).await,
             Ok(None) => {}
             Err(error) => {
                 tracing::warn!(

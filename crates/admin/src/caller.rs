@@ -122,6 +122,11 @@ impl Caller {
         self.role >= metadata.role && (!metadata.is_local || self.identity == CallerIdentity::Operator)
     }
 
+    /// True if menus offer it this operation, because it may call it with at least some input.
+    pub fn is_offered(&self, metadata: &OperationMetadata) -> bool {
+        self.may_call(metadata) && (!metadata.is_global || self.domain.is_none())
+    }
+
     /// True if it has at least these rights.
     pub fn has_rights(&self, role: AdminRole, domain: Option<&str>) -> bool {
         self.role >= role && self.domain.as_deref().is_none_or(|own| Some(own) == domain)

@@ -82,11 +82,10 @@ impl AdminContext {
     }
 
     /// Refuses a caller who has fewer rights than this account.
-    pub(crate) async fn require_rights_over(
-        &self,
-        caller: &Caller,
-        subject: &BareJid,
-    ) -> OperationResult<()> {
+    ///
+    /// # Errors
+    /// The account has rights that the caller lacks, or the store has not responded.
+    pub async fn require_rights_over(&self, caller: &Caller, subject: &BareJid) -> OperationResult<()> {
         match self.role_grant(subject).await? {
             Some(grant) if !caller.has_rights(grant.role, grant.domain.as_deref()) => {
                 Err(ControlError::forbidden(format!(
@@ -121,7 +120,7 @@ impl AdminContext {
         });
         if let Some(audit) = audit {
             self.monitor.invalidate_alerts();
-            audit.finish(result.as_ref().map(|(_, created)| created.clone()).map_err(Clone::clone)).await;
+            audit.finish(result.as_ref().map(|(_, audited)| audited.clone()).map_err(Clone::clone)).await;
         }
         result.map(|(output, _)| output)
     }

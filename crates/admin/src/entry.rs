@@ -7,6 +7,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::Value;
 
+use crate::audit::AuditedOutput;
 use crate::cli::{CliError, CliErrorKind, CliSession};
 use crate::{
     AdminContext, Caller, ControlError, OPERATIONS, Operation, OperationMetadata, OperationResult,
@@ -104,9 +105,9 @@ fn usage_error(error: clap::Error) -> CliError {
     CliError::with_kind(CliErrorKind::Usage, error.to_string())
 }
 
-/// The output of an operation, and the name of what it has created.
+/// The output of an operation, and what the audit log keeps of it.
 pub(crate) type OperationFuture<'a> =
-    Pin<Box<dyn Future<Output = OperationResult<(Value, Option<String>)>> + Send + 'a>>;
+    Pin<Box<dyn Future<Output = OperationResult<(Value, AuditedOutput)>> + Send + 'a>>;
 
 /// An operation with its input.
 pub(crate) trait ErasedOperation: Send {
@@ -123,7 +124,9 @@ impl<O: Operation> ErasedOperation for O {
     fn start<'a>(self: Box<Self>, context: &'a AdminContext, caller: &'a Caller) -> OperationFuture<'a> {
         Box::pin(async move {
             let output = self.run(context, caller).await?;
-            Ok((serde_json::to_value(&output).map_err(ControlError::unexpected)?, O::created_name(&output)))
+            let audited =
+                AuditedOutput { created: O::created_name(&output), detail: O::audit_detail(&output) };
+            Ok((serde_json::to_value(&output).map_err(ControlError::unexpected)?, audited))
         })
     }
 }

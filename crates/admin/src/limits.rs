@@ -174,6 +174,9 @@ pub const AUDIT_LEVEL: u16 = 2;
 /// How long a response waits for an optional write to the audit log.
 pub const AUDIT_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The addresses that one list in an audit entry names, so that the entry stays short. The others are counted.
+pub const AUDIT_ADDRESSES_MAX: usize = 20;
+
 /// The longest detail or error in the audit log. A longer one ends with an ellipsis.
 pub const AUDIT_TEXT_CHARS_MAX: usize = 1_000;
 

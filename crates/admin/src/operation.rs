@@ -40,6 +40,11 @@ pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Se
         None
     }
 
+    /// What it has changed, for the audit log, if its target cannot tell. It must hold no secret.
+    fn audit_detail(_output: &Self::Output) -> Option<String> {
+        None
+    }
+
     /// The output as text for people.
     fn format_output(&self, output: &Self::Output) -> Vec<String>;
 
@@ -85,6 +90,8 @@ pub struct OperationMetadata {
     pub input_bytes_max: usize,
     /// True if only the control socket offers it.
     pub is_local: bool,
+    /// True if its target is always the whole server. Menus hide it from a caller who is limited to a domain.
+    pub is_global: bool,
     /// The command that calls it, if it has no command of its own.
     pub part_of: Option<&'static str>,
 }
@@ -100,6 +107,7 @@ impl OperationMetadata {
             timeout: CONTROL_SHORT_TIMEOUT,
             input_bytes_max: INPUT_BYTES_MAX,
             is_local: false,
+            is_global: false,
             part_of: None,
         }
     }
@@ -122,6 +130,11 @@ impl OperationMetadata {
     /// Only the control socket offers it, for example because it takes a path.
     pub const fn local_only(self) -> Self {
         Self { is_local: true, ..self }
+    }
+
+    /// Its target is always [`OperationTarget::server`].
+    pub const fn global(self) -> Self {
+        Self { is_global: true, ..self }
     }
 
     /// It has no command of its own. This command calls it, such as `backup`.

@@ -7,16 +7,21 @@ use actix_web::{HttpResponse, HttpResponseBuilder, web};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use stentor_admin::operations::user_export::{self, AccountExport};
+use stentor_admin::operations::{profiles, user_list};
 use stentor_admin::{
     ControlError, Operation, OperationEffect, OperationEntry, OperationMetadata, OperationResult,
 };
 
 use crate::generic_output::{at, keys, plain, resume_cursor};
+use crate::people;
 use crate::request::{ConsoleRequest, parse_required};
 use crate::view::address;
 
 /// Without it, Excel does not read the file as UTF-8.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// The column for people's names in the list of accounts. `user.list` leaves it empty, so the export fills it.
+const NAME_COLUMN: &str = "name";
 
 /// Starts a response that the browser saves as a file.
 pub(crate) fn download(name: &str, media_type: &str) -> HttpResponseBuilder {
@@ -49,11 +54,14 @@ pub(crate) async fn csv(
     entry: &'static OperationEntry,
 ) -> OperationResult<HttpResponse> {
     let schema = entry.output_schema();
-    let columns: Vec<_> =
+    let mut columns: Vec<_> =
         keys(at(&schema, &["properties", "entries", "items"])).into_iter().map(str::to_owned).collect();
     let is_list = at(&schema, &["properties", "has_more"]).is_object() && !columns.is_empty();
     if entry.metadata.effect != OperationEffect::Reads || !is_list {
         return Err(ControlError::not_found("there is no such list; check the address, or use the menu"));
+    }
+    if is_account_list(entry) && !request.may_call(&profiles::List::METADATA) {
+        columns.retain(|column| column != NAME_COLUMN);
     }
     let head = [BYTE_ORDER_MARK.as_bytes(), &lines([columns.clone()])?].concat();
     let export = CsvExport { request: request.clone(), entry, columns };
@@ -68,6 +76,24 @@ pub(crate) async fn csv(
         .streaming(stream::iter([Ok([head, first].concat().into())]).chain(others)))
 }
 
+fn is_account_list(entry: &OperationEntry) -> bool {
+    entry.metadata.name == user_list::List::METADATA.name
+}
+
+/// Adds people's names to a page of `user.list`, if the person may see them.
+async fn add_names(request: &ConsoleRequest, page: &mut Value) -> OperationResult<()> {
+    let Some(accounts) = page.get_mut("entries").and_then(Value::as_array_mut) else { return Ok(()) };
+    let addresses: Vec<&str> = accounts.iter().filter_map(|account| at(account, &["jid"]).as_str()).collect();
+    let mut profiles = people::profiles(request, &addresses).await?;
+    for account in accounts.iter_mut().filter_map(Value::as_object_mut) {
+        let profile = account.get("jid").and_then(Value::as_str).and_then(|jid| profiles.remove(jid));
+        if let Some(name) = profile.and_then(|profile| profile.name) {
+            account.insert(NAME_COLUMN.to_owned(), Value::String(name));
+        }
+    }
+    Ok(())
+}
+
 struct CsvExport {
     request: ConsoleRequest,
     entry: &'static OperationEntry,
@@ -79,7 +105,11 @@ impl CsvExport {
     async fn page(&self, after: Option<String>) -> OperationResult<(Vec<u8>, Option<String>)> {
         let mut form = self.request.query.0.clone();
         form.extend(after.map(|after| ("after".to_owned(), after)));
-        let output = self.request.dispatch(self.entry.metadata.name, self.entry.parse_form(&form)?).await?;
+        let mut output =
+            self.request.dispatch(self.entry.metadata.name, self.entry.parse_form(&form)?).await?;
+        if is_account_list(self.entry) {
+            add_names(&self.request, &mut output).await?;
+        }
         let row =
             |entry: &Value| self.columns.iter().map(|key| escape_formula(plain(at(entry, &[key])))).collect();
         let rows = at(&output, &["entries"]).as_array().into_iter().flatten().map(row);

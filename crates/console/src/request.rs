@@ -2,11 +2,12 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use stentor_admin::inputs::AccountJid;
 use stentor_admin::limits::INPUT_BYTES_MAX;
 use stentor_admin::operations::domains;
 use stentor_admin::{
-    AdminContext, Caller, ControlError, Operation, OperationEffect, OperationEntry, OperationMetadata,
-    OperationResult, PasswordOrigin,
+    AdminContext, Caller, ControlError, ControlErrorKind, Operation, OperationEffect, OperationEntry,
+    OperationMetadata, OperationResult, PasswordOrigin,
 };
 
 use crate::limits::FIELDS_MAX;
@@ -208,9 +209,18 @@ impl ConsoleRequest {
         self.query.get(name).trim()
     }
 
-    /// True if the person's role allows the operation.
+    /// True if the person's role and domain allow the operation, for at least some input.
     pub(crate) fn may_call(&self, metadata: &OperationMetadata) -> bool {
-        self.caller.may_call(metadata)
+        self.caller.is_offered(metadata)
+    }
+
+    /// True if the person has all the rights of this account, and so may change it.
+    pub(crate) async fn has_rights_over(&self, account: &AccountJid) -> OperationResult<bool> {
+        match self.context.require_rights_over(&self.caller, account).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind == ControlErrorKind::Forbidden => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// A button for the form of an operation, with these values filled in. The form leads back to this page. `None` if
@@ -252,8 +262,6 @@ impl ConsoleRequest {
 
 #[cfg(test)]
 mod tests {
-    use stentor_admin::inputs::AccountJid;
-
     use super::*;
 
     #[test]

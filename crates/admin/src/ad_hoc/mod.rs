@@ -93,6 +93,14 @@ impl AdHocCommand {
         }
     }
 
+    /// True if the caller's menu has this command.
+    fn is_offered_to(self, caller: &Caller) -> bool {
+        match self {
+            Self::Standard(_) => self.is_allowed_for(caller),
+            Self::Derived(entry) => caller.is_offered(&entry.metadata),
+        }
+    }
+
     async fn form(self, context: &AdminContext, caller: &Caller, domain: &str) -> OperationResult<Element> {
         match self {
             Self::Standard(command) => command.form(context, caller, domain).await,
@@ -186,7 +194,7 @@ fn menu(request: &Stanza, domain: &str, caller: Option<&Caller>) -> Element {
     let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
     let query = own.iter().flat_map(Element::children).fold(query, ElementBuilder::child);
     let commands =
-        AdHocCommand::all().filter(|command| caller.is_some_and(|caller| command.is_allowed_for(caller)));
+        AdHocCommand::all().filter(|command| caller.is_some_and(|caller| command.is_offered_to(caller)));
     let item = |query: ElementBuilder, command: AdHocCommand| {
         let item = query.open("item", ns::DISCO_ITEMS).attr("jid", domain);
         item.attr("node", command.node()).attr("name", command.name()).close()

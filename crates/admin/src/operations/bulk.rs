@@ -15,6 +15,7 @@ use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
 use super::account_sheet::{AccountSheet, NO_HEADER, SheetRow};
 use super::sheet_groups::{SheetGroups, group_address};
 use super::{profiles, users};
+use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession, plural};
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, DomainInput, PasswordInput, TextFile};
@@ -77,6 +78,35 @@ pub struct BulkReport {
     /// The first 1,000 warnings about the names of new accounts. These accounts are still created.
     #[serde(default)]
     pub warnings: Vec<String>,
+    #[serde(skip)]
+    changed: ChangedAccounts,
+}
+
+/// The accounts that an import has changed, for the audit log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct ChangedAccounts {
+    created: Vec<BareJid>,
+    named: Vec<BareJid>,
+    /// The accounts whose rows have groups, if any group got a new member.
+    grouped: Vec<BareJid>,
+    /// The domain that the input names. Its administrators can read the entry, so it names no other domain's account.
+    host: Option<String>,
+}
+
+impl ChangedAccounts {
+    fn describe(&self) -> Option<String> {
+        let is_visible = |jid: &&BareJid| self.host.as_deref().is_none_or(|host| host == jid.domain());
+        let mut parts = Vec::new();
+        for (label, accounts) in
+            [("created", &self.created), ("names set", &self.named), ("in groups", &self.grouped)]
+        {
+            let addresses: Vec<&str> = accounts.iter().filter(is_visible).map(BareJid::as_str).collect();
+            if !addresses.is_empty() {
+                parts.push(format!("{label}: {}", list_addresses(&addresses)));
+            }
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
 }
 
 /// A row that was skipped.
@@ -106,6 +136,8 @@ impl Operation for Bulk {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<BulkReport> {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
+        let changed =
+            ChangedAccounts { host: self.host.is_some().then(|| host.clone()), ..ChangedAccounts::default() };
         let Self { file, dry_run, .. } = self;
         let sheet = tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text)).await;
         let AccountSheet { rows, account_column, has_passwords, ignored } =
@@ -128,6 +160,7 @@ impl Operation for Bulk {
             is_dry_run: dry_run,
             ignored_columns: ignored,
             account_column: account_column.clone(),
+            changed,
             ..BulkReport::default()
         };
         let mut lines = HashMap::new();
@@ -175,6 +208,9 @@ impl Operation for Bulk {
                 report.add_bad(row);
             }
         }
+        if report.members_added == 0 {
+            report.changed.grouped.clear();
+        }
         report.groups = groups.addresses();
         report.bad.sort_by_key(|row| row.line);
         Ok(report)
@@ -182,6 +218,10 @@ impl Operation for Bulk {
 
     fn created_name(report: &BulkReport) -> Option<String> {
         (!report.is_dry_run).then(|| plural(report.created, "account"))
+    }
+
+    fn audit_detail(report: &BulkReport) -> Option<String> {
+        report.changed.describe()
     }
 
     fn format_output(&self, report: &BulkReport) -> Vec<String> {
@@ -331,6 +371,9 @@ impl BulkReport {
                 result => result?,
             }
             groups.add_row(context, row, jid).await?;
+            if !row.groups.is_empty() {
+                self.changed.grouped.push(jid.clone());
+            }
             if !row.full_name.is_empty() && !self.is_dry_run {
                 named.push((jid, &row.full_name));
             }
@@ -339,7 +382,12 @@ impl BulkReport {
             let changes =
                 try_join_all(batch.iter().map(|(jid, name)| set_missing_name(context, caller, jid, name)))
                     .await?;
-            self.names_set += changes.into_iter().filter(|is_set| *is_set).count() as u64;
+            for ((jid, _), is_set) in batch.iter().zip(changes) {
+                if is_set {
+                    self.names_set += 1;
+                    self.changed.named.push(BareJid::clone(jid));
+                }
+            }
         }
         Ok(())
     }
@@ -380,11 +428,11 @@ impl BulkReport {
             return Ok(accepted);
         }
         for batch in free.chunks(CONCURRENT_CREATIONS_MAX) {
-            for is_created in
-                try_join_all(batch.iter().map(|(row, jid)| add(context, caller, row, jid))).await?
-            {
+            let results = try_join_all(batch.iter().map(|(row, jid)| add(context, caller, row, jid))).await?;
+            for ((_, jid), is_created) in batch.iter().zip(results) {
                 if is_created {
                     self.created += 1;
+                    self.changed.created.push(BareJid::clone(jid));
                 } else {
                     self.existing += 1;
                 }

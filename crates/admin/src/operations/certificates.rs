@@ -47,7 +47,8 @@ impl Operation for Add {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.add", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
-            .large_input();
+            .large_input()
+            .global();
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
@@ -173,7 +174,8 @@ pub struct Renew {
 impl Operation for Renew {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.renew", AdminRole::Administer, OperationEffect::Changes)
-            .long_running();
+            .long_running()
+            .global();
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
@@ -200,7 +202,8 @@ pub struct Remove {
 impl Operation for Remove {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.remove", AdminRole::Administer, OperationEffect::Destroys)
-            .long_running();
+            .long_running()
+            .global();
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {

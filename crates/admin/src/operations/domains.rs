@@ -57,7 +57,9 @@ pub struct DomainCreationReport {
 
 impl Operation for Add {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("domain.add", AdminRole::Administer, OperationEffect::Changes).long_running();
+        OperationMetadata::new("domain.add", AdminRole::Administer, OperationEffect::Changes)
+            .long_running()
+            .global();
     type Output = DomainCreationReport;
 
     fn target(&self) -> OperationTarget {
@@ -235,7 +237,8 @@ pub struct Close {
 impl Operation for Close {
     const METADATA: OperationMetadata =
         OperationMetadata::new("domain.close", AdminRole::Administer, OperationEffect::Changes)
-            .long_running();
+            .long_running()
+            .global();
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -264,7 +267,9 @@ pub struct Open {
 
 impl Operation for Open {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("domain.open", AdminRole::Administer, OperationEffect::Changes).long_running();
+        OperationMetadata::new("domain.open", AdminRole::Administer, OperationEffect::Changes)
+            .long_running()
+            .global();
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -302,7 +307,8 @@ pub struct Remove {
 impl Operation for Remove {
     const METADATA: OperationMetadata =
         OperationMetadata::new("domain.remove", AdminRole::Administer, OperationEffect::Destroys)
-            .long_running();
+            .long_running()
+            .global();
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

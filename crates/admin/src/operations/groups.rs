@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_entities::groups::{CONTACTS_MAX, GroupEdit, NewGroupMember};
 use stentor_xmpp::BareJid;
 
+use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, GroupJid};
@@ -13,9 +14,6 @@ use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
-
-/// Addresses that an entry of the audit log names.
-const AUDITED_MAX: usize = 20;
 
 /// A group after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -42,11 +40,11 @@ impl GroupSize {
 }
 
 fn target(group: &GroupJid, members: &[AccountJid]) -> OperationTarget {
-    let named: Vec<&str> = members.iter().take(AUDITED_MAX).map(|member| member.as_str()).collect();
-    let detail = match members.len() {
-        0 => group.to_string(),
-        1..=AUDITED_MAX => format!("{group}: {}", named.join(", ")),
-        count => format!("{group}: {} and {} more", named.join(", "), count - AUDITED_MAX),
+    let addresses: Vec<&str> = members.iter().map(|member| member.as_str()).collect();
+    let detail = if members.is_empty() {
+        group.to_string()
+    } else {
+        format!("{group}: {}", list_addresses(&addresses))
     };
     OperationTarget::domain(group.domain())
         .with_subjects(members.iter().map(|member| &member.0))

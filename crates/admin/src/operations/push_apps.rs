@@ -40,7 +40,7 @@ pub struct PushAppEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("push.list", AdminRole::Read, OperationEffect::Reads);
+        OperationMetadata::new("push.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = PushAppList;
 
     fn target(&self) -> OperationTarget {

@@ -47,7 +47,7 @@ pub struct PeerEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("s2s.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("s2s.list", AdminRole::Read, OperationEffect::Reads).level(1).global();
     type Output = Vec<PeerEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -137,7 +137,8 @@ impl Operation for Check {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.check", AdminRole::Moderate, OperationEffect::Reads)
             .level(1)
-            .long_running();
+            .long_running()
+            .global();
     type Output = ReachabilityReport;
 
     fn target(&self) -> OperationTarget {
@@ -203,7 +204,10 @@ pub struct Show {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("s2s.show", AdminRole::Read, OperationEffect::Reads).level(1).long_running();
+        OperationMetadata::new("s2s.show", AdminRole::Read, OperationEffect::Reads)
+            .level(1)
+            .long_running()
+            .global();
     type Output = PeerDetails;
 
     fn target(&self) -> OperationTarget {
@@ -231,7 +235,8 @@ impl Operation for Connect {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.connect", AdminRole::Moderate, OperationEffect::Changes)
             .level(1)
-            .long_running();
+            .long_running()
+            .global();
     type Output = PeerDetails;
 
     fn target(&self) -> OperationTarget {
@@ -274,7 +279,8 @@ impl Operation for Close {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.close", AdminRole::Moderate, OperationEffect::Changes)
             .level(1)
-            .long_running();
+            .long_running()
+            .global();
     type Output = PeerDetails;
 
     fn target(&self) -> OperationTarget {

@@ -76,7 +76,7 @@ impl UploadStatus {
 
 impl Operation for Status {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("status", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("status", AdminRole::Read, OperationEffect::Reads).level(1).global();
     type Output = ServerStatus;
 
     fn target(&self) -> OperationTarget {

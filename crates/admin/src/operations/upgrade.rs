@@ -86,7 +86,9 @@ impl UpgradeReport {
 
 impl Operation for Status {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("cluster.upgrade.status", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("cluster.upgrade.status", AdminRole::Read, OperationEffect::Reads)
+            .level(1)
+            .global();
     type Output = UpgradeReport;
 
     fn target(&self) -> OperationTarget {
@@ -120,7 +122,8 @@ pub struct Finish {}
 impl Operation for Finish {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.upgrade.finish", AdminRole::Administer, OperationEffect::Destroys)
-            .level(1);
+            .level(1)
+            .global();
     type Output = UpgradeReport;
 
     fn target(&self) -> OperationTarget {

@@ -97,7 +97,7 @@ async fn entry(context: &AdminContext, webhook: &WebhookConfig) -> OperationResu
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("webhook.list", AdminRole::Read, OperationEffect::Reads);
+        OperationMetadata::new("webhook.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = WebhookList;
 
     fn target(&self) -> OperationTarget {
@@ -166,7 +166,8 @@ impl Test {
 impl Operation for Test {
     const METADATA: OperationMetadata =
         OperationMetadata::new("webhook.test", AdminRole::Administer, OperationEffect::Changes)
-            .long_running();
+            .long_running()
+            .global();
     type Output = WebhookTestResult;
 
     fn target(&self) -> OperationTarget {

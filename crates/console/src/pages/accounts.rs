@@ -7,7 +7,7 @@ use stentor_admin::operations::{
     administrators, archives, ban, bulk, devices, files, invitations, memberships, nodes, password_reset,
     profiles, push, sessions, trace, user_export, users,
 };
-use stentor_admin::{Operation, OperationResult, ResultPage};
+use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult, ResultPage};
 
 use super::{ACCOUNTS, GROUPS, rooms};
 use crate::export::export_url;
@@ -124,7 +124,11 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     let account: AccountJid = parse_required("jid", jid)?;
     let user = request.call(&user_list::Show { jid: account.clone() }).await?;
     let jid = user.jid.as_str();
-    let action = |label, metadata| request.action(label, metadata, &[("jid", jid)]);
+    let may_change = request.has_rights_over(&account).await?;
+    let action = |label: &str, metadata: &OperationMetadata| {
+        let is_allowed = may_change || metadata.effect == OperationEffect::Reads;
+        if is_allowed { request.action(label, metadata, &[("jid", jid)]) } else { None }
+    };
     let is_disabled = user.disabled.is_some();
     let mut page = ConsolePage::new(ACCOUNTS, jid);
     if let Some(profile) = people::profiles(request, &[jid]).await?.get(jid) {
@@ -148,7 +152,11 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
             action("Disable", &users::Disable::METADATA)
         },
         action("Ban", &ban::Ban::METADATA),
-        request.action("Delete", &users::Remove::METADATA, &[("jid", jid), ("_next", ACCOUNTS)]),
+        if may_change {
+            request.action("Delete", &users::Remove::METADATA, &[("jid", jid), ("_next", ACCOUNTS)])
+        } else {
+            None
+        },
     ]);
     if let Some(disabled) = &user.disabled {
         let reason = disabled
@@ -161,31 +169,16 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
             ..NoticeBox::new(StatusTone::Bad, reason)
         });
     }
-    // This call fails if the caller lacks the role, or the server lacks the format level.
-    let roles = request.call(&administrators::List { after: None }).await.ok();
-    let role = roles.iter().flat_map(|list| &list.entries).find(|administrator| administrator.jid == jid);
-    let contacts = number(user.contacts);
-    let properties = [
-        (
-            "Role",
-            TableCell::text(
-                role.map(|administrator| {
-                    administrator.role.describe_with_domain(administrator.domain.as_deref())
-                })
-                .unwrap_or_default(),
-            ),
-        ),
-        (
-            "Contacts",
-            action("", &contacts::List::METADATA)
-                .map_or(TableCell::text(&contacts), |list| TableCell::link(&contacts, list.href)),
-        ),
-        ("Offline messages", TableCell::text(number(user.offline_messages))),
-    ];
-    page.add(PropertyCard {
-        title: String::new(),
-        facts: properties.map(|(name, cell)| (name.to_owned(), cell)).into(),
-    });
+    let mut facts = Vec::new();
+    if let Some(role) = role_cell(request, jid).await {
+        facts.push(("Role".to_owned(), role));
+    }
+    let count = number(user.contacts);
+    let contacts = action("", &contacts::List::METADATA)
+        .map_or(TableCell::text(&count), |list| TableCell::link(&count, list.href));
+    facts.push(("Contacts".to_owned(), contacts));
+    facts.push(("Offline messages".to_owned(), TableCell::text(number(user.offline_messages))));
+    page.add(PropertyCard { title: String::new(), facts });
     let export =
         PageLink::new("Export all data", export_url(&user_export::Export::METADATA, &[("jid", jid)]));
     let data = [
@@ -193,11 +186,11 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
         action("Blocked addresses", &contacts::Blocked::METADATA),
         action("Files and storage", &files::List::METADATA),
         action("Nodes", &nodes::List::METADATA),
-        request.may_call(&user_export::Export::METADATA).then_some(export),
+        (may_change && request.may_call(&user_export::Export::METADATA)).then_some(export),
     ];
     page.add(ButtonCard { title: "Data", actions: data.into_iter().flatten().collect() });
-    page.add(sessions(request, &user));
-    page.add(devices(request, &account).await?);
+    page.add(sessions(request, &user, may_change));
+    page.add(devices(request, &account, may_change).await?);
     let group = |group: &str| TableCell::link(group, address(GROUPS, &[("show", group)]));
     if let Ok(list) = request.call(&memberships::Groups { jid: account.clone(), after: None }).await {
         let show_all = action("Show all", &memberships::Groups::METADATA);
@@ -219,6 +212,19 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     Ok(page)
 }
 
+/// The role of an account. `None` if it is not known, for example because the person may not list roles.
+async fn role_cell(request: &ConsoleRequest, jid: &str) -> Option<TableCell> {
+    if !request.may_call(&administrators::List::METADATA) {
+        return None;
+    }
+    let list = request.call(&administrators::List { after: None }).await.ok()?;
+    match list.entries.iter().find(|administrator| administrator.jid == jid) {
+        Some(entry) => Some(TableCell::text(entry.role.describe_with_domain(entry.domain.as_deref()))),
+        None if list.has_more => None,
+        None => Some(TableCell::text("")),
+    }
+}
+
 /// The table of an account's first groups or rooms. It has the link `show_all` if there are more.
 fn membership_table(
     title: &str,
@@ -226,7 +232,7 @@ fn membership_table(
     link: fn(&str) -> TableCell,
     show_all: Option<PageLink>,
 ) -> TableCard {
-    let mut table = TableCard::new(title, &[title], "The account is not in any group.");
+    let mut table = TableCard::new(title, &[title], format!("The account has no {}.", title.to_lowercase()));
     for entry in entries.iter().take(PAGE_ROWS) {
         table.add(vec![link(&entry.jid)], []);
     }
@@ -236,7 +242,7 @@ fn membership_table(
     table
 }
 
-fn sessions(request: &ConsoleRequest, user: &UserDetails) -> TableCard {
+fn sessions(request: &ConsoleRequest, user: &UserDetails, may_change: bool) -> TableCard {
     let mut table =
         TableCard::new("Sessions", &["Resource", "From", "Online for"], "No client is connected.");
     for session in &user.sessions {
@@ -248,13 +254,17 @@ fn sessions(request: &ConsoleRequest, user: &UserDetails) -> TableCard {
         let end = request.action("End", &sessions::Kick::METADATA, &[("jid", &session.jid)]);
         table.add(
             vec![TableCell::text(resource), peer, TableCell::text(duration(session.age_seconds))],
-            [end],
+            [if may_change { end } else { None }],
         );
     }
     table
 }
 
-async fn devices(request: &ConsoleRequest, account: &AccountJid) -> OperationResult<TableCard> {
+async fn devices(
+    request: &ConsoleRequest,
+    account: &AccountJid,
+    may_change: bool,
+) -> OperationResult<TableCard> {
     let jid = account.as_str();
     let devices = request.call(&devices::List { jid: account.clone() }).await?;
     let mut table = TableCard::new(
@@ -270,12 +280,10 @@ async fn devices(request: &ConsoleRequest, account: &AccountJid) -> OperationRes
             TableCell::text(ago(device.age_seconds)),
             TableCell::text(ago(device.seen_seconds)),
         ];
-        table.add(
-            cells,
-            [device.id.and_then(|id| {
-                request.action("Revoke", &devices::Remove::METADATA, &[("jid", jid), ("id", &id)])
-            })],
-        );
+        let revoke = device.id.and_then(|id| {
+            request.action("Revoke", &devices::Remove::METADATA, &[("jid", jid), ("id", &id)])
+        });
+        table.add(cells, [if may_change { revoke } else { None }]);
     }
     Ok(table)
 }

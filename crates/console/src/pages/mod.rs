@@ -58,8 +58,6 @@ pub(crate) struct MenuEntry {
     pub icon: &'static str,
     /// The operation that its page calls.
     operation: &'static OperationMetadata,
-    /// True if the page is about the whole server, and not for a person who is limited to a domain.
-    is_global: bool,
     /// The part without which the menu hides it.
     part: Option<OptionalPart>,
 }
@@ -70,32 +68,22 @@ const fn entry(
     operation: &'static OperationMetadata,
     icon: &'static str,
 ) -> MenuEntry {
-    MenuEntry { path, label, icon, operation, is_global: false, part: None }
+    MenuEntry { path, label, icon, operation, part: None }
 }
 
 impl MenuEntry {
-    const fn global(self) -> Self {
-        Self { is_global: true, ..self }
-    }
-
     const fn needs(self, part: OptionalPart) -> Self {
         Self { part: Some(part), ..self }
     }
 
     pub(crate) fn is_visible(&self, request: &ConsoleRequest) -> bool {
-        request.may_call(self.operation)
-            && !(self.is_global && request.caller.domain.is_some())
-            && self.part.is_none_or(|part| request.is_configured(part))
+        request.may_call(self.operation) && self.part.is_none_or(|part| request.is_configured(part))
     }
 }
 
 /// The sections of the menu, each with its heading.
 static MENU: &[(&str, &[MenuEntry])] = &[
-    (
-        "",
-        &[entry(HOME, "Overview", &ops::overview::Show::METADATA, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18")
-            .global()],
-    ),
+    ("", &[entry(HOME, "Overview", &ops::overview::Show::METADATA, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18")]),
     (
         "People",
         &[
@@ -138,7 +126,6 @@ static MENU: &[(&str, &[MenuEntry])] = &[
                 "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3",
             ),
             entry(SERVERS, "Other servers", &ops::s2s::List::METADATA, "M3 6.5h13l-3-3M17 13.5H4l3 3")
-                .global()
                 .needs(OptionalPart::Federation),
             entry(
                 SPACE,
@@ -151,8 +138,7 @@ static MENU: &[(&str, &[MenuEntry])] = &[
                 "Settings",
                 &ops::process::Settings::METADATA,
                 "M3 6h14M3 14h14M7 3.5v5M13 11.5v5",
-            )
-            .global(),
+            ),
         ],
     ),
     (
@@ -171,7 +157,6 @@ static MENU: &[(&str, &[MenuEntry])] = &[
                 &ops::components::List::METADATA,
                 "M7 2.5V6M13 2.5V6M5 6h10v4a5 5 0 0 1-10 0zM10 15v3",
             )
-            .global()
             .needs(OptionalPart::Components),
             entry(
                 WEBHOOKS,
@@ -179,10 +164,8 @@ static MENU: &[(&str, &[MenuEntry])] = &[
                 &ops::webhooks::List::METADATA,
                 "M11 2.5L4.5 11H10l-1 6.5L15.5 9H10z",
             )
-            .global()
             .needs(OptionalPart::Webhooks),
             entry(SCRIPTS, "Scripts", &ops::scripts::List::METADATA, "M7 6l-4 4 4 4M13 6l4 4-4 4")
-                .global()
                 .needs(OptionalPart::Scripts),
         ],
     ),
@@ -196,7 +179,7 @@ static MENU: &[(&str, &[MenuEntry])] = &[
                 "M6.5 10a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7M9 11l8-8M14 6l2.5 2.5",
             ),
             entry(AUDIT, "Audit log", &ops::audit::List::METADATA, "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2"),
-            entry(OPERATIONS_PATH, "All operations", &ops::server::Status::METADATA, "M4 5l5 5-5 5M11 15h5"),
+            entry(OPERATIONS_PATH, "All operations", &ops::whoami::Whoami::METADATA, "M4 5l5 5-5 5M11 15h5"),
         ],
     ),
 ];

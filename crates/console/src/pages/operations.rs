@@ -11,7 +11,7 @@ use crate::view::{ConsolePage, LinkGroups, PageLink};
 
 pub(super) fn list(request: &ConsoleRequest) -> ConsolePage {
     let mut groups: Vec<(String, Vec<_>)> = Vec::new();
-    for entry in OPERATIONS.iter().filter(|entry| request.caller.may_call(&entry.metadata)) {
+    for entry in OPERATIONS.iter().filter(|entry| request.may_call(&entry.metadata)) {
         let name = entry.metadata.name;
         let command = command_name(name);
         let group = match command.split_once(' ') {

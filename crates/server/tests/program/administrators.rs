@@ -154,3 +154,67 @@ fn role_in_another_domain_is_hidden_from_the_tenant() {
     }
     console.stop(&[]);
 }
+
+#[test]
+fn login_outlasts_a_grant_of_the_same_role_only() {
+    let console = ConsoleFixture::start();
+    let grant = |role: &str| assert_succeeds(&console.server, &format!("admin add {JULIET} --role {role}"));
+    grant("moderate");
+    let form = format!("address={JULIET}&password={}", encoded(PASSWORD));
+    let login = console.log_in("/console/login", &form).unwrap();
+    grant("moderate");
+    assert!(console.is_logged_in(&login));
+    grant("moderate --domain example.org");
+    assert!(!console.is_logged_in(&login));
+    console.stop(&[]);
+}
+
+#[test]
+fn console_offers_only_what_the_rights_allow() {
+    let console = ConsoleFixture::start();
+    let moderator = console.log_in_by_link("--role moderate");
+    let account = format!("accounts?show={JULIET}");
+    assert!(console.get(&moderator, &account).body.contains("do/user.disable"));
+    assert_succeeds(&console.server, &format!("admin add {JULIET} --role administer"));
+    let page = console.get(&moderator, &account).body;
+    assert!(page.contains("Offline messages"), "{page}");
+    for hidden in [">Role<", "do/user.disable", "do/user.ban"] {
+        assert!(!page.contains(hidden), "{hidden}: {page}");
+    }
+    assert!(console.get(&console.log_in_by_link(""), &account).body.contains(">Role<"));
+
+    let tenant = console.log_in_by_link("--domain example.net");
+    assert!(console.get(&tenant, "accounts").body.contains("/console/operations"));
+    let page = console.get(&tenant, "operations").body;
+    assert!(page.contains("/console/do/user.add") && !page.contains("/console/do/domain.add"), "{page}");
+    for link in page.split("href=\"/console/do/").skip(1) {
+        let name = link.split('"').next().unwrap();
+        assert_ne!(console.get(&tenant, &format!("do/{name}")).status, 403, "{name}");
+    }
+    console.stop(&[]);
+}
+
+#[test]
+fn imported_accounts_are_named_in_the_audit_log_and_the_export() {
+    let console = ConsoleFixture::start();
+    let token = console.run("token create test --role administer", "token");
+    let file = "jid,password,name,groups\nkarl,a long password,,\njuliet,,Juliet Capulet,Board\n\
+                tybalt@example.net,a long password,,\n";
+    let report = call_api(&console, &token, "user.bulk", &json!({ "file": file, "host": "example.org" }));
+    assert_eq!(serde_json::from_str::<Value>(&report).unwrap()["created"], 2, "{report}");
+    let entry = || console.server.run_json(&["audit", "--about", "karl"])[0].clone();
+    wait_for("the entry", || entry()["outcome"] == "done");
+    // The administrators of example.org can read the entry, so it does not name Tybalt.
+    assert_eq!(
+        entry()["detail"],
+        format!("created: karl@example.org; names set: {JULIET}; in groups: {JULIET}")
+    );
+
+    let export = |options: &str| console.get(&console.log_in_by_link(options), "export/user.list").body;
+    assert!(export("--role moderate").contains("\"Juliet Capulet\""));
+    let for_reader = export("--role read");
+    assert!(
+        for_reader.contains(JULIET) && !for_reader.contains("Capulet") && !for_reader.contains("\"name\"")
+    );
+    console.stop(&[]);
+}

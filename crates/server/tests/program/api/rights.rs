@@ -211,6 +211,7 @@ fn commands_in_a_client_follow_the_role() {
         assert!(menu.contains("urn:stentor:devices#list"), "{menu}");
         for metadata in OPERATIONS.iter().map(|entry| &entry.metadata) {
             let fits = !metadata.is_local
+                && !metadata.is_global
                 && metadata.part_of.is_none()
                 && !matches!(metadata.effect, OperationEffect::Discloses | OperationEffect::Stops);
             assert_eq!(
