@@ -36,6 +36,11 @@ impl RoleGrant {
         self.expires.is_some_and(|expires| expires <= AdminContext::now())
     }
 
+    /// True if it expires no earlier than `other`, or never.
+    pub(crate) fn lasts_as_long_as(&self, other: &Self) -> bool {
+        self.expires.unwrap_or(u64::MAX) >= other.expires.unwrap_or(u64::MAX)
+    }
+
     /// True if it allows everything on the whole server, and does not expire.
     pub(crate) fn is_unlimited(&self) -> bool {
         self.role == AdminRole::Administer && self.domain.is_none() && self.expires.is_none()
@@ -86,18 +91,18 @@ impl AdminContext {
             .unwrap_or(0))
     }
 
-    /// When an account got the role and domain of `grant`, if it has them now.
-    pub(crate) async fn same_role_since(
+    /// An account's current grant, if it is in effect and has the role and domain of `grant`.
+    pub(crate) async fn matching_grant(
         &self,
         jid: &BareJid,
         grant: &RoleGrant,
-    ) -> OperationResult<Option<u64>> {
+    ) -> OperationResult<Option<RoleGrant>> {
         let Some(current) = self.role_grant(jid).await? else { return Ok(None) };
         let is_same = current.role == grant.role
             && current.domain == grant.domain
             && !current.is_expired()
             && self.is_same_domain_since(current.domain.as_deref(), current.since).await?;
-        Ok(is_same.then_some(current.since))
+        Ok(is_same.then_some(current))
     }
 
     /// Gives an account these rights, or none. The list never lacks an account that has some.

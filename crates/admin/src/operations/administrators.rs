@@ -67,14 +67,18 @@ impl Operation for Grant {
             return Err(ControlError::refused("a guest cannot have a role; choose a registered account"));
         }
         context.send_command(&self.jid, EntityCommand::Describe).await?;
+        if let Some(current) = context.matching_grant(&self.jid, &grant).await? {
+            // Granting the same role again can extend it, but never shortens it.
+            if current.lasts_as_long_as(&grant) {
+                return Done::OK;
+            }
+            // A login ends if it is older than the role, so an extended role keeps its time.
+            grant.since = current.since;
+        }
         let is_allowed = self.force || grant.is_unlimited();
         let _guard = context
             .protect_last_administrator(caller, AffectedAccounts::Account(&self.jid), is_allowed)
             .await?;
-        // A login ends if it is older than the role, so an unchanged role keeps its time.
-        if let Some(since) = context.same_role_since(&self.jid, &grant).await? {
-            grant.since = since;
-        }
         context.set_grant(&self.jid, Some(grant)).await.and(Done::OK)
     }
 

@@ -89,6 +89,26 @@ fn role_expires_with_the_token_that_granted_it() {
 }
 
 #[test]
+fn grant_of_the_same_role_extends_it_but_never_shortens_it() {
+    let console = ConsoleFixture::start();
+    let created =
+        console.server.run_json(&["token", "create", "test", "--role", "administer", "--days", "1"]);
+    let token = created["token"].as_str().unwrap();
+    let grant = json!({ "jid": JULIET, "role": "moderate" });
+    let expiry = || console.server.run_json(&["admin", "list"])[0]["expires"].clone();
+    let success = call_api(&console, token, "admin.grant", &grant);
+    assert!(expiry().is_string());
+    assert_succeeds(&console.server, &format!("admin add {JULIET} --role moderate"));
+    assert_eq!(expiry(), Value::Null);
+    assert_eq!(call_api(&console, token, "admin.grant", &grant), success);
+    assert_eq!(expiry(), Value::Null);
+    // Another role is a new grant.
+    call_api(&console, token, "admin.grant", &json!({ "jid": JULIET, "role": "administer" }));
+    assert_eq!(expiry(), created["expires"]);
+    console.stop(&[]);
+}
+
+#[test]
 fn recovery_code_replaces_the_phone_once() {
     let console = ConsoleFixture::start();
     console.run(&format!("admin add {JULIET} --role administer"), "");
