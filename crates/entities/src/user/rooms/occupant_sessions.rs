@@ -364,10 +364,16 @@ impl User {
                         // The room has missed the end of an earlier occupant session.
                         self.rooms.sync_requests.await_response(&client, room);
                     }
-                    return self.pass_to_client(now, stanza, effects);
+                    return self.pass_rejection(now, index, stanza, effects);
                 };
                 resource.room_cursors.get_or_insert_default().begin(room, retained);
                 resource.set_pending_join(room, None);
+                self.pass_rejection(now, index, stanza, effects);
+                return self.sync_room_cursors(now, index, false, effects);
+            }
+            // An occupant's presence was refused, such as a change of its nickname.
+            OccupantSignal::Rejection { session_id: id, .. } if id == current && !is_leaving => {
+                return self.pass_rejection(now, index, stanza, effects);
             }
             // Earlier presence was refused. The occupant session and its messages continue until the room has the leave.
             OccupantSignal::Rejection { retained: Some(_), .. } if is_leaving && has_begun => {
@@ -398,6 +404,17 @@ impl User {
         self.sync_room_cursors(now, index, is_moved, effects);
         if is_moved && !is_joining {
             self.emit(now, AccountFact::OccupantRenamed, effects);
+        }
+    }
+
+    /// Passes on the room's refusal of the current request of the client at `index`. It is final, and is never retried.
+    /// A script's refusal can look like a [temporary error](is_temporary_error), which
+    /// [`Self::handle_room_presence`] would drop.
+    fn pass_rejection(&mut self, now: Now, index: usize, rejection: &Stanza, effects: &mut Effects) {
+        if is_temporary_error(rejection) {
+            self.reply(index, &without_signals(rejection), effects);
+        } else {
+            self.pass_to_client(now, rejection, effects);
         }
     }
 

@@ -289,3 +289,31 @@ fn message_waits_until_a_changed_script_has_decided_about_subscribers() {
         assert!(got.contains("You no longer get the messages") && !got.contains("<body>1</body>"), "{got}");
     }
 }
+
+/// The account retries after these errors if they come from an overloaded server, or a room that cannot be loaded.
+#[test]
+fn script_refusal_with_a_temporary_condition_reaches_the_client() {
+    fn fails(_: &mut HookCall) -> Result<Value, String> {
+        Err("The service is down.".to_owned())
+    }
+    fn refuses(_: &mut HookCall) -> Result<Value, String> {
+        Ok(json!({ "refuse": "The match is full.", "condition": "resource-constraint" }))
+    }
+    let check = |mut scenario: Scenario, condition: &str| {
+        let error = format!("<presence …type='error'>…<{condition} …");
+        let requests = [(C, join("carol")), (A, format!("<presence to='{R}/anne'/>")), (A, join("anne"))];
+        for (client, request) in requests {
+            scenario.clear();
+            scenario.sends(client, &request);
+            scenario.assert_received(client, &[error.as_str()]);
+        }
+        scenario.sends(A, &says("still here"));
+        assert!(scenario.take(A).concat().contains("<body>still here</body>"));
+    };
+    let mut scenario = new_scenario();
+    scenario.installs_script(ScriptHook::RoomEnter, fails);
+    check(scenario, "internal-server-error");
+    let mut scenario = new_scenario();
+    scenario.installs_script(ScriptHook::RoomEnter, refuses);
+    check(scenario, "resource-constraint");
+}
