@@ -144,7 +144,8 @@ pub(crate) enum EventText<'a> {
 }
 
 impl EventText<'_> {
-    /// Adds the text to the data of an event, or sets `is_text_too_long` instead.
+    /// Adds the text to the data of an event. If it is too long, this sets `is_text_too_long`, and adds only a
+    /// message's body, if that fits.
     pub(crate) fn add_to(self, data: &mut Value) {
         let mut text = match self {
             Self::Field(name, text) => json!({ name: text }),
@@ -156,8 +157,12 @@ impl EventText<'_> {
                 json!({ "body": message.child_text("body"), "xml": String::from_utf8_lossy(&xml) })
             }
         };
-        if text.to_string().len() > TEXT_BYTES_MAX {
-            text = json!({ "is_text_too_long": true });
+        let fits = |value: &Value| value.to_string().len() <= TEXT_BYTES_MAX;
+        if !fits(&text) {
+            text = match text.get("body") {
+                Some(body) if body.is_string() && fits(body) => json!({ "body": body, "is_text_too_long": true }),
+                _ => json!({ "is_text_too_long": true }),
+            };
         }
         if let (Value::Object(data), Value::Object(text)) = (data, text) {
             data.extend(text);

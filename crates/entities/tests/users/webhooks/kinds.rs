@@ -68,6 +68,13 @@ fn filters_choose_events_and_their_text() {
     scenario.sends(JULIET, &chat(ROMEOS, "\"".repeat(30_000)));
     let data = &scenario.receives("b")[0]["data"];
     assert_eq!((&data["is_text_too_long"], data.get("body")), (&json!(true), None));
+
+    // The body fits, but not together with its copy in `xml`.
+    let body = "a".repeat(26_000);
+    scenario.sends(JULIET, &format!("<message to='{ROMEOS}' type='chat' id='long'><body>{body}</body></message>"));
+    let data = &scenario.receives("b")[0]["data"];
+    assert_eq!(data["body"].as_str(), Some(body.as_str()));
+    assert_eq!((&data["is_text_too_long"], data.get("xml")), (&json!(true), None));
 }
 
 #[test]
