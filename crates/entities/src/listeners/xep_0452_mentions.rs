@@ -49,7 +49,7 @@ impl RoomListener for MentionListener {
     }
 }
 
-/// Removes the notifications about retracted messages that still wait in an account.
+/// Removes the notifications that still wait in an account, if their messages were retracted or their room destroyed.
 #[derive(Default)]
 pub(crate) struct AccountMentions;
 
@@ -64,6 +64,13 @@ impl AccountListener for AccountMentions {
             return FilterStep::Continue;
         }
         let Some(room) = stanza.from().filter(|from| from.is_bare()) else { return FilterStep::Continue };
+        if account.hosts().is_room_service(room.domain()) && is_end_notice(stanza) {
+            let room = room.clone();
+            account.withdraw_waiting(move |message| {
+                message.from() == Some(&room) && message.has_child("mentions", NS)
+            });
+            return FilterStep::Continue;
+        }
         let Some(MentionWithdrawal { ids }) = MentionWithdrawal::from_stanza(stanza) else {
             return FilterStep::Continue;
         };
@@ -73,6 +80,11 @@ impl AccountListener for AccountMentions {
         });
         FilterStep::CONSUMED
     }
+}
+
+/// True for the message with which a room tells an absent member or a subscriber that it was destroyed.
+fn is_end_notice(stanza: &Stanza) -> bool {
+    stanza.child("x", ns::MUC_USER).is_some_and(|x| x.child("destroy", ns::MUC_USER).is_some())
 }
 
 /// The archive id of the room's message that a notification forwards.

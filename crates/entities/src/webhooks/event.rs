@@ -160,7 +160,9 @@ impl EventText<'_> {
         let fits = |value: &Value| value.to_string().len() <= TEXT_BYTES_MAX;
         if !fits(&text) {
             text = match text.get("body") {
-                Some(body) if body.is_string() && fits(body) => json!({ "body": body, "is_text_too_long": true }),
+                Some(body) if body.is_string() && fits(body) => {
+                    json!({ "body": body, "is_text_too_long": true })
+                }
                 _ => json!({ "is_text_too_long": true }),
             };
         }

@@ -112,6 +112,20 @@ fn purge_withdraws_only_the_spammers_waiting_mentions() {
 }
 
 #[test]
+fn destruction_withdraws_waiting_mentions() {
+    let mut scenario = room(&[], &[]);
+    scenario.closes(B);
+    affiliates_bob(&mut scenario, "member");
+    let mention = "<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:bob@b.example'/>";
+    scenario.sends(A, &format!("<message to='{R}' type='groupchat'><body>rude</body>{mention}</message>"));
+    destroys(&mut scenario);
+    assert_eq!(
+        bodies(&waiting(&mut scenario)),
+        ["You are now a member of the room R.", "The room R was destroyed, and its messages were deleted."]
+    );
+}
+
+#[test]
 fn subscriber_gets_no_reason_from_a_blocked_owner() {
     let mut scenario = new_scenario();
     scenario.sends(C, &request("nick='carol'", &["messages"]));

@@ -71,7 +71,10 @@ fn filters_choose_events_and_their_text() {
 
     // The body fits, but not together with its copy in `xml`.
     let body = "a".repeat(26_000);
-    scenario.sends(JULIET, &format!("<message to='{ROMEOS}' type='chat' id='long'><body>{body}</body></message>"));
+    scenario.sends(
+        JULIET,
+        &format!("<message to='{ROMEOS}' type='chat' id='long'><body>{body}</body></message>"),
+    );
     let data = &scenario.receives("b")[0]["data"];
     assert_eq!(data["body"].as_str(), Some(body.as_str()));
     assert_eq!((&data["is_text_too_long"], data.get("xml")), (&json!(true), None));
