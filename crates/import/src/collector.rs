@@ -41,6 +41,8 @@ pub(crate) struct ImportCollector<'a> {
     pub skips_logouts: bool,
     /// True if the server's format level is too low for the subscribers of rooms.
     pub skips_subscribers: bool,
+    /// True if the server cannot store the boxes and mutes of chats.
+    pub skips_chats: bool,
     /// Set if there is only one source: the time up to which the changes of its files count as finished.
     pub stable_before: Option<SystemTime>,
 }
@@ -59,6 +61,7 @@ impl<'a> ImportCollector<'a> {
             previous_import: ImportHistoryCache::new(import_history),
             skips_logouts: false,
             skips_subscribers: false,
+            skips_chats: false,
             stable_before: None,
         })
     }
@@ -104,6 +107,10 @@ impl<'a> ImportCollector<'a> {
             TransferRecord::RoomSubscriber { .. } if self.skips_subscribers => {
                 self.report_omitted(owner, "subscribers of rooms: they need `stentor cluster upgrade finish`")
             }
+            TransferRecord::Chat { .. } if self.skips_chats => self.report_omitted(
+                owner,
+                "boxes and mutes of chats: they need `stentor cluster upgrade finish`",
+            ),
             TransferRecord::LastLogout { .. } if self.skips_logouts => {
                 self.report_omitted(owner, "last logouts: they need `stentor cluster upgrade finish`")
             }
@@ -211,12 +218,19 @@ impl<'a> ImportCollector<'a> {
     }
 
     /// Adds an uploaded file, if it exists. A link is not followed, since the file becomes public.
-    pub(crate) fn add_file(&self, owner: &TransferOwner, slot: &str, path: &Path) -> Result {
+    pub(crate) fn add_file(
+        &self,
+        owner: &TransferOwner,
+        slot: &str,
+        name: Option<&str>,
+        path: &Path,
+    ) -> Result {
         let is_file = path.symlink_metadata().is_ok_and(|metadata| metadata.is_file());
         let file_path = if is_file { path.to_str() } else { None };
         match file_path {
             Some(path) => {
-                self.add(owner, TransferRecord::File { slot: slot.to_owned(), path: path.to_owned() })
+                let name = name.map(str::to_owned);
+                self.add(owner, TransferRecord::File { slot: slot.to_owned(), path: path.to_owned(), name })
             }
             None => self
                 .report_omitted(path.display(), "files: there is no such file; --uploads names their folder"),

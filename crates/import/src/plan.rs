@@ -293,11 +293,11 @@ impl<'a> OwnerImportPlan<'a> {
         Ok(Some(written))
     }
 
-    /// The slot and the path of each file.
-    pub fn files(&self) -> impl Iterator<Item = Result<(String, String)>> {
+    /// The slot, the path and the original name of each file.
+    pub fn files(&self) -> impl Iterator<Item = Result<(String, String, Option<String>)>> {
         self.files.iter().filter_map(|location| {
             match RowCache::default().piece(&self.spool.lock(), *location) {
-                Ok(TransferRecord::File { slot, path }) => Some(Ok((slot, path))),
+                Ok(TransferRecord::File { slot, path, name }) => Some(Ok((slot, path, name))),
                 other => other.err().map(Err),
             }
         })

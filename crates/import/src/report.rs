@@ -116,6 +116,7 @@ impl MigrationReport {
             TransferRecord::Private(_) => "private elements",
             TransferRecord::Card(_) | TransferRecord::CardIsReplaced => "vCards",
             TransferRecord::Preferences { .. } => "archive preferences",
+            TransferRecord::Chat { .. } => "boxes and mutes of chats",
             TransferRecord::Push { .. } => "push registrations",
             TransferRecord::Settings { .. } | TransferRecord::OccupantKey(_) if is_room => "rooms",
             TransferRecord::Settings { .. } | TransferRecord::OccupantKey(_) => "personal nodes",

@@ -31,6 +31,8 @@ pub struct ImportOptions {
     pub skips_logouts: bool,
     /// True if the server's format level is too low for the subscribers of rooms.
     pub skips_subscribers: bool,
+    /// True if the server's format level is too low for the boxes and mutes of chats.
+    pub skips_chats: bool,
 }
 
 /// The kinds of sources.
@@ -87,7 +89,7 @@ impl SourceFormat {
             }
             Self::Export => {
                 "an export of Stentor. It does not contain login tokens, invitations, last \
-                 logouts, or hats and voice grants in rooms."
+                 logouts, unread counts, or hats and voice grants in rooms."
             }
         }
     }
@@ -108,6 +110,7 @@ pub fn read(
     let mut collector = ImportCollector::new(progress, import_history)?;
     collector.skips_logouts = options.skips_logouts;
     collector.skips_subscribers = options.skips_subscribers;
+    collector.skips_chats = options.skips_chats;
     // With several sources, each has only a part of an account.
     if sources.len() == 1 {
         collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE);

@@ -64,6 +64,7 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
         TransferRecord::Blocked(_) => (3, "", 0, single),
         TransferRecord::Private(xml) => (4, "", 0, xml.split('>').next().map(Into::into)),
         TransferRecord::Preferences { .. } => (5, "", 0, single),
+        TransferRecord::Chat { with, .. } => (5, "", 1, Some(with.clone())),
         TransferRecord::Push { service, node, .. } => (6, "", 0, Some(format!("{service} {node}"))),
         TransferRecord::Settings { node, .. } => (rank::NODES, node, 0, single),
         TransferRecord::Affiliation { jid, .. } if matches!(owner, TransferOwner::Room(_)) => {

@@ -11,6 +11,13 @@ pub const CHUNK_BYTES: usize = 512 << 10;
 pub enum FileRequest {
     /// List the slots of this account's files.
     List(String),
+    /// Read the name that the uploader gave to a file.
+    Name {
+        /// Its owner.
+        account: String,
+        /// The random part of its address.
+        slot: String,
+    },
     /// Read a part of a file. Behind its end, the part is empty.
     Read {
         /// The random part of its address.
@@ -24,6 +31,9 @@ pub enum FileRequest {
         account: String,
         /// The random part of its old address.
         slot: String,
+        /// The name that its uploader gave it, if that is known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
         /// Its size.
         bytes: u64,
         /// The bytes before this part.
@@ -39,6 +49,8 @@ pub enum FileRequest {
 pub enum FileResponse {
     /// The slots of an account's files.
     Slots(Vec<String>),
+    /// The name of a file, if it is known.
+    Name(Option<String>),
     /// A part of a file.
     Part(String),
     /// There is no such file.

@@ -56,6 +56,17 @@ pub enum TransferRecord {
         /// The addresses whose messages are not.
         never: Vec<String>,
     },
+    /// The box and the mute of a chat. Members below format level 4 do not know this record.
+    Chat {
+        /// The other address. That of a subscribed room ends with a slash.
+        with: String,
+        /// `inbox`, `archive` or `bin`.
+        folder: String,
+        /// The end of its mute. Zero if it has none.
+        muted_until: u64,
+        /// The time of its last message. A later one brings it back from the box `archive`.
+        at: u64,
+    },
     /// A registration for push notifications (XEP-0357).
     Push {
         /// The address of the push service.
@@ -130,6 +141,9 @@ pub enum TransferRecord {
         slot: String,
         /// The path of its content on this machine. Empty while the content is in the server.
         path: String,
+        /// The name that its uploader gave it, if that is known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
     },
 }
 

@@ -14,7 +14,7 @@ pub enum TransferRecordKind {
     Contacts,
     /// The block list.
     Blocked,
-    /// The preferences for the archive.
+    /// The preferences for the archive, and the boxes and mutes of chats.
     Preferences,
     /// Registrations for push notifications.
     Push,

@@ -30,7 +30,7 @@ pub(crate) fn read_uploads(folder: &Path, collector: &ImportCollector<'_>) -> Re
             files.sort_by_key(|file| name(file).starts_with("thumb_"));
             match files.split_first() {
                 Some((file, others)) => {
-                    collector.add_file(&owner, &name(&slot), file)?;
+                    collector.add_file(&owner, &name(&slot), Some(name(file).as_str()), file)?;
                     others.iter().try_for_each(|other| {
                         collector.report_omitted(other.display(), "thumbnails of files")
                     })?;

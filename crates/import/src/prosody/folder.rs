@@ -141,7 +141,12 @@ pub(super) fn read_older_uploads(folder: &Path, uploads: &Path, collector: &Impo
                     return collector.report_omitted(&owner, "files: its entry names no file");
                 };
                 collector.remember(&format!("upload {}", slot.display()), &())?;
-                collector.add_file(&owner, &slot.to_string_lossy(), &files.join(slot).join(file))
+                collector.add_file(
+                    &owner,
+                    &slot.to_string_lossy(),
+                    file.to_str(),
+                    &files.join(slot).join(file),
+                )
             })?;
             if let Some(damage) = damage {
                 collector.report.borrow_mut().damaged.add(damage);

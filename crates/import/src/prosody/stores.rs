@@ -16,6 +16,7 @@ use stentor_transfer::{
     TransferContact, TransferFormFields, TransferMessage, TransferNodeItem, TransferOwner, TransferRecord,
     TransferScramKeys,
 };
+use stentor_xml::Element;
 
 /// Stores without data of users: indexes, counters, and the state of a running server.
 const IGNORED_STORES: &[&str] = &[
@@ -191,11 +192,12 @@ impl<'a> ProsodyImporter<'a> {
             ("archive" | "archive2", _) => collector.add_archived(account, message(xml)),
             ("offline", _) => collector.add_offline(account, Some(at), xml),
             ("muc_log", _) => rooms::message(&location.address(), with, message(xml), collector),
-            ("uploads", _) => collector.add_file(
-                &TransferOwner::Account(with.to_owned()),
-                key,
-                &upload_path(self.uploads, location.host, key),
-            ),
+            ("uploads", _) => {
+                let request = Element::parse(&xml, "").ok();
+                let name = request.as_ref().and_then(|request| request.attribute("filename"));
+                let path = upload_path(self.uploads, location.host, key);
+                collector.add_file(&TransferOwner::Account(with.to_owned()), key, name, &path)
+            }
             (_, Some(("pep", node))) => collector.add(account, item(node, None, xml)),
             (_, Some(("pubsub", name))) => {
                 let node = TransferOwner::Node { service: location.host.to_owned(), name: name.to_owned() };

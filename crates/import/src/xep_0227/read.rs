@@ -227,9 +227,12 @@ impl PieReader<'_> {
         match (parent, root.name(), root.namespace()) {
             (ParentElement::Host | ParentElement::Owner, "data", OWN) => {
                 match serde_json::from_str(&root.text()) {
-                    Ok(TransferRecord::File { slot, path }) => {
-                        collector.add_file(owner, &slot, &self.resolve_path(document, &path)?)
-                    }
+                    Ok(TransferRecord::File { slot, path, name }) => collector.add_file(
+                        owner,
+                        &slot,
+                        name.as_deref(),
+                        &self.resolve_path(document, &path)?,
+                    ),
                     Ok(record) => collector.add(owner, record),
                     Err(_) => Err(document.unreadable("it has data that is damaged, or of a later version")),
                 }

@@ -84,7 +84,7 @@ fn prosody(server: &CheckedServer, messages: usize) -> PathBuf {
         ),
         (
             "upload/uploads.list",
-            r#"item({ name = "request"; key = "old-random"; with = "juliet@example.org" });"#.to_owned(),
+            r#"item({ name = "request"; key = "old-random"; with = "juliet@example.org"; attr = { filename = "balcony.jpg" } });"#.to_owned(),
         ),
         ("upload/http_file_share/old%2drandom.bin", "picture ".repeat(100_000)),
     ];
@@ -253,6 +253,17 @@ fn pass_through(server: &CheckedServer, source: &Path) -> PathBuf {
         counts["rooms"] == 1 && counts["nodes of services"] == 1
     });
     folder
+}
+
+#[test]
+fn files_keep_their_names_in_imports_and_exports() {
+    let one = CheckedServer::start(&WEB);
+    let export = pass_through(&one, &prosody(&one, 1));
+    let other = CheckedServer::start(&WEB);
+    run(&other, "import", &[], &export);
+    for server in [&one, &other] {
+        assert_eq!(server.run_json(&["file", "list", "juliet@example.org"])[0]["file_name"], "balcony.jpg");
+    }
 }
 
 #[test]

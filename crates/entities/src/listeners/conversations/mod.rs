@@ -11,11 +11,13 @@ mod records;
 mod refresh;
 mod refused_markers;
 mod rooms;
+mod transfer;
 mod xep_0430_inbox;
 
 use crate::protocol::InternalElement;
 use crate::protocol::conversations::{ChatListRequest, RefreshChats};
 use crate::stored;
+use crate::transfer::{ExportStage, ImportResult};
 use crate::user::{
     AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,
     ListenerRecoverFn, ProtocolFeature, RequestOrigin, and_then, exclusive,
@@ -24,6 +26,7 @@ use muting::{MUTED_RECORD, MutedChats};
 use records::{ChatListSummary, ReadMarker, SUMMARY};
 use refused_markers::{REFUSED_MARKERS_RECORD, RefusedMarkers};
 use stentor_engine::FormatLevel;
+use stentor_transfer::TransferRecord;
 use stentor_xml::Element;
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
@@ -57,6 +60,7 @@ impl AccountListener for ConversationListener {
             listener.refused_markers = stored::decode(value).unwrap_or_default()
         }),
     ];
+    const EXPORTED: &[ExportStage] = transfer::EXPORTED;
 
     #[inline]
     fn on_fact(view: &mut ConversationView<'_>, fact: AccountFact<'_>) {
@@ -143,6 +147,15 @@ impl AccountListener for ConversationListener {
         }))
     }
 
+    fn import(
+        view: &mut ConversationView<'_>,
+        record: &TransferRecord,
+        _: &mut Vec<String>,
+    ) -> Option<ImportResult> {
+        let TransferRecord::Chat { with, folder, muted_until, at } = record else { return None };
+        Some(view.import_chat(with, folder, *muted_until, *at))
+    }
+
     fn is_muted(&self, stanza: &Stanza, unix: u64) -> bool {
         self.muted.contains(stanza, unix)
     }
@@ -168,6 +181,16 @@ impl ConversationView<'_> {
             ));
         }
         hosts.level.require(FormatLevel::V3, "The list of chats").map_err(|error| refused(error.to_string()))
+    }
+
+    /// Begins a list in memory, unless the account has one. A refresh fills it.
+    fn ensure_summary(&mut self) {
+        if self.summary.is_none() {
+            let changed =
+                self.all_listeners().subscriptions().keys().map(|room| rooms::room_chat_name(room)).collect();
+            let marks = self.take_refused_markers();
+            self.summary = Some(ChatListSummary { changed, marks, ..ChatListSummary::default() });
+        }
     }
 
     /// Records that the person has read a chat up to a message.

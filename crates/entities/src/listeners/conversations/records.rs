@@ -13,7 +13,7 @@ use stentor_xmpp::StanzaCondition;
 /// The record of [`ChatListSummary`] in the collection `state`.
 pub(super) const SUMMARY: &str = "chats";
 /// Each [`ChatRecord`] under its address, and again under its last message.
-const BY_ADDRESS: Collection = Collection("chats");
+pub(super) const BY_ADDRESS: Collection = Collection("chats");
 const BY_LAST: Collection = Collection("latest");
 
 /// The state of a list.

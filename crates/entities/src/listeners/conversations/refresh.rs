@@ -3,8 +3,9 @@
 
 use super::ConversationView;
 use super::count::{UnreadCounter, synced_marker_id};
-use super::records::{ChatListSummary, ChatRecord, ReadMarker};
-use super::rooms::{EndedSubscription, room_chat_name, room_for_chat};
+use super::records::{ChatRecord, ReadMarker};
+use super::rooms::{EndedSubscription, room_for_chat};
+use super::transfer::ImportedChat;
 use crate::delivery::entry::LogEntry;
 use crate::pubsub::model::item;
 use crate::user::{HandlerResponse, HandlerResult, query_then};
@@ -33,11 +34,7 @@ pub(super) fn begin(view: &mut ConversationView<'_>) -> HandlerResult {
     if !view.status().exists {
         return Err(StanzaCondition::ServiceUnavailable.into());
     }
-    if view.summary.is_none() {
-        let changed = view.all_listeners().subscriptions().keys().map(|room| room_chat_name(room)).collect();
-        let marks = view.take_refused_markers();
-        view.summary = Some(ChatListSummary { changed, marks, ..ChatListSummary::default() });
-    }
+    view.ensure_summary();
     query_then(
         vec![StoreQuery::LogAfter { after: LogId(0), limit: 1 }],
         |_: &mut ConversationView<'_>, _, mut rows| {
@@ -113,6 +110,7 @@ pub(super) fn count_all(
     let sibling_name = view.same_address_chat(&with);
     let mut queries =
         vec![ChatRecord::query([with.clone()].into_iter().chain(sibling_name.clone())), displayed];
+    queries.push(ImportedChat::query(&with));
     queries.extend(view.ended_subscription_query(&with));
     queries.push(view.older_entries_query(&with, LogId::END, FIRST_BATCH_SIZE));
     let room = view.room_log(&with).map(|(room, log)| (room, log.last));
@@ -122,11 +120,12 @@ pub(super) fn count_all(
         let old = own.pop();
         let sibling = siblings.pop();
         let published = item::parse_item(rows.get(1)).and_then(|item| synced_marker_id(&item.payload()?));
+        let imported = ImportedChat::from_rows(rows.get(2));
         let mut chat =
             old.clone().unwrap_or_else(|| ChatRecord { with: with.clone(), ..ChatRecord::default() });
         chat.is_flagged &= markers.is_empty();
         chat.read = chat.read.max(read);
-        if let Some(ended) = EndedSubscription::from_rows(rows.get(2)) {
+        if let Some(ended) = EndedSubscription::from_rows(rows.get(3)) {
             chat.read = chat.read.max(ended.read);
         }
         let ids = markers.iter().map(|read_marker| read_marker.id.to_string()).chain(published).collect();
@@ -155,6 +154,9 @@ pub(super) fn count_all(
                         changed.insert(sibling_name, view.summary()?.cursor);
                     }
                     _ => {}
+                }
+                if let (Some(imported), Some(new)) = (imported, &mut new) {
+                    view.apply_imported(&imported, new);
                 }
                 // A room that has changed during the count is counted again.
                 if view.room_log(&name).map(|(room, log)| (room, log.last)) == room {

@@ -4,6 +4,8 @@ use crate::scenario::{Scenario, key};
 use stentor_engine::{Collection, CommandReply, EntityCommand, FormatLevel, LogId};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
+use stentor_entities::transfer;
+use stentor_transfer::{ExportCursor, ImportBatch, TransferOwner, TransferRecord};
 
 const ALICE: &str = "alice@a.example/phone";
 const LAPTOP: &str = "alice@a.example/laptop";
@@ -296,6 +298,47 @@ fn properties_are_the_same_on_all_devices() {
     assert!(sets(&mut scenario, "bob@b.example", "")[1].contains("<mute>0</mute>"));
     assert!(sets(&mut scenario, "nobody@b.example", "<read>true</read>")[0].contains("<item-not-found"));
     assert!(sets(&mut scenario, "bob@b.example", "<mute>-1</mute>")[0].contains("<bad-request"));
+}
+
+/// Exports Alice's messages and the properties of her chats, and imports them into a new scenario.
+fn export_and_import(source: &Scenario) -> Scenario {
+    let owner = transfer::owner_key(&TransferOwner::Account("alice@a.example".into())).unwrap();
+    let mut pieces = Vec::new();
+    let mut cursor = Some(ExportCursor::default());
+    while let Some(at) = cursor {
+        let rows = source.read("alice@a.example", &transfer::export_queries(&owner, &at));
+        let page = transfer::export_page(&owner, &at, &rows).unwrap();
+        pieces.extend(page.pieces.into_iter().map(|(_, piece)| piece));
+        cursor = page.next;
+    }
+    pieces.retain(|piece| matches!(piece, TransferRecord::Chat { .. } | TransferRecord::Message(_)));
+    let mut scenario = Scenario::archiving();
+    // The messages must not be from the future.
+    scenario.advance_time(600);
+    let batch = ImportBatch { source: "export".to_owned(), pieces, is_last: true, ..ImportBatch::default() };
+    scenario.commands(owner, transfer::request(&batch));
+    scenario
+}
+
+#[test]
+fn export_and_import_keep_boxes_and_mutes() {
+    let mut source = new_scenario();
+    writes(&mut source, BOB, &["b1"]);
+    writes(&mut source, CAROL, &["c1"]);
+    sets(&mut source, "bob@b.example", "<box>archive</box><mute>86400</mute>");
+    sets(&mut source, "carol@a.example", "<box>bin</box>");
+
+    // The second export comes before the imported list is counted.
+    let mut scenario = export_and_import(&export_and_import(&source));
+    scenario.come_online(&[ALICE, BOB]);
+    let bob = sets(&mut scenario, "bob@b.example", "").concat();
+    assert!(bob.contains("<box>archive</box>") && bob.contains("<mute>2"), "{bob}");
+    let carol = sets(&mut scenario, "carol@a.example", "").concat();
+    assert!(carol.contains("<box>bin</box>") && carol.contains("<mute>0</mute>"), "{carol}");
+
+    writes(&mut scenario, BOB, &["b2"]);
+    let bob = sets(&mut scenario, "bob@b.example", "").concat();
+    assert!(bob.contains("<box>inbox</box>") && bob.contains("<mute>2"), "{bob}");
 }
 
 #[test]

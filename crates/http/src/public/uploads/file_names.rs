@@ -28,9 +28,13 @@ fn shorten(name: &str) -> String {
     }
 }
 
+fn decode_name(encoded: &str) -> Option<String> {
+    String::from_utf8(URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()
+}
+
 fn parse_note(note: &str) -> Option<(String, String)> {
     let (file, name) = note.split_once('/')?;
-    Some((file.to_owned(), String::from_utf8(URL_SAFE_NO_PAD.decode(name).ok()?).ok()?))
+    Some((file.to_owned(), decode_name(name)?))
 }
 
 impl UploadManager {
@@ -66,6 +70,17 @@ impl UploadManager {
             self.storage.remove_note(format!("{folder}/{note}")).await?;
         }
         Ok(())
+    }
+
+    /// The name of the account's file whose link has this random part.
+    pub(super) async fn read_file_name(
+        &self,
+        account: &str,
+        file: &str,
+    ) -> Result<Option<String>, UploadError> {
+        let folder = format!("{}/{file}", account_folder(account));
+        let notes = self.storage.list_notes(folder).try_concat().await?;
+        Ok(notes.iter().find_map(|note| decode_name(note)))
     }
 
     /// The names of an account's files, by the random parts of their links.

@@ -39,7 +39,7 @@ pub(super) async fn handle_request(
     import: &mut Option<FileImport>,
     request: FileRequest,
 ) -> Result<FileResponse, UploadError> {
-    let (account, slot, bytes, offset, part) = match request {
+    let (account, slot, name, bytes, offset, part) = match request {
         FileRequest::List(account) => {
             return Ok(FileResponse::Slots(
                 upload_manager
@@ -51,16 +51,21 @@ pub(super) async fn handle_request(
                     .collect(),
             ));
         }
+        FileRequest::Name { account, slot } => {
+            return upload_manager.read_file_name(&account, &file_name(&slot)).await.map(FileResponse::Name);
+        }
         FileRequest::Read { slot, offset } => {
             return match upload_manager.storage.read(&file_name(&slot), offset).await {
                 Err(UploadError::NotFound) => Ok(FileResponse::Missing),
                 part => Ok(FileResponse::Part(STANDARD.encode(part?))),
             };
         }
-        FileRequest::Write { account, slot, bytes, offset, part } => (account, slot, bytes, offset, part),
+        FileRequest::Write { account, slot, name, bytes, offset, part } => {
+            (account, slot, name, bytes, offset, part)
+        }
     };
     if offset == 0 {
-        *import = Some(begin(upload_manager.clone(), account, &slot, bytes));
+        *import = Some(begin(upload_manager.clone(), account, &slot, name, bytes));
     }
     let mut file = import
         .take()
@@ -80,13 +85,22 @@ pub(super) async fn handle_request(
 }
 
 /// Starts storing a file. Its retention starts now. It evicts no other file, even if the account's quota is used up.
-fn begin(upload_manager: Data<UploadManager>, account: String, slot: &str, bytes: u64) -> FileImport {
+fn begin(
+    upload_manager: Data<UploadManager>,
+    account: String,
+    slot: &str,
+    name: Option<String>,
+    bytes: u64,
+) -> FileImport {
     let file = UploadedFile { account, name: file_name(slot), bytes, time: unix_time() };
     let (parts, mut receiver) = mpsc::channel(1);
     let body = stream::poll_fn(move |context| receiver.poll_recv(context)).map(Ok).boxed_local();
     let stored = spawn(async move {
         upload_manager.receive(&file, body).await?;
         upload_manager.record_new_file(&file);
+        if let Some(name) = name.filter(|name| !name.is_empty()) {
+            upload_manager.store_file_name(&file, &name).await;
+        }
         upload_manager
             .storage
             .create_note(expiry_index::path(&file.account, expiry_index::hour(unix_time())))

@@ -227,11 +227,15 @@ impl ExportRun<'_> {
 
     fn export_file(&mut self, owner: &TransferOwner, slot: String) -> Result<(), TransferAbortError> {
         if self.is_for_peer {
-            return self.add(owner, 0, TransferRecord::File { slot, path: String::new() });
+            return self.add(owner, 0, TransferRecord::File { slot, path: String::new(), name: None });
         }
         create_private_folder(&self.folder.join(FILES))?;
-        let name = format!("{FILES}/{slot}");
-        let path = self.folder.join(&name);
+        let request = FileRequest::Name { account: owner.to_string(), slot: slot.clone() };
+        let FileResponse::Name(name) = request_file(self.cli_session, &request)? else {
+            return Err(unexpected().into());
+        };
+        let relative_path = format!("{FILES}/{slot}");
+        let path = self.folder.join(&relative_path);
         let mut offset = 0;
         let mut file = create(&path)?;
         loop {
@@ -250,7 +254,7 @@ impl ExportRun<'_> {
                     }
                 };
             if part.is_empty() {
-                return self.add(owner, 0, TransferRecord::File { slot, path: name });
+                return self.add(owner, 0, TransferRecord::File { slot, path: relative_path, name });
             }
             file.write_all(&part).map_err(|error| CliError::for_file(&path, &error))?;
             offset += part.len() as u64;

@@ -101,6 +101,7 @@ fn import(
         domain: arguments.domain.as_ref().map(ToString::to_string),
         skips_logouts: !is_renewable,
         skips_subscribers: level < FormatLevel::V4.number(),
+        skips_chats: level < FormatLevel::V4.number(),
     };
     let ticker = ProgressTicker::new(cli_session.output);
     let server = ServerImportHistory(cli_session);

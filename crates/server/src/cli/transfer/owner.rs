@@ -320,13 +320,13 @@ impl<'a> ImportRun<'a> {
         let owner = &plan.contents.owner;
         let mut total = 0;
         for file in plan.files() {
-            let (slot, path) = file?;
+            let (slot, path, name) = file?;
             advance(1);
             if domain.facts.file_days.is_none() {
                 let reason = "files: this server has no uploads; they need web.listen and [host.upload]";
                 self.summary.lock().report.record_omitted(path, reason);
             } else {
-                total += self.import_file(plan, slot, Path::new(&path))?;
+                total += self.import_file(plan, slot, name.as_deref(), Path::new(&path))?;
             }
         }
         if total > domain.facts.file_bytes_max {
@@ -337,7 +337,13 @@ impl<'a> ImportRun<'a> {
     }
 
     /// Sends a file to the server, unless an earlier run has. Returns its size. A dry run only opens it.
-    fn import_file(&self, plan: &OwnerImportPlan<'_>, slot: String, path: &Path) -> Result<u64, CliError> {
+    fn import_file(
+        &self,
+        plan: &OwnerImportPlan<'_>,
+        slot: String,
+        name: Option<&str>,
+        path: &Path,
+    ) -> Result<u64, CliError> {
         let failed = |error: std::io::Error| CliError::for_file(path, &error);
         let mut file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -366,7 +372,9 @@ impl<'a> ImportRun<'a> {
             file.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut part).map_err(failed)?;
             let account = account.clone();
             let slot = slot.clone();
-            let request = FileRequest::Write { account, slot, bytes, offset, part: STANDARD.encode(&part) };
+            let name = name.map(str::to_owned);
+            let request =
+                FileRequest::Write { account, slot, name, bytes, offset, part: STANDARD.encode(&part) };
             match request_file(self.cli_session, &request)? {
                 FileResponse::Stored => return Ok(bytes),
                 _ if part.is_empty() => return Err(failed(ErrorKind::UnexpectedEof.into())),
