@@ -11,7 +11,7 @@ use crate::protocol::InternalElement;
 use crate::{HostProfile, Hosts};
 use std::sync::LazyLock;
 use stentor_engine::{Effects, FormatLevel, Now};
-use stentor_xmpp::{Stanza, StanzaError};
+use stentor_xmpp::{Stanza, StanzaError, StanzaKind};
 
 /// An implemented specification.
 #[derive(Clone, Copy, Debug)]
@@ -151,12 +151,16 @@ impl User {
         all.iter().filter(move |feature| host.is_some_and(feature.is_enabled))
     }
 
-    /// The error with which a ban or a feature refuses a stanza, if one does.
+    /// The error with which a ban, a feature or the rule about non-contacts refuses a stanza, if one does.
     pub(crate) fn check_guards(&self, direction: StanzaDirection, stanza: &Stanza) -> Option<StanzaError> {
         if direction == StanzaDirection::Sent && self.hosts.is_blocked_by_ban(stanza) {
             return Some(stentor_xmpp::StanzaCondition::Forbidden.into());
         }
-        self.features(&STANZA_FEATURES).find_map(|feature| feature.guard?(self, direction, stanza))
+        let error = self.features(&STANZA_FEATURES).find_map(|feature| feature.guard?(self, direction, stanza));
+        if error.is_none() && direction == StanzaDirection::Sent && stanza.kind() == StanzaKind::Iq {
+            return self.check_subscription_request(stanza);
+        }
+        error
     }
 
     /// The combined decisions of all features about a message.

@@ -10,8 +10,9 @@ use super::received::{FilterStep, ReceivedStanza, rejected};
 use super::sessions::Resource;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::MessageAuthor;
+use crate::pubsub::model::action_element;
 use stentor_engine::{Effects, InjectedBugs};
-use stentor_xmpp::{Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
+use stentor_xmpp::{IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 /// The author that a message of any room names: the inviter, the person who declines, or the occupant who mentions.
 pub(crate) fn named_author(message: &Stanza) -> Option<Jid> {
@@ -171,6 +172,34 @@ impl User {
             return FilterStep::Done(rejected(StanzaCondition::ServiceUnavailable));
         }
         FilterStep::Continue
+    }
+
+    /// The error for the account's request for a subscription whose notifications [`Self::reject_non_contact`] would
+    /// refuse. They cannot be exempt, because the account does not record its subscriptions at other servers, and any
+    /// sender can make a message look like a notification.
+    pub(super) fn check_subscription_request(&self, request: &Stanza) -> Option<StanzaError> {
+        // A host subscribes to block lists, which are fetched.
+        let is_account = self.jid.local().is_some();
+        let to = request.to()?;
+        if !is_account || request.iq_type() != IqType::Set || !self.is_unwanted_non_contact(to) {
+            return None;
+        }
+        let payload = request.payload()?;
+        let is_subscription = match payload.namespace() {
+            ns::PUBSUB => action_element(&payload).is_some_and(|action| action.name() == "subscribe"),
+            // A room of this server has its own rules for subscribers.
+            ns::MUCSUB => payload.name() == "subscribe" && !self.hosts.serves(to.domain()),
+            _ => false,
+        };
+        if !is_subscription {
+            return None;
+        }
+        let text = format!(
+            "This server accepts messages from other domains only from your contacts, so no notification would \
+             arrive. Add {} to your contacts, and subscribe again.",
+            to.bare()
+        );
+        Some(StanzaError::new(StanzaCondition::NotAllowed).with_text(text))
     }
 
     /// True for a non-contact on another server or of another tenant, if this server does not accept their messages.

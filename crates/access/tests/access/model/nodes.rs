@@ -38,6 +38,14 @@ impl Model {
         self.has_node_access(node, person) & Verdict::open_if(is_open) & !is_refused
     }
 
+    /// With `strangers = false`, a subscription is refused if its notifications would be. A service is nobody's contact.
+    pub(super) fn may_subscribe_to_node(&self, node: Node, person: Person) -> Verdict {
+        let is_stranger = person.is_local() && self.is_foreign(node.owner.domain(), person);
+        let knows_owner = self.has_in_roster(person, node.owner) | self.has_sent_presence(person, node.owner);
+        let is_exempt = knows_owner & node.is_personal;
+        self.may_read_node(node, person) & (is_exempt | !is_stranger)
+    }
+
     /// True if the node has this item, and the person may read it now.
     pub(crate) fn may_read_item(&self, node: Node, token: Token, person: Person) -> bool {
         self.may_read_node(node, person).is_possible() && self.has_item(node, token)

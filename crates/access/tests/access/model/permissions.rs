@@ -275,9 +275,8 @@ impl Model {
                     & (self.invitation_arrives(by, room, person) | Verdict::Maybe)
             }
 
-            Action::SubscribeToNode { by, node } | Action::ReadNode { by, node } => {
-                self.may_read_node(node, by.person)
-            }
+            Action::SubscribeToNode { by, node } => self.may_subscribe_to_node(node, by.person),
+            Action::ReadNode { by, node } => self.may_read_node(node, by.person),
             Action::Publish { by, node } => {
                 Verdict::open_if(self.account(node.owner).is_disabled) & (by.person() == node.owner)
             }

@@ -113,6 +113,31 @@ fn remote_non_contacts_can_be_rejected() {
     assert!(is_delivered(&mut scenario, "hall@rooms.there.example/romeo"), "somebody in a room");
 }
 
+#[test]
+fn subscription_is_refused_if_its_notifications_would_be() {
+    let node = "<pubsub xmlns='http://jabber.org/protocol/pubsub'>\
+                <subscribe node='feed' jid='alice@a.example'/></pubsub>";
+    let room = "<subscribe xmlns='urn:xmpp:mucsub:0' nick='alice'/>";
+    for (to, payload) in [(THERE, node), ("romeo@there.example", node), ("hall@there.example", room)] {
+        let mut scenario = Scenario::federated(&[A]);
+        scenario.hosts_mut().federation.as_mut().unwrap().accepts_non_contacts = false;
+        scenario.reconfigures();
+        scenario.clear();
+        scenario.sends(A, &format!("<iq type='set' id='early' to='{to}'>{payload}</iq>"));
+        let got = scenario.take(A).concat();
+        assert!(got.contains("<not-allowed ") && got.contains(&format!("Add {to} to your contacts")), "{got}");
+
+        scenario.sends(
+            A,
+            &format!("<iq type='set' id='r'><query xmlns='jabber:iq:roster'><item jid='{to}'/></query></iq>"),
+        );
+        scenario.sends(A, &format!("<iq type='set' id='late' to='{to}'>{payload}</iq>"));
+        scenario.reaches(THERE);
+        let sent = scenario.sent_to_remote().concat();
+        assert_eq!(sent.matches("<subscribe ").count(), 1, "{sent}");
+    }
+}
+
 /// Asserts that the only message among these stanzas has one delay, with this text.
 fn assert_one_delay(stanzas: &[String], expected: &str) {
     let message = stanzas.iter().find(|stanza| stanza.contains("<body>")).expect("a message");
