@@ -146,7 +146,12 @@ impl Operation for Check {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ReachabilityReport> {
-        Ok(reachability_report(context.federation()?.probe(&context.first_host(), &self.domain).await))
+        let federation = context.federation()?;
+        let result = federation.probe(&context.first_host(), &self.domain).await;
+        if result.outcome.is_ok() && !context.hosts().serves(&self.domain) {
+            federation.report_reachable(&self.domain);
+        }
+        Ok(reachability_report(result))
     }
 
     fn format_output(&self, report: &ReachabilityReport) -> Vec<String> {

@@ -187,6 +187,13 @@ impl FederationManager {
         }
     }
 
+    /// Tells the entity of a remote domain that the domain can be reached, so that it stops reporting its last failure.
+    pub fn report_reachable(&self, domain: &str) {
+        if let Ok(domain) = BareJid::new(None, domain) {
+            self.runtime.on_peer_connected(domain);
+        }
+    }
+
     /// Closes all connections on which other servers send to this process, after their stanzas have been handled.
     pub fn close_incoming(&self) {
         let entries = self.connections.entries.lock();
