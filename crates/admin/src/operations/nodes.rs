@@ -1,6 +1,8 @@
 //! `stentor node`: the nodes at the first PubSub service of an account's domain. Each operation acts in that account's
 //! name.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,6 +14,7 @@ use super::room_settings::SettingAssignment;
 use super::sending::validate_text;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::AccountJid;
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, CursorPage, Done, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget,
@@ -129,6 +132,32 @@ pub struct NodeEntry {
     pub subscription: Option<String>,
 }
 
+impl List {
+    /// Requests the account's `affiliations` or `subscriptions` after the cursor. It follows the service's pages
+    /// (XEP-0059) to their end, or until they have more nodes than one page of this operation.
+    async fn fetch_relations(&self, context: &AdminContext, kind: &str) -> OperationResult<Vec<Option<Element>>> {
+        let mut responses = Vec::new();
+        let mut nodes = BTreeSet::new();
+        let mut after = self.after.clone().unwrap_or_default();
+        loop {
+            let mut request = ElementBuilder::new("pubsub", ns::PUBSUB).open(kind, ns::PUBSUB).close();
+            if !after.is_empty() {
+                validate_text(&after)?;
+                request = request.open("set", ns::RESULT_SETS).open("after", ns::RESULT_SETS).text(&after);
+            }
+            let response = send_request(context, &self.jid, IqType::Get, request).await?;
+            let names = response_items(&response).filter_map(|item| item.attribute("node"));
+            nodes.extend(names.filter(|node| *node > after.as_str()).map(str::to_owned));
+            let last = last_of_page(response.as_ref());
+            responses.push(response);
+            match last {
+                Some(last) if last > after && nodes.len() <= CONTROL_PAGE_ENTRIES_MAX => after = last,
+                _ => return Ok(responses),
+            }
+        }
+    }
+}
+
 impl Operation for List {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.list", AdminRole::Administer, OperationEffect::Reads).level(3);
@@ -139,10 +168,10 @@ impl Operation for List {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
-        let mut nodes = std::collections::BTreeMap::<String, NodeEntry>::new();
+        let mut nodes = BTreeMap::<String, NodeEntry>::new();
         for kind in ["affiliations", "subscriptions"] {
-            let request = ElementBuilder::new("pubsub", ns::PUBSUB).open(kind, ns::PUBSUB);
-            for item in response_items(&send_request(context, &self.jid, IqType::Get, request).await?) {
+            let responses = self.fetch_relations(context, kind).await?;
+            for item in responses.iter().flat_map(response_items) {
                 let node = item.attribute("node").unwrap_or_default().to_owned();
                 let entry = nodes.entry(node.clone()).or_insert(NodeEntry { node, ..NodeEntry::default() });
                 let field =
@@ -285,4 +314,9 @@ async fn send_request(
 /// Returns the children of the action element of a PubSub response.
 fn response_items(response: &Option<Element>) -> impl Iterator<Item = ElementRef<'_>> {
     response.iter().flat_map(Element::children).take(1).flat_map(ElementRef::children)
+}
+
+/// The last node in a response, if another page follows.
+fn last_of_page(response: Option<&Element>) -> Option<String> {
+    Some(response?.child("set", ns::RESULT_SETS)?.child("last", ns::RESULT_SETS)?.text())
 }

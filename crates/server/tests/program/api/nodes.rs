@@ -86,3 +86,25 @@ fn unsubscribing_an_account_includes_its_devices() {
     assert_eq!(api.call_with_token(&api.token, "node.unsubscribe", &node).0, 422);
     api.stop();
 }
+
+/// The service responds with at most 1,000 nodes at a time.
+#[test]
+fn list_continues_after_the_first_page_of_the_service() {
+    let api = ApiFixture::start(&[("STENTOR__LIMITS__NODES_PER_ACCOUNT_MAX", "2000")]);
+    api.server.ensure_account(JULIET);
+    let names: Vec<String> = (0..1_001).map(|number| format!("n{number:04}")).collect();
+    let mut juliet = api.online(JULIET);
+    for name in &names {
+        juliet.send(&format!(
+            "<iq type='set' id='{name}' to='{SERVICE}'><pubsub xmlns='{PUBSUB}'><create node='{name}'/></pubsub></iq>"
+        ));
+        juliet.read_until(&format!("id='{name}'"));
+    }
+    drop(juliet);
+    wait_for("the whole list", || {
+        let list = api.run(&format!("node list {JULIET}"));
+        let listed = list.lines().filter(|line| line.contains("owner"));
+        listed.filter_map(|line| line.split_whitespace().next()).eq(names.iter().map(String::as_str))
+    });
+    api.stop();
+}
