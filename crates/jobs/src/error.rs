@@ -8,6 +8,16 @@ use serde::{Deserialize, Serialize};
 /// The result of a request.
 pub type ControlResult<T> = Result<T, ControlError>;
 
+/// A reason without its final period, for a message that goes on after it. Texts of stanza errors, scripts and other
+/// services may end with one.
+pub fn without_final_period(reason: impl Display) -> String {
+    let mut text = reason.to_string();
+    if text.ends_with('.') {
+        text.pop();
+    }
+    text
+}
+
 /// The error of a control request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
@@ -102,6 +112,7 @@ impl ControlError {
 
     /// Like [`Self::internal`], for an error of the store, the system or a library, whose text has no next step.
     pub fn unexpected(cause: impl Display) -> Self {
+        let cause = without_final_period(cause);
         Self::internal(format!(
             "{cause}. Try again; if you were changing something, first check whether it took effect. If the \
              error persists, check the server's log, and the disk or the database"

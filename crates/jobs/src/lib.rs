@@ -41,5 +41,5 @@ pub mod walk;
 pub mod webhooks;
 
 pub use context::JobContext;
-pub use error::{ControlError, ControlErrorKind, ControlResult};
+pub use error::{ControlError, ControlErrorKind, ControlResult, without_final_period};
 pub use job::{JobStatus, JobStatuses};

@@ -178,6 +178,7 @@ fn gate(context: &AdminContext, domain: &str) -> OperationResult<Arc<LimitedProv
 }
 
 fn directory_error(reason: &str) -> ControlError {
+    let reason = stentor_jobs::without_final_period(reason);
     ControlError::unavailable(format!(
         "{reason}. Check the LDAP server and the login.ldap settings with `stentor check login JID`, and try \
          again"

@@ -135,7 +135,11 @@ pub struct NodeEntry {
 impl List {
     /// Requests the account's `affiliations` or `subscriptions` after the cursor. It follows the service's pages
     /// (XEP-0059) to their end, or until they have more nodes than one page of this operation.
-    async fn fetch_relations(&self, context: &AdminContext, kind: &str) -> OperationResult<Vec<Option<Element>>> {
+    async fn fetch_relations(
+        &self,
+        context: &AdminContext,
+        kind: &str,
+    ) -> OperationResult<Vec<Option<Element>>> {
         let mut responses = Vec::new();
         let mut nodes = BTreeSet::new();
         let mut after = self.after.clone().unwrap_or_default();

@@ -9,6 +9,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_jobs::without_final_period;
 use stentor_net::federation::{FederationManager, S2sConnectionInfo, S2sProbeResult};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
@@ -190,7 +191,8 @@ fn tried(server: &ConnectAttemptEntry) -> String {
 }
 
 fn require_reachable(domain: &str, failure: Option<String>) -> Result<(), CliError> {
-    let refused = |why| {
+    let refused = |why: String| {
+        let why = without_final_period(why);
         CliError::new(
             ControlErrorKind::Refused,
             format!("{domain} cannot be reached: {why}. See \"Other servers\" in docs/troubleshooting.md"),
@@ -347,7 +349,7 @@ fn link_line(link: &PeerLinkEntry, domain: &str) -> String {
         "away" => "not reached",
         _ => "not connected",
     };
-    let why = why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let why = why.as_ref().map(|why| format!(": {}.", without_final_period(why))).unwrap_or_default();
     let retry = retry_seconds.map(|seconds| format!(" The next attempt is in {}.", duration(seconds)));
     let retry = retry.unwrap_or_default();
     format!("{from} to {domain}: {state}, {waiting} waiting{why}{retry}")
@@ -405,5 +407,18 @@ fn link(RemoteLinkInfo { from, state, waiting, seconds, why }: RemoteLinkInfo) -
         waiting,
         retry_seconds: seconds,
         why: Some(why).filter(|why| !why.is_empty()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::require_reachable;
+
+    #[test]
+    fn reason_is_followed_by_one_period() {
+        for reason in ["it is blocked", "it is blocked."] {
+            let message = require_reachable("example.net", Some(reason.to_owned())).unwrap_err().message;
+            assert!(message.contains(": it is blocked. See "), "{message}");
+        }
     }
 }

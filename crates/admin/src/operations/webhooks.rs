@@ -194,7 +194,7 @@ impl Operation for Test {
             Err(failure) => Err(ControlError::refused(format!(
                 "the event was not accepted: {}. Check the webhook's url and the service behind it, \
                      and test again",
-                failure.reason
+                stentor_jobs::without_final_period(&failure.reason)
             ))),
         }
     }

@@ -156,7 +156,8 @@ impl User {
         if direction == StanzaDirection::Sent && self.hosts.is_blocked_by_ban(stanza) {
             return Some(stentor_xmpp::StanzaCondition::Forbidden.into());
         }
-        let error = self.features(&STANZA_FEATURES).find_map(|feature| feature.guard?(self, direction, stanza));
+        let error =
+            self.features(&STANZA_FEATURES).find_map(|feature| feature.guard?(self, direction, stanza));
         if error.is_none() && direction == StanzaDirection::Sent && stanza.kind() == StanzaKind::Iq {
             return self.check_subscription_request(stanza);
         }

@@ -12,7 +12,9 @@ use crate::protocol::InternalElement;
 use crate::protocol::rooms::MessageAuthor;
 use crate::pubsub::model::action_element;
 use stentor_engine::{Effects, InjectedBugs};
-use stentor_xmpp::{IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
+use stentor_xmpp::{
+    IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,
+};
 
 /// The author that a message of any room names: the inviter, the person who declines, or the occupant who mentions.
 pub(crate) fn named_author(message: &Stanza) -> Option<Jid> {

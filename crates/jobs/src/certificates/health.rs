@@ -2,13 +2,14 @@
 
 use super::Keystore;
 use crate::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope, summarize_names};
-use crate::{ControlResult, JobContext};
+use crate::{ControlResult, JobContext, without_final_period};
 
 /// Reports the stored certificates that expire soon.
 pub(crate) const EXPIRY_HEALTH: HealthCheck<JobContext> = HealthCheck {
     scope: HealthScope::Process,
     run: |context| {
         let alert = |warning: String| {
+            let warning = without_final_period(warning);
             let text = format!("Renewal is overdue: {warning}. Run `stentor certificate list` for details.");
             AlertSubject::Certificate.urgent(text)
         };

@@ -2,8 +2,8 @@
 
 use stentor_entities::scripts::Script;
 
-use crate::JobContext;
 use crate::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope};
+use crate::{JobContext, without_final_period};
 
 /// Calls without a failure after which a script counts as healthy again. One that fails only for some messages must
 /// not be hidden by the next good one.
@@ -21,7 +21,7 @@ pub(crate) const SCRIPT_HEALTH: HealthCheck<JobContext> = HealthCheck {
 /// The alert for a script. It is urgent if the script has not succeeded since its failure.
 fn alert(script: &Script) -> Option<HealthAlert> {
     let calls = script.calls_since_failure()?;
-    let reason = script.metrics.details().failure?;
+    let reason = without_final_period(script.metrics.details().failure?);
     let text = format!("The script {} has failed: {reason}. Correct it, and reload the server.", script.name);
     match calls {
         0 => Some(AlertSubject::Script.urgent(text)),

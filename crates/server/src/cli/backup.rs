@@ -73,6 +73,7 @@ fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Re
         return Err(CliError::with_kind(CliErrorKind::Usage, message));
     }
     let incomplete = |why: &dyn Display| {
+        let why = stentor_jobs::without_final_period(why);
         CliError::new(
             ControlErrorKind::Fault,
             format!("the backup is incomplete: {why}. Fix the cause, and run `stentor backup` again"),

@@ -55,6 +55,7 @@ fn risks(config: &Config) -> Result<Vec<String>, String> {
 }
 
 fn unchecked(error: &str) -> Vec<String> {
+    let error = stentor_jobs::without_final_period(error);
     vec![format!(
         "could not check its settings: {error}. Check that the database is reachable, and try again"
     )]
@@ -78,6 +79,7 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
         ));
     }
     let unavailable = |error: String| {
+        let error = stentor_jobs::without_final_period(error);
         let message =
             format!("store: {error}. Check the database and the settings under [store], and try again");
         CliError::new(ControlErrorKind::Unavailable, message)

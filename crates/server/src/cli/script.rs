@@ -211,6 +211,7 @@ fn check_operations(actions: &[ScriptAction]) -> Result<(), String> {
         if let ScriptAction::Call { operation, input } = action {
             let checked = OperationEntry::find(operation).and_then(|entry| entry.check_input(input.clone()));
             checked.map_err(|error| {
+                let error = stentor_jobs::without_final_period(error);
                 format!(
                     "the call of {operation} would fail: {error}. Correct the call in the script; \
                      docs/operations.md lists the operations"

@@ -266,6 +266,7 @@ fn wait_for_certificate(
             return Ok(entry);
         }
         if let Some(why) = order_error(entry) {
+            let why = stentor_jobs::without_final_period(why);
             return Err(to_failure(format!(
                 "no certificate for {domain}: {why}. This machine must be able to reach \
                      {directory}, and the CA must be able to reach port 80 of this machine through the \

@@ -125,7 +125,10 @@ fn subscription_is_refused_if_its_notifications_would_be() {
         scenario.clear();
         scenario.sends(A, &format!("<iq type='set' id='early' to='{to}'>{payload}</iq>"));
         let got = scenario.take(A).concat();
-        assert!(got.contains("<not-allowed ") && got.contains(&format!("Add {to} to your contacts")), "{got}");
+        assert!(
+            got.contains("<not-allowed ") && got.contains(&format!("Add {to} to your contacts")),
+            "{got}"
+        );
 
         scenario.sends(
             A,
