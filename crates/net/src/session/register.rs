@@ -147,7 +147,8 @@ pub fn validate_username(host: &str, username: &str) -> Result<BareJid, StanzaEr
     let refused = |text: &str| StanzaError::from(StanzaCondition::NotAcceptable).with_text(text);
     let wrong = |_| {
         refused(
-            "The username is too long, or contains a character that is not allowed, such as a space or @.",
+            "The username is too long, or contains a character that is not allowed, such as a space or @. \
+             Choose a different one.",
         )
     };
     let username = stentor_xmpp::prepare_localpart(username).map_err(wrong)?;

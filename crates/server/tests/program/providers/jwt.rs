@@ -112,7 +112,7 @@ fn existing_account_keeps_its_data_not_its_password() {
         "user add x@example.net --password x",
         "invite --host example.net",
     ] {
-        assert_contains(&run(&server, &command.replace('J', JULIET)).unwrap_err(), "a provider");
+        assert_contains(&run(&server, &command.replace('J', JULIET)).unwrap_err(), " provider ");
     }
     drop((romeo, juliet, early));
     stop(server);
