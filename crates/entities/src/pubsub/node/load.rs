@@ -172,6 +172,7 @@ impl ServiceNode {
         users.sort();
         users.dedup();
         self.subscribers.clear(effects);
+        self.recheck.cancel();
         effects.delete(NODE, "founded");
         effects.delete(NODE, "node");
         self.creation = None;

@@ -26,6 +26,7 @@ mod presence;
 mod publish;
 mod rate_limit;
 mod read;
+mod recheck;
 mod relation;
 mod relay;
 mod relay_backlog;
@@ -55,6 +56,7 @@ use load::NodeCreationRecord;
 use paced_forwards::PacedForwards;
 use rate_limit::PublishRateLimiter;
 use read::NodeQuery;
+use recheck::SubscriberRecheck;
 use relation::PendingRelationRequests;
 use responses::NodeResponse;
 use std::sync::Arc;
@@ -86,6 +88,8 @@ mod timer {
     pub(super) const PACE: u64 = 3;
     /// Sends the responses whose reports have timed out.
     pub(super) const REPORTS: u64 = 4;
+    /// Ends the wait for an owner's account to check the subscribers.
+    pub(super) const RECHECK: u64 = 5;
 }
 
 /// The entity of one PubSub node.
@@ -111,6 +115,7 @@ pub struct ServiceNode {
     itemless_publications: ItemlessPublications,
     queries: PendingQueries<NodeQuery>,
     relations: PendingRelationRequests,
+    recheck: SubscriberRecheck,
     last_items: WaitingLastItems,
     recovered_reports: RecoveredReports,
     held_responses: HeldResponses<NodeResponse>,
@@ -144,6 +149,7 @@ impl Entity for ServiceNode {
             itemless_publications: ItemlessPublications::default(),
             queries: PendingQueries::default(),
             relations: PendingRelationRequests::default(),
+            recheck: SubscriberRecheck::default(),
             last_items: WaitingLastItems::default(),
             recovered_reports: RecoveredReports::default(),
             held_responses: HeldResponses::default(),
@@ -214,6 +220,7 @@ impl Entity for ServiceNode {
             EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             _ => {}
         }
+        self.resume_after_recheck(now, effects);
         self.release_responses(now, effects);
         self.sync_relays(now, effects);
         self.detect_use(expired, effects);
@@ -226,7 +233,8 @@ impl Entity for ServiceNode {
 
     fn hand_over(mut self, _effects: &mut Effects) -> Vec<EntityEvent> {
         let queries = self.queries.into_all().flat_map(NodeQuery::into_requests);
-        queries.chain(self.relations.drain()).map(EntityEvent::Relay).collect()
+        let requests = queries.chain(self.relations.drain()).chain(self.recheck.take_requests());
+        requests.map(EntityEvent::Relay).collect()
     }
 
     fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
@@ -240,6 +248,7 @@ impl Entity for ServiceNode {
             && self.delivery.settled_count() == 0
             && self.queries.is_empty()
             && self.relations.is_empty()
+            && !self.recheck.has_requests()
     }
 
     fn is_vacant(&self) -> bool {

@@ -37,6 +37,7 @@ impl ServiceNode {
             IqType::Result | IqType::Error => self.on_relation_response(now, stanza, effects),
             IqType::Get | IqType::Set => match self.relations.awaited_by(stanza) {
                 Some(number) => self.await_relation(number, stanza, effects),
+                None if self.recheck.is_pending() => self.hold_for_recheck(stanza, effects),
                 None => self.respond(now, stanza, None, effects),
             },
         }

@@ -120,6 +120,40 @@ fn last_item_precedes_the_subscribers_next_publication() {
     assert!(positions.is_sorted(), "{received}");
 }
 
+/// Bob, who is not Ann's contact, subscribes to her node. Returns her requests to restrict it and to publish.
+fn restriction_and_publication(scenario: &mut Scenario) -> [String; 2] {
+    scenario.sends(ANN, &pubsub("set", SERVICE, "<create node='n'/>"));
+    scenario.sends(BOB, &pubsub("set", SERVICE, "<subscribe node='n' jid='bob@a.example'/>"));
+    scenario.clear();
+    let restrict =
+        format!("<configure node='n'>{}</configure>", submitted("pubsub#access_model", "presence"));
+    [owner("set", SERVICE, &restrict), pubsub("set", SERVICE, PUBLISH).replace("ID", "publish")]
+}
+
+#[test]
+fn publication_after_a_restriction_does_not_reach_excluded_subscribers() {
+    let mut scenario = Scenario::online(&[ANN, BOB]);
+    let requests = restriction_and_publication(&mut scenario);
+    scenario.sends_together(ANN, &requests);
+    let responses = scenario.take(ANN).concat();
+    assert!(responses.contains("type='result' id='publish'"), "{responses}");
+    let received = scenario.take(BOB).concat();
+    assert!(received.contains("subscription='none'") && !received.contains(">new<"), "{received}");
+}
+
+#[test]
+fn publication_waits_for_the_owners_roster_only_until_the_timeout() {
+    let mut scenario = Scenario::online(&[ANN, BOB]);
+    let requests = restriction_and_publication(&mut scenario);
+    scenario.unreachable = Some(key("ann@a.example"));
+    scenario.sends_together(ANN, &requests);
+    let early = scenario.take(ANN).concat();
+    assert!(!early.contains("id='publish'"), "{early}");
+    scenario.advance_time(9);
+    let responses = scenario.take(ANN).concat();
+    assert!(responses.contains("type='result' id='publish'"), "{responses}");
+}
+
 #[test]
 fn lost_request_delays_only_dependent_stanzas_until_the_timeout() {
     let mut scenario = Scenario::online(&[ANN, BOB]);
