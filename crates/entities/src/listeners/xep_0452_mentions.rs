@@ -14,12 +14,14 @@ use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
 const NS: &str = "urn:xmpp:mmn:0";
 const REFERENCES: &str = "urn:xmpp:reference:0";
+/// How far an account's clock may be behind a room's: a day, as a difference of log ids.
+const CLOCK_SKEW_MAX: u64 = (24 * 3_600 * 1_000) << LogId::SERIAL_BITS;
 
 /// Notifies the people whom messages mention.
 #[derive(Default)]
 pub(crate) struct MentionListener {
-    /// For each account, the archive ids of the messages that mention it and were retracted in this event.
-    retracted: BTreeMap<BareJid, Vec<String>>,
+    /// For each account, the messages that mention it and were retracted in this event.
+    retracted: BTreeMap<BareJid, MentionWithdrawal>,
 }
 
 impl RoomListener for MentionListener {
@@ -28,8 +30,8 @@ impl RoomListener for MentionListener {
             RoomFact::MessageHandled(message) => room.notify_mentioned(message),
             RoomFact::Retracted { id, message } => room.record_retraction(id, message),
             RoomFact::EventHandled if !room.retracted.is_empty() => {
-                for (user, ids) in std::mem::take(&mut room.retracted) {
-                    let withdrawal = MentionWithdrawal { ids }.to_message(room.jid(), &user);
+                for (user, withdrawal) in std::mem::take(&mut room.retracted) {
+                    let withdrawal = withdrawal.to_message(room.jid(), &user);
                     room.post([(EntityKey::User(user), withdrawal)]);
                 }
             }
@@ -49,7 +51,7 @@ impl RoomListener for MentionListener {
     }
 }
 
-/// Removes the notifications that still wait in an account, if their messages were retracted or their room destroyed.
+/// Deletes an account's notifications of messages that are gone, and those that still wait when their room is destroyed.
 #[derive(Default)]
 pub(crate) struct AccountMentions;
 
@@ -71,13 +73,17 @@ impl AccountListener for AccountMentions {
             });
             return FilterStep::Continue;
         }
-        let Some(MentionWithdrawal { ids }) = MentionWithdrawal::from_stanza(stanza) else {
+        let Some(MentionWithdrawal { oldest, ids }) = MentionWithdrawal::from_stanza(stanza) else {
             return FilterStep::Continue;
         };
-        let room = room.clone();
-        account.withdraw_waiting(move |message| {
-            message.from() == Some(&room) && mentioning_id(message, &room).is_some_and(|id| ids.contains(&id))
-        });
+        if account.hosts().is_room_service(room.domain()) {
+            // A notification is not older than its message, so earlier entries are not read.
+            let after = LogId(oldest.0.saturating_sub(CLOCK_SKEW_MAX));
+            let sender = room.clone();
+            account.delete_received(room, after, move |message| {
+                mentioning_id(message, &sender).is_some_and(|id| ids.contains(&id))
+            });
+        }
         FilterStep::CONSUMED
     }
 }
@@ -152,7 +158,10 @@ impl RoomView<'_, MentionListener> {
         for user in self.mentioned_members(message) {
             if matches!(self.hosts().entity_of(&user.to_jid()), Some(EntityKey::User(_))) {
                 let archive_id = self.ids().encode(id);
-                self.retracted.entry(user).or_default().push(archive_id);
+                let empty = MentionWithdrawal { oldest: id, ids: Vec::new() };
+                let withdrawal = self.retracted.entry(user).or_insert(empty);
+                withdrawal.oldest = withdrawal.oldest.min(id);
+                withdrawal.ids.push(archive_id);
             }
         }
     }

@@ -26,8 +26,9 @@ elements! { NS;
     MessageAuthor = "author" { jid: Jid }
     /// Beside a request for claims: the notification that a mentioned person gets if the scripts agree.
     PendingMention = "mention" { author: Option<Jid>, mentions: Option<Element> = ChildElements }
-    /// From a room to an account: the messages with these archive ids are gone, and so are their mentions.
-    MentionWithdrawal = "unmention" { ids: Vec<String> = TextChildren("id", NS) }
+    /// From a room to an account: the messages with these archive ids are gone, and so are their mentions. `oldest`
+    /// is the log entry of the oldest of them. Format level 4.
+    MentionWithdrawal = "unmention" { oldest: LogId, ids: Vec<String> = TextChildren("id", NS) }
     /// An operator removes a batch of a room's log. Without `before`, the room chooses the current end of its log.
     ClearRoomHistory = "clear" -> ClearedBatch { after: LogId, before: Option<LogId> }
     /// The number of messages in a removed batch, and the range of the next batch.

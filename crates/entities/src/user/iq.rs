@@ -314,6 +314,18 @@ impl User {
         );
     }
 
+    /// Handles a request of the server itself, once it holds the account's lock.
+    pub(super) fn run_exclusive_for_server(
+        &mut self,
+        now: Now,
+        request: &Stanza,
+        handler: impl FnOnce(&mut Self, &IqRequest<'_>, &mut Effects) -> HandlerResult + Send + 'static,
+        effects: &mut Effects,
+    ) {
+        self.complete_request(RequestOrigin::Server, request, false, exclusive(handler), effects);
+        self.run_exclusive_queue(now, effects);
+    }
+
     /// Runs the queued exclusive requests, until one waits for the store.
     fn run_exclusive_queue(&mut self, now: Now, effects: &mut Effects) {
         while !self.pending_iqs.is_locked

@@ -21,7 +21,7 @@ use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use stentor_engine::{
-    Effects, EntityKey, ForwardOutcome, Now, QueryResult, ResourceProperties, RoomCursors, StoreQuery,
+    Effects, EntityKey, ForwardOutcome, LogId, Now, QueryResult, ResourceProperties, RoomCursors, StoreQuery,
 };
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
 
@@ -296,6 +296,17 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
                 account.user.withdraw_undelivered(rows, predicate, account.out.effects);
             }
         });
+    }
+
+    /// Deletes the messages from exactly this address that `predicate` selects: those that still wait for a client, and
+    /// those in the archive after the entry `after`.
+    pub(crate) fn delete_received(
+        &mut self,
+        sender: &Jid,
+        after: LogId,
+        predicate: impl Fn(&Stanza) -> bool + Send + 'static,
+    ) {
+        self.user.delete_received(self.now, sender.clone(), after, Box::new(predicate), self.out.effects);
     }
 
     /// Handles presence as if a contact had sent it.

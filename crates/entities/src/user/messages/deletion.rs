@@ -1,4 +1,5 @@
-//! Deletes one chat or one message from the account's own archive, for a client or an operator.
+//! Deletes one chat or one message from the account's own archive, for a client or an operator. Also deletes
+//! the messages that a room withdraws.
 //!
 //! XEP-0313 has no such request, and that of XEP-0136 is deprecated and needs its collections. Clients therefore send
 //! Metronome's `<purge/>`, which was made for these archives and names a chat or a message.
@@ -7,6 +8,7 @@ use crate::Hosts;
 use crate::archive::aliases;
 use crate::delivery::SettledEntry;
 use crate::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
+use crate::protocol::InternalElement;
 use crate::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
 use crate::stanza::notification_filter::corrected_id;
 use crate::stored::{self, ROWS_MAX};
@@ -16,7 +18,7 @@ use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, FormatLevel, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite};
-use stentor_xmpp::{IqType, Jid, StanzaCondition, StanzaError};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError};
 
 /// The namespace of a client's request.
 pub(super) const PURGE_NS: &str = "http://metronome.im/protocol/mam-purge";
@@ -99,13 +101,23 @@ fn is_received(entry: &LogEntry) -> bool {
     matches!(entry.direction, EntryDirection::In(_))
 }
 
+/// Selects messages by their content.
+type MessagePredicate = Box<dyn Fn(&Stanza) -> bool + Send>;
+
+/// The entries of a chat that are deleted.
+enum Selection {
+    All,
+    Versions(MessageVersions),
+    /// The received messages from exactly the chat's address that match.
+    Received(MessagePredicate),
+}
+
 /// A deletion in progress. It reads a whole chat backward, so that new messages stay. It reads the versions of a
 /// message forward from the original, since each can name any earlier one.
 struct Deletion {
     /// A bare address includes its resources, except those that the list shows as chats of their own.
     with: Jid,
-    /// `None` for the whole chat.
-    message: Option<MessageVersions>,
+    selection: Selection,
     deleted: u64,
 }
 
@@ -137,7 +149,9 @@ impl Deletion {
                 };
                 for row in rows {
                     let Some(entry) = self.parse_entry(row, &user.hosts) else { continue };
-                    if self.message.as_mut().is_some_and(|message| message.add_older(&entry)) {
+                    if let Selection::Versions(message) = &mut self.selection
+                        && message.add_older(&entry)
+                    {
                         oldest = entry.duplicate_of.unwrap_or(row.id);
                         if corrected_id(&entry.stanza).is_none() {
                             return self.delete_versions(oldest);
@@ -158,7 +172,7 @@ impl Deletion {
 
     /// Reads the batch beyond this entry. The first batch also has the offline messages that are not archived.
     fn read_batch(self, position: LogId, is_first: bool) -> HandlerResult {
-        let mut queries = vec![self.batch_query(position, self.message.is_none())];
+        let mut queries = vec![self.batch_query(position, matches!(self.selection, Selection::All))];
         if is_first {
             queries.push(StoreQuery::LogOpen { limit: ROWS_MAX });
         }
@@ -183,10 +197,16 @@ impl Deletion {
         let parse = |row: &LogRow| Some((row.id, self.parse_entry(row, &user.hosts)?));
         let waiting = open.iter().filter(|row| user.inbox.waiting.contains_key(&row.id));
         let mut entries = BTreeMap::new();
-        entries.extend(waiting.filter_map(parse).filter(|(_, entry)| !entry.is_archived));
+        // A withdrawn message must not be delivered, even if it lies before the part of the archive that is read.
+        let is_withdrawal = matches!(self.selection, Selection::Received(_));
+        entries.extend(waiting.filter_map(parse).filter(|(_, entry)| is_withdrawal || !entry.is_archived));
         entries.extend(archived.iter().filter_map(parse).filter(|(_, entry)| entry.is_archived));
-        if let Some(message) = &mut self.message {
-            entries.retain(|id, entry| message.add_newer(*id, entry));
+        match &mut self.selection {
+            Selection::All => {}
+            Selection::Versions(message) => entries.retain(|id, entry| message.add_newer(*id, entry)),
+            Selection::Received(predicate) => entries.retain(|_, entry| {
+                is_received(entry) && entry.stanza.from() == Some(&self.with) && predicate(&entry.stanza)
+            }),
         }
         self.deleted += entries.len() as u64;
         user.delete_entries(request.now, entries, effects);
@@ -233,6 +253,8 @@ pub(super) fn handle_operator(
 fn respond(request: &IqRequest<'_>, deleted: u64) -> HandlerResult {
     match request.origin {
         RequestOrigin::Operator => respond_with(&DeleteArchivedResponse { deleted }),
+        // Nobody waits for a response.
+        RequestOrigin::Server => Ok(HandlerResponse::Deferred),
         _ => Ok(HandlerResponse::Empty),
     }
 }
@@ -248,7 +270,7 @@ fn begin(user: &mut User, now: Now, target: DeletionTarget, effects: &mut Effect
     exclusive(|user, _, _| match target {
         DeletionTarget::Chat(with) => {
             let with = Jid::parse(&with).map_err(|_| StanzaCondition::JidMalformed)?;
-            Deletion { with, message: None, deleted: 0 }.read_batch(LogId::END, true)
+            Deletion { with, selection: Selection::All, deleted: 0 }.read_batch(LogId::END, true)
         }
         DeletionTarget::Message(id) => match user.ids.decode(&id) {
             Some(id) => delete_message(id),
@@ -289,13 +311,39 @@ fn delete_message(id: LogId) -> HandlerResult {
             let with = if is_in_room { peer.clone() } else { peer.to_bare().to_jid() };
             let message = MessageVersions::new(id, entry);
             let is_correction = message.is_correction;
-            let deletion = Deletion { with, message: Some(message), deleted: 0 };
+            let deletion = Deletion { with, selection: Selection::Versions(message), deleted: 0 };
             if is_correction { deletion.find_original(id, id) } else { deletion.delete_versions(id) }
         }),
     ))
 }
 
 impl User {
+    /// Deletes the messages from exactly this address that `predicate` selects. Reads only the waiting messages, and
+    /// the chat with `sender` after the entry `after`.
+    pub(crate) fn delete_received(
+        &mut self,
+        now: Now,
+        sender: Jid,
+        after: LogId,
+        predicate: MessagePredicate,
+        effects: &mut Effects,
+    ) {
+        if self.is_removed() {
+            return;
+        }
+        let target = DeletionTarget::Chat(sender.to_string());
+        // The request only holds the place in the queue. It is not dispatched.
+        let request = DeleteArchived { target }.to_command(&self.jid);
+        let deletion = Deletion { with: sender, selection: Selection::Received(predicate), deleted: 0 };
+        self.emit(now, AccountFact::Deleting, effects);
+        self.run_exclusive_for_server(
+            now,
+            &request,
+            move |_, _, _| deletion.read_batch(after, true),
+            effects,
+        );
+    }
+
     /// Removes entries from the archive, and from all that still waits for the account's clients. A sent message that
     /// is in flight still reaches its recipient.
     fn delete_entries(&mut self, now: Now, entries: BTreeMap<LogId, LogEntry>, effects: &mut Effects) {

@@ -111,6 +111,64 @@ fn purge_withdraws_only_the_spammers_waiting_mentions() {
     assert_eq!(bodies(&waiting(&mut scenario)), ["You are now a member of the room R.", "lunch"]);
 }
 
+/// Alice mentions Bob, who is not in the room. Returns the message's id in the room's archive.
+fn mentions_bob(scenario: &mut Scenario, text: &str) -> String {
+    let mention = "<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:bob@b.example'/>";
+    scenario.clear();
+    scenario.sends(A, &format!("<message to='{R}' type='groupchat'><body>{text}</body>{mention}</message>"));
+    between(&scenario.take(A).concat(), &format!("by='{R}' id='"), "'").to_owned()
+}
+
+fn moderates(scenario: &mut Scenario, id: &str) {
+    let retract = "<retract xmlns='urn:xmpp:message-retract:1'/>";
+    let moderate = format!("<moderate xmlns='urn:xmpp:message-moderate:1' id='{id}'>{retract}</moderate>");
+    scenario.sends(A, &format!("<iq type='set' id='m' to='{R}'>{moderate}</iq>"));
+}
+
+fn bobs_archive(scenario: &mut Scenario) -> String {
+    scenario.clear();
+    scenario.sends(B, "<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'/></iq>");
+    scenario.take(B).concat()
+}
+
+fn bobs_chats(scenario: &mut Scenario) -> String {
+    scenario.clear();
+    scenario.sends(B, "<iq type='get' id='l'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
+    scenario.take(B).concat()
+}
+
+#[test]
+fn delivered_mention_leaves_the_archive_and_the_chat_list_with_its_message() {
+    let mut scenario = room(&[], &[]);
+    affiliates_bob(&mut scenario, "member");
+    mentions_bob(&mut scenario, "lunch");
+    let id = mentions_bob(&mut scenario, "rude");
+    assert!(bobs_archive(&mut scenario).contains(">rude<"));
+    let chats = bobs_chats(&mut scenario);
+    assert!(chats.contains(">rude<") && chats.contains("unread='2'"), "{chats}");
+
+    moderates(&mut scenario, &id);
+    for got in [bobs_archive(&mut scenario), bobs_chats(&mut scenario)] {
+        assert!(got.contains(">lunch<") && !got.contains(">rude<") && !got.contains("unread='2'"), "{got}");
+    }
+}
+
+#[test]
+fn retraction_keeps_a_copy_of_the_mention_that_a_person_has_sent() {
+    let mut scenario = room(&[], &[(C, "carol")]);
+    affiliates_bob(&mut scenario, "member");
+    let id = mentions_bob(&mut scenario, "rude");
+    let copy = format!(
+        "<body>copy</body><mentions xmlns='urn:xmpp:mmn:0'><forwarded xmlns='urn:xmpp:forward:0'>\
+         <message xmlns='jabber:client'><stanza-id xmlns='urn:xmpp:sid:0' by='{R}' id='{id}'/></message>\
+         </forwarded></mentions>"
+    );
+    scenario.sends(C, &format!("<message to='bob@b.example' type='chat'>{copy}</message>"));
+    moderates(&mut scenario, &id);
+    let got = bobs_archive(&mut scenario);
+    assert!(got.contains(">copy<") && !got.contains(">rude<"), "{got}");
+}
+
 #[test]
 fn destruction_withdraws_waiting_mentions() {
     let mut scenario = room(&[], &[]);
