@@ -63,6 +63,13 @@ REQUIRED_BY_SPECIFICATIONS = [
                r"^room role: \S+ gets presence:normal from ROOM/nick: extra"),
     Difference("A withdrawn contact request changes no roster item, so there is no roster push (RFC 6121 3.3.3).",
                r"^unsubscribe: OTHER/client gets iq:set from OTHER: missing", after="type='subscribe'"),
+    Difference("A subscriber gets the last item when its client comes online (XEP-0163 4.3.4). ejabberd sends it too, "
+               "but from its PubSub service.",
+               r"^presence: SELF/this gets message:event from OTHER: extra",
+               after="<subscribe node='urn:example:diary'"),
+    Difference("A subscriber whom a new access model excludes is told that the subscription ends (XEP-0060 8.8.4).",
+               r"^pep configure[^:]*: OTHER/client gets message:event from SELF: extra",
+               after="<subscribe node='urn:example:diary'"),
     Difference("A request breaks two rules, and the specification has an error for each.",
                r"^groupchat to an occupant: .*: peers not-acceptable, Stentor bad-request"
                r"|^(pep|node) subscribe somebody else: .*: peers item-not-found, Stentor bad-request"),

@@ -118,10 +118,15 @@ class Play:
         # A node can follow the roster of its owner.
         if "NODES" in xml or re.search("subscri|block", xml) and "pubsub" in self.session.subjects:
             targets.append(("NODES", f"<query xmlns='{DISCO}#items' node='NODE'/>"))
+        # Stentor reads the last items for a client that comes online from the store. A ping would overtake them.
+        awaits_last_items = not self.is_peer and "pep" in self.session.subjects and "<presence" in xml
+        account_request = f"<pubsub xmlns='{PUBSUB}'><items node='urn:example:diary'/></pubsub>"
+        if not awaits_last_items:
+            account_request = PING
         pending = {}
         for client in clients:
             other_account = "BOB" if client.startswith("ANN") else "ANN"
-            requests = [("DOMAIN", PING)] if self.is_synchronous else [(other_account, PING), *targets]
+            requests = [("DOMAIN", PING)] if self.is_synchronous else [(other_account, account_request), *targets]
             self.write(client, "".join(f"<iq type='get' id='barrier{to}' to='{to}'>{payload}</iq>"
                                        for to, payload in requests))
             pending[client] = {f"barrier{to}" for to, _ in requests}
@@ -133,6 +138,9 @@ class Play:
         if not all(step.is_read for step in steps):
             self.barrier([steps[0].client], steps)
             self.barrier(CLIENTS, steps)
+            # An invitee's refusal returns through the room, so the invitee's barrier has to finish before the sender's.
+            if any(step.name == "invite" for step in steps):
+                self.barrier([steps[0].client], steps)
 
     def take(self) -> Iterator[tuple[str, Element]]:
         """The stanzas that each client got since the last call."""
