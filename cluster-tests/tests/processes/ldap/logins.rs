@@ -29,7 +29,8 @@ fn only_the_right_password_logs_in() {
 
     let problems = names(&sync(&server), "problems");
     assert!(
-        problems[0].ends_with("have the name twin") && problems[1].contains("\"o'brien\" is not a valid account name"),
+        problems[0].ends_with("have the name twin")
+            && problems[1].contains("\"o'brien\" is not a valid account name"),
         "{problems:?}"
     );
     let steps = server.run_command(&["check", "login", &format!("juliet@{DOMAIN}")]).unwrap();

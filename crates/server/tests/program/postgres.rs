@@ -290,7 +290,9 @@ fn too_few_connections_are_reported() {
     let (code, text) = check("14", "b");
     assert_eq!(code, Some(1), "{text}");
     assert!(
-        text.contains("2 cluster members open up to 60 connections to the database, 30 each, but it allows only 57"),
+        text.contains(
+            "2 cluster members open up to 60 connections to the database, 30 each, but it allows only 57"
+        ),
         "{text}"
     );
     assert!(run(folder.path(), &["stop"]).status.success());
