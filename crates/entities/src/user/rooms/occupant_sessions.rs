@@ -258,7 +258,7 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    /// Handles a room's probe, and an error that does not come from the room itself.
+    /// Handles a room's probe, and an error that names no occupant session.
     fn handle_room_presence(
         &mut self,
         now: Now,
@@ -282,6 +282,8 @@ impl User {
             return FilterStep::consumed_if(is_temporary_error(stanza));
         };
         let is_leaving = resource.occupant_jid(room).is_none();
+        let has_begun = resource.occupant_session(room).is_some_and(|session| session.last.is_some());
+        let is_refused_join = stanza.has_child("x", ns::MUC) && !is_temporary_error(stanza);
         match stanza.presence_type() {
             PresenceType::Probe if !is_leaving => {
                 let mut response = bare_presence(PresenceType::Available, resource.jid.to_jid());
@@ -290,13 +292,13 @@ impl User {
                 self.route(response, effects);
                 FilterStep::CONSUMED
             }
+            // Earlier presence had no nickname, or was too large. Messages continue until the room has the leave.
+            PresenceType::Error if is_leaving && has_begun && is_refused_join => FilterStep::Continue,
             PresenceType::Error if is_leaving || resource.pending_join(room).is_some() => {
                 let is_retried = self.rooms.sync_requests.record_error(&resource.jid, room, stanza);
                 if is_retried {
                     self.rooms.sync_requests.retry_soon(&resource.jid, room);
-                } else if is_leaving
-                    || resource.occupant_session(room).is_some_and(|session| session.last.is_none())
-                {
+                } else if is_leaving || !has_begun {
                     self.end_occupant_session(now, index, room, effects);
                 }
                 FilterStep::consumed_if(is_retried)

@@ -305,6 +305,22 @@ fn refused_nickname_does_not_drop_the_messages_before_a_leave() {
 }
 
 #[test]
+fn invalid_join_does_not_drop_the_messages_before_a_leave() {
+    let without_nickname = format!("<presence to='{ROOM}'><x xmlns='{MUC}'/></presence>");
+    let status = "a".repeat(17 * 1024);
+    let too_large = format!("<presence to='{ROOM}/ann'><status>{status}</status></presence>");
+    for (presence, error) in [(without_nickname, "…<jid-malformed…"), (too_large, "…<policy-violation…")] {
+        let mut scenario = Scenario::online(&[ANN, BOB]);
+        scenario.sends_together(BOB, &[enter("bob"), groupchat("<body>open</body>")]);
+        scenario.sends(ANN, &enter("ann"));
+        scenario.clear();
+        let leave = format!("<presence to='{ROOM}/ann' type='unavailable'/>");
+        scenario.sends_together(ANN, &[presence, groupchat("<body>bye</body>"), leave]);
+        scenario.assert_received(ANN, &[error, "…<body>bye</body>…", "<presence …type='unavailable'…"]);
+    }
+}
+
+#[test]
 fn room_list_follows_the_message_that_unlocks_a_room() {
     let mut scenario = Scenario::online(&[ANN]);
     scenario.sends(ANN, &enter("ann"));
