@@ -49,6 +49,7 @@ impl User {
             }
             self.start_delivery(index, effects);
             self.begin_catch_up(index, effects);
+            self.track_offline_delivery(now, index);
         }
         self.emit(now, AccountFact::PresenceSent(index), effects);
     }

@@ -355,6 +355,7 @@ impl User {
     /// Handles a page of the log for the resource with this attachment. `rows` is `None` if it could not be read.
     pub(crate) fn on_page(&mut self, attachment: u64, rows: Option<&[LogRow]>, effects: &mut Effects) {
         let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
+        self.finish_offline_delivery(index);
         let Some(resource) = self.resources.get_mut(index) else { return };
         let queried = match resource.delivery_mode {
             DeliveryMode::CatchingUp(queried) => queried,

@@ -21,6 +21,8 @@ pub(super) enum Scope {
     Roster(Option<BareJid>),
     /// The block list, which decides whether a response is delivered.
     Blocklist,
+    /// The offline messages, which available presence reads from the store and delivers.
+    OfflineMessages,
     /// Another account, a room or a node of this server.
     Entity(EntityKey),
     /// A service's lists of its rooms or nodes.
@@ -155,7 +157,7 @@ impl Footprint {
 
     /// True if the result of either stanza could change, unless this one waits until the `earlier` one is finished.
     pub(super) fn depends_on(&self, earlier: &Self) -> bool {
-        use Scope::{Account, Blocklist, Directory, Entity, Roster};
+        use Scope::{Account, Blocklist, Directory, Entity, OfflineMessages, Roster, Unrelated};
         if (earlier.access, self.access) == (Access::Read, Access::Read) {
             return false;
         }
@@ -166,6 +168,10 @@ impl Footprint {
             }
             (Account(_), later) => *later == Blocklist || self.access == Access::Message,
             (_, Blocklist) => self.access == Access::Write,
+            // A message that the client gets in a page of the archive is no longer delivered to it.
+            (OfflineMessages, Account(subject)) => subject.as_deref() == Some(ns::ARCHIVE),
+            // Later presence can end the delivery.
+            (OfflineMessages, Unrelated) => self.access == Access::Write,
             // The contact's account may respond at once, which changes the roster.
             (Roster(first), Roster(second)) => {
                 self.access == Access::Read || first.is_some() && first == second

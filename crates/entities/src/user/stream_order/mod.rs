@@ -4,12 +4,14 @@
 //! parked, with the rest of its stream. All other stanzas pass, so independent requests still run concurrently.
 //!
 //! Presence has no response. If a stanza depends on it, the account pings the recipient, and waits for that response.
+//! Presence that starts the delivery of offline messages is in flight until their first page is read.
 //!
 //! After a timeout, nothing waits for that recipient until it responds again, or another timeout period has passed.
 
 mod footprint;
 
 use super::User;
+use super::sessions::DeliveryMode;
 use super::timer::UserTimer;
 use crate::lazy_box::{ConstEmpty, LazyBox};
 use footprint::{Access, Footprint, Scope};
@@ -265,6 +267,27 @@ impl User {
         let deadline = now.monotonic + RESPONSE_TIMEOUT;
         resource.in_flight.push(InFlightStanza { footprint, recipient, id: None, deadline });
         self.set_order_timer(now, effects);
+    }
+
+    /// Records that the presence of the resource at `index` waits for the store, if it has offline messages to deliver.
+    pub(super) fn track_offline_delivery(&mut self, now: Now, index: usize) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        if matches!(resource.delivery_mode, DeliveryMode::CatchingUp(Some(_))) {
+            resource.in_flight.push(InFlightStanza {
+                footprint: Footprint::deferred(Scope::OfflineMessages, Access::Write),
+                recipient: self.jid.to_jid(),
+                // With an id, it is never pinged.
+                id: Some("offline-messages".into()),
+                deadline: now.monotonic + RESPONSE_TIMEOUT,
+            });
+        }
+    }
+
+    /// Finishes the presence that has waited for a page of offline messages, if one is in flight.
+    pub(super) fn finish_offline_delivery(&mut self, index: usize) {
+        if let Some(resource) = self.resources.get_mut(index) {
+            resource.in_flight.forget(|stanza| stanza.footprint.scope == Scope::OfflineMessages);
+        }
     }
 
     /// Finishes the stanza to which this is the response, if one is in flight.

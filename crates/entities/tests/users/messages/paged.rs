@@ -75,6 +75,21 @@ fn messages_of_a_page_are_not_delivered_again() {
     }
 }
 
+/// RFC 6120 10.1: the result is the same as if the client had waited after its presence.
+#[test]
+fn stanzas_after_initial_presence_do_not_overtake_offline_messages() {
+    let cases = [
+        ("<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'/></iq>", "01234567890123456789"),
+        ("<presence type='unavailable'/>", "0123456789"),
+        ("<presence><priority>-1</priority></presence>", "0123456789"),
+    ];
+    for (later, expected) in cases {
+        let mut scenario = new_scenario(false);
+        scenario.sends_together(FAY, &["<presence/>".to_owned(), later.to_owned()]);
+        assert_eq!(bodies(&mut scenario), expected, "{later}");
+    }
+}
+
 #[test]
 fn messages_of_a_lost_page_are_delivered() {
     for is_managed in [true, false] {

@@ -309,7 +309,8 @@ fn invalid_join_does_not_drop_the_messages_before_a_leave() {
     let without_nickname = format!("<presence to='{ROOM}'><x xmlns='{MUC}'/></presence>");
     let status = "a".repeat(17 * 1024);
     let too_large = format!("<presence to='{ROOM}/ann'><status>{status}</status></presence>");
-    for (presence, error) in [(without_nickname, "…<jid-malformed…"), (too_large, "…<policy-violation…")] {
+    for (presence, error) in [(without_nickname, "…<jid-malformed…"), (too_large, "…<policy-violation…")]
+    {
         let mut scenario = Scenario::online(&[ANN, BOB]);
         scenario.sends_together(BOB, &[enter("bob"), groupchat("<body>open</body>")]);
         scenario.sends(ANN, &enter("ann"));
