@@ -82,14 +82,15 @@ pub(crate) fn strip_forged(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) 
     }
 }
 
-/// The stamp of the first delay with this `from`.
+/// The stamp of the first delay with this `from`, if it is a valid time.
 fn stamp_by(stanza: &Stanza, from: &str) -> Option<String> {
     let delay = stanza
         .children()
         .filter(|child| child.is("delay", ns::DELAY))
         .map(|child| stanza.element(child))
         .find(|delay| delay.attribute("from") == Some(from))?;
-    delay.attribute("stamp").map(str::to_owned)
+    let stamp = delay.attribute("stamp")?;
+    parse_timestamp(stamp).map(|_| stamp.to_owned())
 }
 
 /// Removes delays that only this server may write, according to their `from`.
