@@ -7,7 +7,7 @@ use stentor_engine::{Collection, EntityEvent, EntityKey, QueryResult, StoreQuery
 use stentor_xmpp::Stanza;
 
 /// A room of Alice with an archive, and with this configuration.
-fn archiving(config: &[(&str, &str)]) -> Scenario {
+pub(super) fn archiving(config: &[(&str, &str)]) -> Scenario {
     opened(Scenario::archiving(), config)
 }
 

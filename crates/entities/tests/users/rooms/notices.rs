@@ -1,5 +1,6 @@
 //! People who are offline learn what has happened to their membership, their subscription and the room.
 
+use super::archive::archiving;
 use super::subscribers::{between, logs_in, new_scenario, request, subscribed};
 use super::{A, B, C, R, administers, room, says};
 use crate::Scenario;
@@ -139,7 +140,7 @@ fn bobs_chats(scenario: &mut Scenario) -> String {
 
 #[test]
 fn delivered_mention_leaves_the_archive_and_the_chat_list_with_its_message() {
-    let mut scenario = room(&[], &[]);
+    let mut scenario = archiving(&[]);
     affiliates_bob(&mut scenario, "member");
     mentions_bob(&mut scenario, "lunch");
     let id = mentions_bob(&mut scenario, "rude");
@@ -155,7 +156,7 @@ fn delivered_mention_leaves_the_archive_and_the_chat_list_with_its_message() {
 
 #[test]
 fn retraction_keeps_a_copy_of_the_mention_that_a_person_has_sent() {
-    let mut scenario = room(&[], &[(C, "carol")]);
+    let mut scenario = archiving(&[]);
     affiliates_bob(&mut scenario, "member");
     let id = mentions_bob(&mut scenario, "rude");
     let copy = format!(
