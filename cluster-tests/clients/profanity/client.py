@@ -209,6 +209,9 @@ class Profanity:
             # The log has what stands there for clients that cannot read it.
             self.focus_on(sender.split("/")[0])
             emit("encrypted", **{"from": sender})
+        elif stanza.tag == "message" and stanza.find("{jabber:x:conference}x") is not None:
+            # It shows an invitation in its own words, without the body.
+            pass
         elif stanza.tag == "message" and (body := stanza.findtext("body")):
             self.focus_on(sender.split("/")[0])
             until(f"{body} on the screen", lambda: body in self.terminal.screen())
