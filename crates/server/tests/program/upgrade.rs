@@ -77,6 +77,11 @@ fn released_levels_keep_their_features_until_finish() {
         let server = server.kill_and_restart();
         has_level(&server, level);
         assert_eq!(server.run_json(&FINISH)["level"], NEWEST);
-        has_level(&server.kill_and_restart(), NEWEST);
+        let server = server.kill_and_restart();
+        has_level(&server, NEWEST);
+        // Depending on what the kill has interrupted, the start can load the stored rooms and the further domains.
+        for name in ["gate", "hall", "team", "yard", "closed.example", "s.example", "shop.example"] {
+            server.allow_loaded(name);
+        }
     }
 }
