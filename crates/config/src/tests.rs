@@ -391,7 +391,10 @@ fn relative_paths_start_at_file_or_data_folder() {
     let check = |text: &str, environment: &[(&str, &str)], location: &str| {
         let diagnostic = parse(text, environment).expect_err("too long");
         assert!(diagnostic.starts_with(&format!("{location}: control.socket: is /ddd")), "{diagnostic}");
-        assert!(diagnostic.contains(" bytes; allowed: a full path of at most 103 bytes"), "{diagnostic}");
+        assert!(
+            diagnostic.contains(" bytes long; allowed: a full path of at most 103 bytes"),
+            "{diagnostic}"
+        );
     };
     check(&long, &[], "/etc/s.toml:1:8");
     let socket = format!("/{}.sock", "d".repeat(100));
