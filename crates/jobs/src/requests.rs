@@ -73,7 +73,8 @@ impl JobContext {
             Some(StanzaCondition::Conflict) if is_account => ControlErrorKind::Conflict,
             _ => ControlErrorKind::Refused,
         };
-        let shows_text = is_account || condition == Some(StanzaCondition::NotAcceptable);
+        let shows_text = is_account
+            || matches!(condition, Some(StanzaCondition::NotAcceptable | StanzaCondition::Conflict));
         let text = if shows_text { refusal.and_then(|refusal| refusal.text) } else { None };
         let default_text = || {
             format!("{address} refused the request: {}", condition.map_or("nothing", StanzaCondition::name))
