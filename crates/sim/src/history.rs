@@ -40,6 +40,8 @@ struct TrackedMessage {
     is_evictable: bool,
     /// True if the message was sent again by a client that could not know if it was handled.
     is_unconfirmed: bool,
+    /// How often it was sent again in that way.
+    unconfirmed_resends: u64,
     /// The streams of each client that received it.
     received: BTreeMap<usize, BTreeSet<u64>>,
     /// The clients that accepted messages when it was sent, each with its period.
@@ -181,6 +183,7 @@ impl MessageHistory {
         let message = self.message(id);
         message.stream = stream;
         message.is_unconfirmed |= is_unconfirmed;
+        message.unconfirmed_resends += u64::from(is_unconfirmed);
         if message.is_acknowledged {
             self.violate(format!("{id} was sent again though it was acknowledged: the checker is wrong"));
         }
@@ -189,6 +192,12 @@ impl MessageHistory {
     /// True if a rejected message was sent again. The server then treats it as a new one, which may succeed.
     pub(crate) fn is_retried(&self, id: SimMessageId) -> bool {
         self.messages.get(&id).is_some_and(|message| message.is_rejected && message.is_unconfirmed)
+    }
+
+    /// How often the server may have treated this message as a new one.
+    pub(crate) fn attempts(&self, id: SimMessageId) -> u64 {
+        let rejected = self.messages.get(&id).filter(|message| message.is_rejected);
+        1 + rejected.map_or(0, |message| message.unconfirmed_resends)
     }
 
     /// The messages of an account.

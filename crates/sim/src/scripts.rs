@@ -158,7 +158,7 @@ impl SimContext {
                 self.history.sent_by(&jid).partition(|id| is_rejected(*id));
             let least = others.iter().filter(|id| self.history.is_delivered(**id)).count() as u64;
             // A message that was refused later counts anew if its client sends it again.
-            let most: u64 = others.iter().map(|id| if self.history.is_retried(*id) { 4 } else { 1 }).sum();
+            let most: u64 = others.iter().map(|id| self.history.attempts(*id)).sum();
             let delivered =
                 || others.iter().chain(&refused).copied().filter(|id| self.history.is_delivered(*id));
             let disobeyed = delivered().find(|id| is_rejected(*id) || is_forbidden(id.n));
