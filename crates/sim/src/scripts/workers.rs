@@ -12,9 +12,12 @@ use stentor_entities::submission::{RECEIPTS, StanzaSubmission};
 use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, WebhookEvent, queue_key};
 use stentor_xmpp::BareJid;
 
-/// The queues whose worker waits for a reply, each with the worker's process.
+/// Milliseconds after which a worker gives up. A request to a member that is then removed gets no reply.
+const REPLY_TIMEOUT: u64 = 30_000;
+
+/// The queues whose worker waits for a reply, each with the worker's process and its deadline.
 #[derive(Debug, Default)]
-pub(crate) struct ScriptWorkers(BTreeMap<u16, ProcessId>);
+pub(crate) struct ScriptWorkers(BTreeMap<u16, (ProcessId, u64)>);
 
 /// The entity in whose name scripts send.
 pub(crate) fn host_key() -> EntityKey {
@@ -44,7 +47,7 @@ impl SimContext {
     /// Starts a worker at this process for each queue that has none.
     pub(crate) fn start_script_workers(&mut self, process_id: ProcessId) {
         let Some(ScriptWorkers(waiting)) = &mut self.scripts else { return };
-        waiting.retain(|_, worker| self.serving.contains(worker));
+        waiting.retain(|_, (worker, deadline)| self.serving.contains(worker) && self.queue.now() < *deadline);
         let idle: Vec<u16> = (0..QUEUE_COUNT).filter(|number| !waiting.contains_key(number)).collect();
         for number in idle {
             self.run_script_worker(number, process_id);
@@ -54,7 +57,7 @@ impl SimContext {
     /// Handles the host's reply to a worker. After a failure, the queue waits for the next worker.
     pub(crate) fn on_script_action_reply(&mut self, number: u16, reply: &CommandReply) {
         let Some(ScriptWorkers(waiting)) = &mut self.scripts else { return };
-        if waiting.get(&number) != Some(&self.current_process) {
+        if waiting.get(&number).map(|(worker, _)| *worker) != Some(self.current_process) {
             return;
         }
         waiting.remove(&number);
@@ -79,7 +82,7 @@ impl SimContext {
         let next = batch.events.iter().filter(|event| !has_receipt(event)).find_map(submission);
         let event = match (next, &mut self.scripts) {
             (Some(submission), Some(ScriptWorkers(waiting))) => {
-                waiting.insert(number, process_id);
+                waiting.insert(number, (process_id, self.queue.now() + REPLY_TIMEOUT));
                 MemberEvent::ScriptAction(number, submission.command())
             }
             _ => MemberEvent::Event(
