@@ -18,7 +18,7 @@ use crate::{
 
 /// Send an announcement from the server to all accounts, or only to the accounts that are online
 ///
-/// An account receives the same text only once in 24 hours, so it is safe to repeat the command after an
+/// An account receives the same text only once in 24 hours, so it is safe to repeat an announcement after an
 /// interruption.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

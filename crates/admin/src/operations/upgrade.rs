@@ -113,7 +113,7 @@ impl Operation for Status {
 
 /// Raise the format level, which turns on the new features. The previous version cannot run afterwards
 ///
-/// The command is refused while any cluster member runs the previous version. It returns when all cluster
+/// The step is refused while any cluster member runs the previous version. It ends when all cluster
 /// members use the new level. A single server needs this step too.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
