@@ -99,7 +99,7 @@ fn bad_calls_end_in_a_failure() {
         ("for i = 1, 3 do set(i, string.rep('x', 4e5)) end", "can store at most 1048576 bytes"),
         ("call('user.add')", "needs a role"),
         ("ask('other', 1)", "no service other"),
-        ("timer('t', 1)", "needs a function named `event`"),
+        ("timer('t', 1)", "a timer needs the function event"),
         ("message.to = 'c@x'", "t.luau:2"),
         ("message.body = '\\0'", "U+0000"),
         ("message.body = string.rep('x', 1e5)", "can grow by"),
