@@ -411,3 +411,13 @@ fn removal_of_an_account_is_not_repeated_in_a_new_room_after_a_crash() {
         ]);
     }
 }
+
+#[test]
+fn recreated_room_of_a_group_notifies_a_member_who_was_banned() {
+    let (by, room) = (Actor::Operator, Room::Sales);
+    check(&[&[
+        Action::Affiliate { by, room, person: Bob, affiliation: Affiliation::Outcast },
+        Action::GroupMember { account: Bob, is_on: true },
+        Action::DestroyRoom { by, room },
+    ]]);
+}

@@ -211,7 +211,7 @@ impl Model {
         }
     }
 
-    /// The group's room is created again, empty.
+    /// The group's room is created again, empty. It notifies its members, also those whom the old room had banned.
     pub(super) fn destroy_room(&mut self, room: Room) {
         self.rooms.remove(&room);
         self.destroyed.insert(room);
@@ -222,6 +222,9 @@ impl Model {
             self.rooms.insert(room, RoomState::of_group());
             for person in self.group.clone() {
                 self.participant_mut(room, person).affiliation = Affiliation::Member;
+                if self.may_reach_through(room, None, person).is_possible() {
+                    self.notify(person);
+                }
             }
         }
     }
