@@ -421,3 +421,13 @@ fn recreated_room_of_a_group_notifies_a_member_who_was_banned() {
         Action::DestroyRoom { by, room },
     ]]);
 }
+
+#[test]
+fn presence_to_a_contact_gives_no_exemption_after_the_contact_ends() {
+    let (by, to) = (Remy.desk(), Alice.desk());
+    check(&[
+        &[Action::Befriend(Alice, Remy), Action::SendPresence { by: to, to: by }],
+        &[Action::Unfriend { by: to, contact: Remy }, rule(Rule::BlockListed(Remy), true)],
+        &[Action::SendPresence { by, to }, Action::Call { by, to }],
+    ]);
+}

@@ -10,8 +10,11 @@ impl Model {
         let reach = self.may_reach_device(by.person, to.person) & Verdict::open_if(may_be_withheld);
         self.send_to_device(by.person, to, reach);
         if !self.blocks(by.person, to.person) {
+            // Presence to somebody who sees it anyway gives no exemption that outlasts the contact.
+            let is_recorded = !self.is_contact(by.person, to.person);
             let recipients = self.account_mut(by.person).presence_recipients.entry(by).or_default();
-            recipients.insert(to.person, Verdict::open_if(may_be_withheld));
+            let recipient = recipients.entry(to.person).or_default();
+            *recipient = (*recipient | is_recorded) & Verdict::open_if(may_be_withheld);
         }
     }
 
