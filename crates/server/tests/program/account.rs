@@ -3,7 +3,7 @@
 use stentor_testkit::checked::PASSWORD;
 use stentor_testkit::mock_service::MockService;
 
-use crate::console::{ConsoleFixture, ConsoleResponse, JULIET, between, encoded, exchange};
+use crate::console_client::{ConsoleFixture, ConsoleResponse, JULIET, between, encoded, exchange};
 use crate::domains::{assert_succeeds, change_file};
 
 pub(crate) const ON: &[(&str, &str)] = &[("STENTOR__WEB__ACCOUNT", "true")];

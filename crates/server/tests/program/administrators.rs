@@ -6,7 +6,7 @@ use stentor_admin::second_factor::code;
 use stentor_testkit::checked::{PASSWORD, address, wait_for};
 use stentor_testkit::client::{TestClient, send_iq};
 
-use crate::console::{ConsoleFixture, JULIET, between, encoded, exchange};
+use crate::console_client::{ConsoleFixture, JULIET, between, encoded, exchange};
 use crate::domains::{self, assert_succeeds};
 
 const REMOVAL: &str = "<query xmlns='jabber:iq:register'><remove/></query>";

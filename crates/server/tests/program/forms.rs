@@ -1,6 +1,6 @@
 //! What the console's forms save, and how they read addresses.
 
-use crate::console::{ConsoleFixture, JULIET, between, encoded};
+use crate::console_client::{ConsoleFixture, JULIET, between, encoded};
 use crate::domains::{assert_fails, assert_succeeds};
 
 const ROOM: &str = "board@rooms.example.org";

@@ -13,6 +13,7 @@ mod bytestreams;
 mod columns;
 mod concerns;
 mod console;
+mod console_client;
 mod delegation;
 mod descriptors;
 mod disks;
@@ -49,6 +50,7 @@ mod storms;
 mod threads;
 mod trusted_cas;
 mod upgrade;
+mod user_pages;
 mod webhooks;
 
 use std::io::{Read, Write};

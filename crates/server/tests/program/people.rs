@@ -3,7 +3,7 @@
 use stentor_testkit::checked::{address, wait_for, web};
 use stentor_testkit::client::{TestClient, send_iq};
 
-use crate::console::{ConsoleFixture, JULIET};
+use crate::console_client::{ConsoleFixture, JULIET};
 
 const STAFF: &str = "username,password,name,groups\n\
     anna.mueller,a long password,,Sales Team\n\

@@ -8,7 +8,7 @@ use stentor_testkit::client::{TestClient, send_iq};
 use stentor_testkit::scram::{ClientChannelBinding, mac};
 
 use crate::account::{self, AccountBrowser};
-use crate::console::{ConsoleFixture, ConsoleLogin, JULIET, encoded, exchange};
+use crate::console_client::{ConsoleFixture, ConsoleLogin, JULIET, encoded, exchange};
 use crate::providers::{device_token, run, sasl2};
 use crate::{bytestreams, domains, scripts};
 use Entrance::{
