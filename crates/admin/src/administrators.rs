@@ -5,7 +5,7 @@ use stentor_entities::protocol::accounts::SetRole;
 
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
-use stentor_entities::account_status::GrantValidity;
+use stentor_entities::account_status::{GrantValidity, RoleScope};
 use stentor_entities::registry::RegistryRequest;
 use stentor_entities::user::{ROLE, collection};
 use stentor_xmpp::BareJid;
@@ -19,31 +19,23 @@ use crate::{AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Opera
 pub(crate) struct RoleGrant {
     v: u8,
     pub(crate) role: AdminRole,
-    pub(crate) domain: Option<String>,
-    /// Milliseconds since 1970 UTC.
-    pub(crate) since: u64,
-    /// When the role ends, because the token that granted it expires. Format level 4.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) expires: Option<u64>,
+    #[serde(flatten)]
+    pub(crate) scope: RoleScope,
 }
 
 impl RoleGrant {
     pub(crate) fn new(role: AdminRole, domain: Option<String>, expires: Option<u64>) -> Self {
-        Self { v: VERSION, role, domain, since: AdminContext::now(), expires }
-    }
-
-    fn is_expired(&self) -> bool {
-        self.expires.is_some_and(|expires| expires <= AdminContext::now())
+        Self { v: VERSION, role, scope: RoleScope { domain, since: AdminContext::now(), expires } }
     }
 
     /// True if it expires no earlier than `other`, or never.
     pub(crate) fn lasts_as_long_as(&self, other: &Self) -> bool {
-        self.expires.unwrap_or(u64::MAX) >= other.expires.unwrap_or(u64::MAX)
+        self.scope.expires.unwrap_or(u64::MAX) >= other.scope.expires.unwrap_or(u64::MAX)
     }
 
     /// True if it allows everything on the whole server, and does not expire.
     pub(crate) fn is_unlimited(&self) -> bool {
-        self.role == AdminRole::Administer && self.domain.is_none() && self.expires.is_none()
+        self.role == AdminRole::Administer && self.scope.domain.is_none() && self.scope.expires.is_none()
     }
 }
 
@@ -60,8 +52,14 @@ fn index_key(jid: &BareJid) -> [String; 2] {
 }
 
 impl AdminContext {
-    /// An account's rights, also if it is disabled or they have expired.
+    /// An account's rights, also if it is disabled. `None` if it has no role, or the role has ended.
     pub(crate) async fn role_grant(&self, jid: &BareJid) -> OperationResult<Option<RoleGrant>> {
+        let stored = self.stored_grant(jid).await?;
+        Ok(stored.filter(|grant| !grant.scope.has_ended(&self.hosts().domains, Self::now())))
+    }
+
+    /// The record of an account's role, also if the role has ended.
+    pub(crate) async fn stored_grant(&self, jid: &BareJid) -> OperationResult<Option<RoleGrant>> {
         let role = StoreQuery::Record { collection: collection::STATE, key: ROLE.into() };
         let results = self.read(EntityKey::User(jid.clone()), vec![role]).await?;
         let [QueryResult::Record(Some(role))] = &results[..] else { return Ok(None) };
@@ -98,10 +96,7 @@ impl AdminContext {
         grant: &RoleGrant,
     ) -> OperationResult<Option<RoleGrant>> {
         let Some(current) = self.role_grant(jid).await? else { return Ok(None) };
-        let is_same = current.role == grant.role
-            && current.domain == grant.domain
-            && !current.is_expired()
-            && self.is_same_domain_since(current.domain.as_deref(), current.since).await?;
+        let is_same = current.role == grant.role && current.scope.domain == grant.scope.domain;
         Ok(is_same.then_some(current))
     }
 
@@ -154,13 +149,12 @@ impl AdminContext {
         jid: &BareJid,
         issued_at: u64,
     ) -> OperationResult<Option<Caller>> {
-        let Some(grant) = self.role_grant(jid).await? else { return Ok(None) };
-        let is_valid = !grant.is_expired()
-            && issued_at >= grant.since
+        let Some(RoleGrant { role, scope, .. }) = self.role_grant(jid).await? else { return Ok(None) };
+        let is_valid = issued_at >= scope.since
             && self.require_open(jid.domain()).is_ok()
             && self.is_grant_valid(jid, issued_at).await?
-            && self.is_same_domain_since(grant.domain.as_deref(), grant.since).await?;
-        let caller = Caller::new(CallerIdentity::Account(jid.clone()), grant.role, grant.domain);
-        Ok(is_valid.then_some(Caller { expires: grant.expires, ..caller }))
+            && self.is_same_domain_since(scope.domain.as_deref(), scope.since);
+        let caller = Caller::new(CallerIdentity::Account(jid.clone()), role, scope.domain);
+        Ok(is_valid.then_some(Caller { expires: scope.expires, ..caller }))
     }
 }

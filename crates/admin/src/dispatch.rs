@@ -87,7 +87,7 @@ impl AdminContext {
     /// The account has rights that the caller lacks, or the store has not responded.
     pub async fn require_rights_over(&self, caller: &Caller, subject: &BareJid) -> OperationResult<()> {
         match self.role_grant(subject).await? {
-            Some(grant) if !caller.has_rights(grant.role, grant.domain.as_deref()) => {
+            Some(grant) if !caller.has_rights(grant.role, grant.scope.domain.as_deref()) => {
                 Err(ControlError::forbidden(format!(
                     "{subject} has rights that you do not have; ask an administrator who has those rights"
                 )))

@@ -107,9 +107,9 @@ impl AdminContext {
             LoginPrincipal::Token(id) | LoginPrincipal::Link(id) => match self.token_with_id(id).await? {
                 // The token of a link only measures the login. It does not limit the tokens that are created in it.
                 Some(token) if matches!(principal, LoginPrincipal::Link(_)) => {
-                    Ok(self.caller_for_token(token).await?.map(|caller| Caller { expires: None, ..caller }))
+                    Ok(self.caller_for_token(token).map(|caller| Caller { expires: None, ..caller }))
                 }
-                Some(token) => self.caller_for_token(token).await,
+                Some(token) => Ok(self.caller_for_token(token)),
                 None => Ok(None),
             },
             LoginPrincipal::Account { .. } => match self.principal_account(principal).await? {

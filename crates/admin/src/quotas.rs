@@ -126,10 +126,7 @@ impl AdminContext {
             .rate_limits
             .admit(text, address, Instant::now())
             .map_err(ControlError::too_many_requests)?;
-        let caller = match self.token_with_secret(text).await? {
-            Some(token) => self.caller_for_token(token).await?,
-            None => None,
-        };
+        let caller = self.token_with_secret(text).await?.and_then(|token| self.caller_for_token(token));
         self.quotas.rate_limits.record_token_check(text, address, caller.is_some(), Instant::now());
         Ok(caller)
     }

@@ -82,9 +82,11 @@ impl AdminContext {
     /// The domain has too many tokens, or the store did not respond.
     pub async fn store_token(&self, token: &ApiToken) -> OperationResult<()> {
         let others = self.registry_records(&index(token.domain.as_deref()), "", TOKENS_MAX).await?;
-        let expired = others.iter().filter_map(|record| decode::<ApiToken>(&record.key, &record.value));
-        let start = self.domain_start_time(token.domain.as_deref()).await?;
-        let expired: Vec<_> = expired.filter(|token| token.is_expired() || token.created < start).collect();
+        let decoded = others.iter().filter_map(|record| decode::<ApiToken>(&record.key, &record.value));
+        let has_ended = |other: &ApiToken| {
+            other.is_expired() || self.is_domain_removed_since(other.domain.as_deref(), other.created)
+        };
+        let expired: Vec<_> = decoded.filter(has_ended).collect();
         if others.len() - expired.len() >= TOKENS_MAX {
             let message = format!(
                 "the limit of {TOKENS_MAX} tokens for the server or the domain is reached: revoke some"
@@ -132,15 +134,11 @@ impl AdminContext {
     }
 
     /// The holder of a token. `None` if it has expired, or its domain was removed.
-    ///
-    /// # Errors
-    /// The store did not respond.
-    pub async fn caller_for_token(&self, token: ApiToken) -> OperationResult<Option<Caller>> {
+    pub fn caller_for_token(&self, token: ApiToken) -> Option<Caller> {
         let is_valid =
-            !token.is_expired() && self.is_same_domain_since(token.domain.as_deref(), token.created).await?;
+            !token.is_expired() && self.is_same_domain_since(token.domain.as_deref(), token.created);
         let ApiToken { id, name, role, domain, expires, .. } = token;
-        Ok(is_valid
-            .then(|| Caller { expires, ..Caller::new(CallerIdentity::Token { id, name }, role, domain) }))
+        is_valid.then(|| Caller { expires, ..Caller::new(CallerIdentity::Token { id, name }, role, domain) })
     }
 
     /// The tokens after an id: those of a domain, or all.

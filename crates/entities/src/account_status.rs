@@ -4,7 +4,7 @@
 //! invitation, a device's token. Disabling, a new password and another person at the provider end the account's
 //! *generation*, and with it all earlier grants. So enabling the account again restores none of them.
 
-use crate::stored;
+use crate::{DomainTable, stored};
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::{CREDENTIALS, DISABLED};
 use serde::{Deserialize, Serialize};
@@ -54,6 +54,31 @@ impl AccountStatus {
             Self { is_disabled: false, is_closed: false, .. } => Ok(()),
             _ => Err(InactiveAccountError::Disabled),
         }
+    }
+}
+
+/// Where and when an administrative role applies. It is part of the account's record [`ROLE`](crate::user::ROLE).
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RoleScope {
+    /// The domain to which the role is limited. It need not be the account's own.
+    pub domain: Option<String>,
+    /// When the role was granted, in milliseconds since 1970 UTC.
+    pub since: u64,
+    /// When the role ends, because the token that granted it expires. Format level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires: Option<u64>,
+}
+
+impl RoleScope {
+    /// True if the role's domain was removed after the role was granted.
+    pub fn is_for_removed_domain(&self, domains: &DomainTable) -> bool {
+        self.domain.as_deref().is_some_and(|domain| domains.is_removed_since(domain, self.since))
+    }
+
+    /// True if the role has expired at `now`, or its domain was removed. Its record stays, but the account then
+    /// counts as one without a role.
+    pub fn has_ended(&self, domains: &DomainTable, now: u64) -> bool {
+        self.expires.is_some_and(|expires| expires <= now) || self.is_for_removed_domain(domains)
     }
 }
 

@@ -79,18 +79,14 @@ impl JobContext {
         }
     }
 
-    /// The time before which everything about a domain belongs to a removed one with the same name. Another tenant may
-    /// have had it.
-    pub async fn domain_start_time(&self, domain: Option<&str>) -> ControlResult<u64> {
-        let Some(domain) = domain else { return Ok(0) };
-        Ok(crate::domains::last_removal(&self.administration, domain)
-            .await?
-            .map_or(0, |at| at.saturating_add(1)))
+    /// True if `domain` was removed at or after `time`. `None` stands for the whole server, which is never removed.
+    pub fn is_domain_removed_since(&self, domain: Option<&str>, time: u64) -> bool {
+        domain.is_some_and(|domain| self.hosts().domains.is_removed_since(domain, time))
     }
 
     /// True if `domain` is served, and was not removed since the time at which rights for it were granted.
-    pub async fn is_same_domain_since(&self, domain: Option<&str>, since: u64) -> ControlResult<bool> {
+    pub fn is_same_domain_since(&self, domain: Option<&str>, since: u64) -> bool {
         let is_served = domain.is_none_or(|domain| self.hosts().domains.host(domain).is_some());
-        Ok(is_served && self.domain_start_time(domain).await? <= since)
+        is_served && !self.is_domain_removed_since(domain, since)
     }
 }

@@ -73,7 +73,7 @@ impl Operation for Grant {
                 return Done::OK;
             }
             // A login ends if it is older than the role, so an extended role keeps its time.
-            grant.since = current.since;
+            grant.scope.since = current.scope.since;
         }
         let is_allowed = self.force || grant.is_unlimited();
         let _guard = context
@@ -142,21 +142,21 @@ impl Operation for List {
                 .administrators(caller.domain.as_deref(), after.as_ref(), CONTROL_PAGE_ENTRIES_MAX)
                 .await?;
             for jid in &listed {
-                let Some(grant) = context.role_grant(jid).await? else { continue };
-                let domains = caller.domain.as_ref().zip(grant.domain.as_ref());
+                let Some(grant) = context.stored_grant(jid).await? else { continue };
+                let domains = caller.domain.as_ref().zip(grant.scope.domain.as_ref());
                 let is_for_other_domain = domains.is_some_and(|(own, granted)| own != granted);
                 if is_for_other_domain
-                    || grant.since < context.domain_start_time(grant.domain.as_deref()).await?
+                    || grant.scope.is_for_removed_domain(&context.hosts().domains)
                 {
                     continue;
                 }
-                let since = AdminContext::timestamp(grant.since);
+                let since = AdminContext::timestamp(grant.scope.since);
                 entries.push(AdministratorEntry {
                     jid: jid.to_string(),
                     role: grant.role,
-                    domain: grant.domain,
+                    domain: grant.scope.domain,
                     since,
-                    expires: grant.expires.map(AdminContext::timestamp),
+                    expires: grant.scope.expires.map(AdminContext::timestamp),
                     has_second_factor: context.second_factor_since(jid).await?.is_some(),
                     is_disabled: is_disabled(context, jid).await?,
                 });

@@ -87,11 +87,11 @@ impl Operation for List {
         let limit = (self.limit as usize).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
         let is_filtered = self.by.is_some() || self.operation.is_some() || self.about.is_some();
         let batch = if is_filtered { CONTROL_PAGE_ENTRIES_MAX } else { limit } + 1;
-        // A tenant does not see the entries of an earlier one with the same domain.
-        let start = context.domain_start_time(caller.domain.as_deref()).await?;
         let entry = |row: &LogRow| {
             let AuditRecord { at, event, .. } = decode("audit log", &row.value)?;
-            (at >= start && self.matches(&event)).then(|| AuditEntry {
+            // A tenant does not see the entries of an earlier one with the same domain.
+            let is_visible = !context.is_domain_removed_since(caller.domain.as_deref(), at);
+            (is_visible && self.matches(&event)).then(|| AuditEntry {
                 id: row.id.0,
                 time: AdminContext::timestamp(at),
                 event,

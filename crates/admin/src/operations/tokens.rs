@@ -154,7 +154,7 @@ impl Operation for List {
             has_more = page.len() == CONTROL_PAGE_ENTRIES_MAX;
             for token in page {
                 after.clone_from(&token.id);
-                if token.created >= context.domain_start_time(token.domain.as_deref()).await? {
+                if !context.is_domain_removed_since(token.domain.as_deref(), token.created) {
                     tokens.push(token);
                 }
             }

@@ -52,6 +52,8 @@ pub struct DomainTable {
     profile_counts: BTreeMap<Box<str>, usize>,
     /// The rules of the hosts that have some.
     rules: Map<Arc<str>, Arc<HostRules>, BLOCK_SIZE>,
+    /// The [time of the last removal](DomainRecord::removed_at) of each domain that was ever removed.
+    removals: Map<Arc<str>, u64, BLOCK_SIZE>,
 }
 
 /// The hosts of the configuration.
@@ -106,6 +108,7 @@ impl DomainTable {
             transitional: Map::new(),
             profile_counts: BTreeMap::new(),
             rules: Map::new(),
+            removals: Map::new(),
         }
     }
 
@@ -144,6 +147,9 @@ impl DomainTable {
         if let Some(before) = &before {
             self.remove_host(before);
         }
+        if let Some(removed_at) = record.removed_at {
+            self.removals.insert_cow(record.domain.as_str().into(), removed_at);
+        }
         if record.state != DomainState::Removed {
             let host = Arc::new(VirtualHost::from_record(record));
             for role in [DomainRole::Accounts, DomainRole::Rooms, DomainRole::Nodes] {
@@ -155,6 +161,13 @@ impl DomainTable {
             *self.profile_counts.entry(record.profile.as_str().into()).or_default() += 1;
         }
         before.filter(|before| record.state.is_closed() && !before.state.is_closed())
+    }
+
+    /// True if a domain was removed at or after `time`, in milliseconds since 1970 UTC. Then a token, a role or an audit
+    /// entry from that time belongs to the removed domain, even if the name is served again, as a stored domain or as a
+    /// host of the configuration.
+    pub fn is_removed_since(&self, domain: &str, time: u64) -> bool {
+        self.removals.get(domain).is_some_and(|removed_at| time <= *removed_at)
     }
 
     /// Applies rules from the catalog.

@@ -128,8 +128,8 @@ pub struct User {
     account: Option<AccountMetadata>,
     /// An operator has disabled the account.
     disabled: Option<Box<DisabledRecord>>,
-    /// True if an operator has given the account a role (XEP-0133).
-    has_role: bool,
+    /// Set if an operator has given the account a role (XEP-0133). The role may have ended.
+    role: Option<Box<crate::account_status::RoleScope>>,
     /// Set if the account was imported, or is being imported.
     imported: Option<Box<crate::transfer::ImportState>>,
     /// Set once a backend has submitted a stanza with an idempotency key.
@@ -202,7 +202,7 @@ impl Entity for User {
             host,
             account: None,
             disabled: None,
-            has_role: false,
+            role: None,
             imported: None,
             receipts: None,
             roster: Roster::default(),

@@ -176,12 +176,9 @@ fn decode_domain(record: &StoredRecord) -> ControlResult<DomainRecord> {
     }
 }
 
-/// The time up to which the uploaded files of a domain belong to a removed one, in milliseconds since 1970 UTC.
+/// The time up to which the uploaded files of a domain belong to a removed one, in milliseconds since 1970 UTC. That
+/// also holds if the name is now a host of the configuration.
 pub async fn last_removal(runtime_handle: &RuntimeHandle, domain: &str) -> ControlResult<Option<u64>> {
-    if runtime_handle.hosts().domains.host(domain).is_some_and(|served| served.host.profile_name().is_none())
-    {
-        return Ok(None);
-    }
     let Some(record) = read_domains(runtime_handle.store(), &[domain.to_owned()]).await?.domains.pop() else {
         return Ok(None);
     };

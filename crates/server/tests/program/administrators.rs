@@ -1,4 +1,4 @@
-//! The accounts that have a role: the last administrator, roles that expire, and recovery codes.
+//! The accounts that have a role: the last administrator, roles that end, and recovery codes.
 
 use serde_json::{Value, json};
 use stentor_admin::AdminContext;
@@ -70,6 +70,50 @@ fn last_administrator_goes_only_by_force() {
     assert_succeeds(server, &format!("user enable {BOSS}"));
     assert_succeeds(server, &format!("admin remove {BOSS}"));
     drop(boss);
+    console.stop(&[]);
+}
+
+#[test]
+fn role_and_token_end_with_their_domain_however_its_name_is_served_again() {
+    const CLUB: &str = "club.example";
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    domains::change_file(server, |text| text + domains::PROFILE);
+    assert_succeeds(server, "reload");
+    domains::add(server, CLUB, "");
+    assert_succeeds(server, &format!("admin add {JULIET} --role read --domain {CLUB}"));
+    let [own_token, club_token] = ["example.org", CLUB]
+        .map(|domain| console.run(&format!("token create test --role administer --domain {domain}"), "token"));
+    let enable = || call_api(&console, &own_token, "user.enable", &json!({ "jid": JULIET }));
+    let whoami = |token: &str| call_api(&console, token, "whoami", &json!({}));
+    assert!(enable().contains("has rights that you do not have"));
+    assert!(whoami(&club_token).contains(CLUB));
+
+    let assert_ended = |when: &str| {
+        let response = enable();
+        assert!(response.contains("\"done\":true"), "{when}: {response}");
+        assert!(whoami(&club_token).contains("unauthorized"), "{when}");
+        assert_eq!(server.run_json(&["admin", "list"]), json!([]), "{when}");
+        assert!(!server.run_json(&["token", "list"]).to_string().contains(CLUB), "{when}");
+    };
+    assert_succeeds(server, &format!("domain remove {CLUB} --wait"));
+    assert_ended("removed");
+    domains::add(server, CLUB, "");
+    assert_ended("stored again");
+    assert_succeeds(server, &format!("domain remove {CLUB} --wait"));
+    let host = format!("\n[[host]]\ndomain = '{CLUB}'\ncertificate = '{CLUB}.crt'\nkey = '{CLUB}.key'\n");
+    domains::change_file(server, |text| text + &host);
+    assert_succeeds(server, "reload");
+    assert_ended("a host of the configuration");
+
+    let new_token = console.run(&format!("token create new --role administer --domain {CLUB}"), "token");
+    let audit = call_api(&console, &new_token, "audit", &json!({}));
+    assert!(audit.contains("token.create") && !audit.contains("admin.grant"), "{audit}");
+    let console = ConsoleFixture::from_server(console.server.kill_and_restart());
+    assert!(call_api(&console, &club_token, "whoami", &json!({})).contains("unauthorized"));
+    let mut juliet = TestClient::bound(&console.server, address("ended role"), &format!("{JULIET}/a"));
+    juliet.send(&format!("<iq type='set' id='remove'>{REMOVAL}</iq>"));
+    assert!(juliet.read_to_end().contains("type='result'"));
     console.stop(&[]);
 }
 

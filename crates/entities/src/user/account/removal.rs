@@ -49,7 +49,7 @@ impl User {
         effects: &mut Effects,
     ) -> HandlerResult {
         let users_may_delete = self.host.as_ref().is_some_and(|host| host.users_delete_account);
-        check_self_removal(users_may_delete, self.has_role)
+        check_self_removal(users_may_delete, self.has_role(request.now))
             .map_err(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()))?;
         let finish = |user: &mut Self, request: &IqRequest<'_>, effects: &mut Effects| {
             if let Some(index) = request.origin.client() {

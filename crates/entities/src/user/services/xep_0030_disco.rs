@@ -29,14 +29,14 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 impl User {
     /// Some programs look for an administrator's commands at the administrator's own address.
     fn own_info(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
-        let node = if self.has_role { request.payload.attribute("node") } else { None };
+        let node = if self.has_role(request.now) { request.payload.attribute("node") } else { None };
         let about = node.and_then(|node| commands::disco_info(self, request, node, effects));
         about.unwrap_or_else(|| self.account_info(request, effects))
     }
 
     fn own_items(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
         match request.payload.attribute("node") {
-            Some(ns::COMMANDS) if self.has_role => commands::list_commands(self, request, effects),
+            Some(ns::COMMANDS) if self.has_role(request.now) => commands::list_commands(self, request, effects),
             Some(ns::COMMANDS) => items(request),
             _ => no_items(self, request, effects),
         }

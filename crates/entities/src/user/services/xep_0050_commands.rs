@@ -47,7 +47,7 @@ pub(super) fn list_commands(user: &User, request: &IqRequest<'_>, effects: &mut 
         let item = query.open("item", ns::DISCO_ITEMS).attr("jid", user.jid.domain());
         item.attr("node", command.node).attr("name", command.name).close()
     });
-    if user.has_role && is_served(user, request) {
+    if user.has_role(request.now) && is_served(user, request) {
         return administration::forward_to_server(user, request, Some(&menu.build()), effects);
     }
     Ok(HandlerResponse::Payload(menu.build()))

@@ -3,20 +3,22 @@
 //! An account that an operator has given a role has a record, so the role ends with the account. Such an account passes
 //! its administrators' commands to the server, which checks the role, and responds to the client.
 
+use crate::account_status::RoleScope;
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::SetRole;
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
-use stentor_engine::Effects;
+use stentor_engine::{Effects, Now};
 use stentor_xml::Element;
 use stentor_xmpp::StanzaCondition;
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     requests: &[(IqTarget::Operator, SetRole::NAMESPACE, set_role)],
-    records: &[(ROLE, |user, _| user.has_role = true)],
-    on_removed: |user, _, _| user.has_role = false,
+    records: &[(ROLE, |user, record| user.role = Some(decode_scope(record)))],
+    on_removed: |user, _, _| user.role = None,
     ..ProtocolFeature::named("XEP-0133", "Service Administration", "1.3.1")
 };
 
@@ -27,12 +29,26 @@ pub const STANDARD_NODES: &str = "http://jabber.org/protocol/admin#";
 /// The beginning of the nodes that are named by an operation.
 pub const OPERATION_NODES: &str = "urn:stentor:operation#";
 
+impl User {
+    /// True if the account has a role that has not ended.
+    pub(crate) fn has_role(&self, now: Now) -> bool {
+        self.role.as_ref().is_some_and(|scope| !scope.has_ended(&self.hosts.domains, now.unix))
+    }
+}
+
+/// Decodes the scope in the record [`ROLE`]. A damaged record counts as a role that does not end.
+fn decode_scope(record: &[u8]) -> Box<RoleScope> {
+    stored::decode(record).unwrap_or_default()
+}
+
 fn set_role(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     let SetRole { record } = request.decode()?;
-    user.has_role = !record.is_empty();
-    match user.has_role {
-        true => effects.put(STATE, ROLE, record),
-        false => effects.delete(STATE, ROLE),
+    if record.is_empty() {
+        user.role = None;
+        effects.delete(STATE, ROLE);
+    } else {
+        user.role = Some(decode_scope(record.as_bytes()));
+        effects.put(STATE, ROLE, record);
     }
     Ok(HandlerResponse::Empty)
 }
@@ -51,7 +67,7 @@ pub(super) fn forward_to_server(
     effects: &mut Effects,
 ) -> HandlerResult {
     // 6
-    if !user.has_role {
+    if !user.has_role(request.now) {
         return Err(StanzaCondition::Forbidden.into());
     }
     let mut stanza = request.stanza.clone();

@@ -3,6 +3,7 @@
 use crate::Scenario;
 use crate::scenario::SENDERS_RETENTION_SECONDS;
 use stentor_engine::{Collection, CommandReply, EntityCommand};
+use stentor_entities::DomainState;
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::{DisableAccount, EnableUnlessSuspended, SetRole, SuspendAccount};
 use stentor_entities::user::SUSPENDED;
@@ -129,6 +130,31 @@ fn client_cannot_remove_an_account_with_a_role_or_against_the_settings() {
         let response = scenario.take(A).concat();
         assert!(response.contains("<not-allowed") && response.contains(expected), "{response}");
         assert_ne!(scenario.command("alice@a.example", EntityCommand::Describe), CommandReply::NotFound);
+    }
+}
+
+#[test]
+fn client_removes_an_account_whose_role_has_ended() {
+    use DomainState::{Closed, Open, Removed};
+    const OF_CLUB: &str = r#"{"v":1,"role":"read","domain":"club.example","since":1}"#;
+    const EXPIRED: &str = r#"{"v":1,"role":"read","domain":null,"since":1,"expires":2}"#;
+    for (role, states_of_club, has_ended) in [
+        (OF_CLUB, &[Open, Closed][..], false),
+        (OF_CLUB, &[Open, Removed], true),
+        (OF_CLUB, &[Open, Removed, Open], true),
+        (EXPIRED, &[], true),
+    ] {
+        let mut scenario = Scenario::new();
+        scenario.changes_profile(|profile| profile.users_delete_account = true);
+        scenario.come_online(&[A]);
+        let set_role = SetRole { record: role.to_owned() };
+        scenario.command("alice@a.example", EntityCommand::Request(set_role.to_iq()));
+        for state in states_of_club {
+            scenario.stores_domain("club.example", *state);
+        }
+        scenario.sends(A, REMOVE);
+        let is_removed = scenario.command("alice@a.example", EntityCommand::Describe) == CommandReply::NotFound;
+        assert_eq!(is_removed, has_ended, "{role} {states_of_club:?}");
     }
 }
 

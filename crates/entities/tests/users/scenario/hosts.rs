@@ -59,6 +59,9 @@ impl super::Scenario {
     pub(crate) fn stores_domain(&mut self, domain: &str, state: DomainState) {
         let mut record = DomainRecord::new(domain, "default", None);
         record.state = state;
+        if state == DomainState::Removed {
+            record.removed_at = Some(self.now.unix);
+        }
         let domains = &mut self.hosts_mut().domains;
         domains.set_profiles([("default".into(), HostProfile::default())]);
         domains.apply_record(&record);
