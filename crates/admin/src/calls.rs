@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaKind, ns};
 use tokio::runtime::Handle;
 
 use crate::limits::TRANSFER_ACCESS_CHECK_INTERVAL;
-use crate::submit::IdempotentRequest;
+use crate::submit::{IdempotentRequest, set_default_idempotency_key};
 use crate::{
     AdminContext, AdminRole, Caller, CallerIdentity, ControlError, OperationEntry, OperationResult, ad_hoc,
 };
@@ -84,10 +84,10 @@ impl AdminContext {
             ControlError::forbidden("the script no longer has a role; set `role` in its [[script]] section")
         })?;
         let domain = settings.filter(|settings| !settings.domains.is_empty()).map(|_| host);
-        if OperationEntry::find(&operation)?.fields().iter().any(|field| field.name == "idempotency_key")
+        if OperationEntry::find(&operation)?.accepts_idempotency_key()
             && let Value::Object(input) = &mut input
         {
-            input.entry("idempotency_key").or_insert(id.into());
+            set_default_idempotency_key(input, &id);
         }
         self.dispatch(&Caller::new(CallerIdentity::Script(script), role, domain), &operation, input)
             .await

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery, StoredRecord};
 use stentor_entities::submission::{RECEIPTS, StanzaSubmission, SubmissionReceipt};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
@@ -15,10 +16,29 @@ use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 use crate::limits::{IDEMPOTENCY_KEY_BYTES_MAX, RECEIPT_SWEEP_BATCH_SIZE, RECEIPT_TTL};
 use crate::requests::check_reply;
 use crate::tokens::digest;
-use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
+use crate::{AdminContext, ControlError, ControlErrorKind, OperationEntry, OperationResult};
+
+/// The field of an input that holds its idempotency key.
+const IDEMPOTENCY_FIELD: &str = "idempotency_key";
 
 /// The receipt names of this process's requests in flight. The limits on running operations bound their number.
 static IN_FLIGHT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+impl OperationEntry {
+    /// True if its input has the field [`IDEMPOTENCY_FIELD`].
+    pub(crate) fn accepts_idempotency_key(&self) -> bool {
+        let command = (self.arguments)(clap::Command::new(""));
+        command.get_arguments().any(|argument| argument.get_id() == IDEMPOTENCY_FIELD)
+    }
+}
+
+/// Gives an input this idempotency key, unless it has its own. Many serializers write `null` for an unset field, so
+/// that counts as none.
+pub(crate) fn set_default_idempotency_key(input: &mut Map<String, Value>, key: &str) {
+    if input.get(IDEMPOTENCY_FIELD).is_none_or(Value::is_null) {
+        input.insert(IDEMPOTENCY_FIELD.to_owned(), key.into());
+    }
+}
 
 /// A stanza that is on disk.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]

@@ -20,11 +20,12 @@ pub use lists::next_cursor;
 
 use crate::limits::HTTP_BODY_TIMEOUT;
 use crate::listener::client_address;
+use crate::submit::set_default_idempotency_key;
 use crate::{AdminContext, Caller, ControlError, OperationEntry, json, read_body};
 
-/// The header that stands for the field [`IDEMPOTENCY_FIELD`].
+/// The header that stands for the field `idempotency_key`. If a request has both, the field counts, because some HTTP
+/// clients add the header on their own.
 const IDEMPOTENCY_HEADER: &str = "Idempotency-Key";
-const IDEMPOTENCY_FIELD: &str = "idempotency_key";
 
 /// An error response.
 struct ApiError {
@@ -172,19 +173,13 @@ async fn input(
         ApiError::new(408, "timed-out", "timed out waiting for the request body; send the request again")
     })?;
     let mut fields = json::read(&bytes?.ok_or_else(too_large)?)?;
-    if accepts_idempotency_key(entry)
+    if entry.accepts_idempotency_key()
         && let Some(key) = header(IDEMPOTENCY_HEADER)
     {
         let key = key
             .to_str()
             .map_err(|_| ControlError::bad_request("an idempotency key in a header must be ASCII"))?;
-        fields.entry(IDEMPOTENCY_FIELD).or_insert_with(|| key.into());
+        set_default_idempotency_key(&mut fields, key);
     }
     Ok(fields.into())
-}
-
-fn accepts_idempotency_key(entry: &OperationEntry) -> bool {
-    (entry.arguments)(clap::Command::new(""))
-        .get_arguments()
-        .any(|argument| argument.get_id() == IDEMPOTENCY_FIELD)
 }

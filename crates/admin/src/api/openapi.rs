@@ -3,7 +3,7 @@
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::{IDEMPOTENCY_HEADER, accepts_idempotency_key, events, lists};
+use super::{IDEMPOTENCY_HEADER, events, lists};
 use crate::{OPERATIONS, OperationEffect, OperationEntry};
 
 /// The statuses of refusals, with their meanings.
@@ -153,7 +153,7 @@ fn path(entry: &OperationEntry, name: &str, output: &Value) -> Value {
             "description": format!("{help}\n\nRequires the role `{}`.", metadata.role),
             "x-role": metadata.role,
             "x-effect": effect,
-            "parameters": Vec::from_iter(accepts_idempotency_key(entry).then_some(key)),
+            "parameters": Vec::from_iter(entry.accepts_idempotency_key().then_some(key)),
             "requestBody": {
                 "required": input.get("required").is_some(),
                 "content": { "application/json": { "schema": input } },

@@ -63,6 +63,14 @@ fn accepted_request_survives_a_kill_and_retry_is_idempotent() {
             (200, json!({ "id": id, "is_repeat": true })),
             "{operation}"
         );
+        // `null` is no key, so the header counts. A key in the body overrides the header.
+        for (in_header, in_body) in [("k", Value::Null), ("other", json!("k"))] {
+            let mut input = input.clone();
+            input["idempotency_key"] = in_body;
+            let header = format!("Idempotency-Key: {in_header}\r\n");
+            let response = api.send_raw(&request(&api.token, operation, &header, &input.to_string()));
+            assert_eq!(response, (200, json!({ "id": id, "is_repeat": true })), "{operation} {input}");
+        }
         let other = serde_json::from_str(&input.to_string().replace("once", "other")).unwrap();
         assert_eq!(send(&api, operation, &other).0, 422, "{operation}");
     }
