@@ -4,9 +4,9 @@
 //! invitation, a device's token. Disabling, a new password and another person at the provider end the account's
 //! *generation*, and with it all earlier grants. So enabling the account again restores none of them.
 
-use crate::{DomainTable, stored};
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::{CREDENTIALS, DISABLED};
+use crate::{DomainTable, stored};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{QueryResult, StoreQuery};
 

@@ -61,3 +61,19 @@ fn with_list(object: &mut Map<String, Value>) -> Option<(&mut Map<String, Value>
     let list = if key == "entries" { None } else { object.get(key).cloned() };
     Some((object, list))
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::OPERATIONS;
+
+    #[test]
+    fn manual_names_each_operation_that_returns_an_array() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/api.md");
+        let manual = std::fs::read_to_string(path).unwrap();
+        let paragraph = manual.split("\n\n").find(|paragraph| paragraph.contains("`.page`")).unwrap();
+        for entry in OPERATIONS.iter().filter(|entry| !entry.metadata.is_local) {
+            let name = entry.metadata.name;
+            assert_eq!(paragraph.contains(&format!("`{name}`")), entry.returns_array(), "{name}");
+        }
+    }
+}

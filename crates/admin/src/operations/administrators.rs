@@ -145,9 +145,7 @@ impl Operation for List {
                 let Some(grant) = context.stored_grant(jid).await? else { continue };
                 let domains = caller.domain.as_ref().zip(grant.scope.domain.as_ref());
                 let is_for_other_domain = domains.is_some_and(|(own, granted)| own != granted);
-                if is_for_other_domain
-                    || grant.scope.is_for_removed_domain(&context.hosts().domains)
-                {
+                if is_for_other_domain || grant.scope.is_for_removed_domain(&context.hosts().domains) {
                     continue;
                 }
                 let since = AdminContext::timestamp(grant.scope.since);

@@ -82,8 +82,9 @@ fn role_and_token_end_with_their_domain_however_its_name_is_served_again() {
     assert_succeeds(server, "reload");
     domains::add(server, CLUB, "");
     assert_succeeds(server, &format!("admin add {JULIET} --role read --domain {CLUB}"));
-    let [own_token, club_token] = ["example.org", CLUB]
-        .map(|domain| console.run(&format!("token create test --role administer --domain {domain}"), "token"));
+    let [own_token, club_token] = ["example.org", CLUB].map(|domain| {
+        console.run(&format!("token create test --role administer --domain {domain}"), "token")
+    });
     let enable = || call_api(&console, &own_token, "user.enable", &json!({ "jid": JULIET }));
     let whoami = |token: &str| call_api(&console, token, "whoami", &json!({}));
     assert!(enable().contains("has rights that you do not have"));

@@ -36,7 +36,9 @@ impl User {
 
     fn own_items(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
         match request.payload.attribute("node") {
-            Some(ns::COMMANDS) if self.has_role(request.now) => commands::list_commands(self, request, effects),
+            Some(ns::COMMANDS) if self.has_role(request.now) => {
+                commands::list_commands(self, request, effects)
+            }
             Some(ns::COMMANDS) => items(request),
             _ => no_items(self, request, effects),
         }

@@ -153,7 +153,8 @@ fn client_removes_an_account_whose_role_has_ended() {
             scenario.stores_domain("club.example", *state);
         }
         scenario.sends(A, REMOVE);
-        let is_removed = scenario.command("alice@a.example", EntityCommand::Describe) == CommandReply::NotFound;
+        let is_removed =
+            scenario.command("alice@a.example", EntityCommand::Describe) == CommandReply::NotFound;
         assert_eq!(is_removed, has_ended, "{role} {states_of_club:?}");
     }
 }
