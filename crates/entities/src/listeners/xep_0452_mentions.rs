@@ -6,13 +6,13 @@ use crate::protocol::InternalElement;
 use crate::protocol::rooms::{MentionWithdrawal, PendingMention, add_author};
 use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
 use crate::stanza::xep_0297_forwarding::ForwardedMessage;
+use crate::stanza::xep_0452_mentions::{NS, mentioning_id};
 use crate::user::{AccountListener, AccountView, FilterStage, FilterStep};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityKey, FormatLevel, LogId};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
-const NS: &str = "urn:xmpp:mmn:0";
 const REFERENCES: &str = "urn:xmpp:reference:0";
 /// How far an account's clock may be behind a room's: a day, as a difference of log ids.
 const CLOCK_SKEW_MAX: u64 = (24 * 3_600 * 1_000) << LogId::SERIAL_BITS;
@@ -79,9 +79,8 @@ impl AccountListener for AccountMentions {
         if account.hosts().is_room_service(room.domain()) {
             // A notification is not older than its message, so earlier entries are not read.
             let after = LogId(oldest.0.saturating_sub(CLOCK_SKEW_MAX));
-            let sender = room.clone();
             account.delete_received(room, after, move |message| {
-                mentioning_id(message, &sender).is_some_and(|id| ids.contains(&id))
+                mentioning_id(message).is_some_and(|id| ids.contains(&id))
             });
         }
         FilterStep::CONSUMED
@@ -91,16 +90,6 @@ impl AccountListener for AccountMentions {
 /// True for the message with which a room tells an absent member or a subscriber that it was destroyed.
 fn is_end_notice(stanza: &Stanza) -> bool {
     stanza.child("x", ns::MUC_USER).is_some_and(|x| x.child("destroy", ns::MUC_USER).is_some())
-}
-
-/// The archive id of the room's message that a notification forwards.
-fn mentioning_id(notification: &Stanza, room: &Jid) -> Option<String> {
-    let mentions = notification.child("mentions", NS)?;
-    let message = mentions.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?;
-    let stanza_id = message.children().find(|child| {
-        child.is("stanza-id", ns::STANZA_IDS) && child.attribute("by") == Some(room.as_str())
-    })?;
-    stanza_id.attribute("id").map(str::to_owned)
 }
 
 impl RoomView<'_, MentionListener> {

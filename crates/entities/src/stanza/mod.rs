@@ -10,3 +10,4 @@ pub(crate) mod xep_0115_caps;
 pub(crate) mod xep_0203_delay;
 pub(crate) mod xep_0297_forwarding;
 pub(crate) mod xep_0334_hints;
+pub(crate) mod xep_0452_mentions;

@@ -49,6 +49,11 @@ impl PushRegistration {
         Ok(())
     }
 
+    /// True if the message with this archive id has a queued notification, or has had the last one.
+    pub(super) fn has_notification_for(&self, id: &str) -> bool {
+        self.last_id.as_deref() == Some(id) || self.waiting.iter().any(|queued| queued.id.as_deref() == Some(id))
+    }
+
     /// Until when the request in flight blocks the next one.
     pub(super) fn busy_until(&self) -> u64 {
         self.in_flight.as_ref().map_or(0, |in_flight| in_flight.timeout_at)
@@ -71,10 +76,10 @@ impl PushView<'_> {
         let (push, _, out) = self.split();
         let Some(client) = push.client(number) else { return };
         // A subscriber who is in the room receives a message twice.
-        if notification.id.is_some() {
-            let last_id = std::mem::replace(&mut client.last_id, notification.id.clone());
-            if last_id == notification.id || client.waiting.iter().any(|queued| queued.id == notification.id)
-            {
+        if let Some(id) = &notification.id {
+            let is_duplicate = client.has_notification_for(id);
+            client.last_id = Some(id.clone());
+            if is_duplicate {
                 return;
             }
         }

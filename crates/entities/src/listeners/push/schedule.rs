@@ -13,6 +13,7 @@ use super::xep_0492_muted::is_muted;
 use crate::protocol::push::PushApp;
 use crate::pubsub::model::item;
 use crate::stanza::notification_filter::NotificationKind;
+use crate::stanza::xep_0452_mentions::mentioning_id;
 use stentor_engine::QueryResult;
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaKind, ns};
 
@@ -146,6 +147,10 @@ impl PushView<'_> {
                 let app = self.app_for(number);
                 // The client may have been woken while the query was in flight.
                 if !client.should_wake(trigger.reason(), at, app) {
+                    continue;
+                }
+                // A subscriber gets a message before its mention. The mention only notifies if the message has not.
+                if trigger.stanza().and_then(mentioning_id).is_some_and(|id| client.has_notification_for(&id)) {
                     continue;
                 }
                 if app.is_some() || client.is_encrypted() {

@@ -244,6 +244,25 @@ fn message_of_a_subscribed_room_is_shown() {
 }
 
 #[test]
+fn mentioned_subscriber_gets_one_notification() {
+    let mut scenario = new_scenario(true);
+    scenario.sends(BOB, &subscribe("nick='bob'"));
+    let item = "<item jid='alice@a.example' affiliation='member'/>";
+    let query = format!("<query xmlns='http://jabber.org/protocol/muc#admin'>{item}</query>");
+    scenario.sends(BOB, &format!("<iq type='set' id='a' to='{ROOM}'>{query}</iq>"));
+    let senders_of_mention = |scenario: &mut Scenario| {
+        responds_to_calls(scenario, PushVerdict::Accepted);
+        let mention = "<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:alice@a.example'/>";
+        scenario.sends(BOB, &format!("<message to='{ROOM}' type='groupchat'><body>look</body>{mention}</message>"));
+        let accepted = responds_to_calls(scenario, PushVerdict::Accepted).into_iter();
+        accepted.filter_map(|notification| notification.last_message_sender).collect::<Vec<_>>()
+    };
+    assert_eq!(senders_of_mention(&mut scenario), [ROOM]);
+    scenario.sends(BOB, &subscribe("nick='ann' jid='alice@a.example'"));
+    assert_eq!(senders_of_mention(&mut scenario), [format!("{ROOM}/bob")]);
+}
+
+#[test]
 fn room_wakes_no_closed_or_disabled_subscriber() {
     const ANNA: &str = "anna@t.example/phone";
     let mut scenario = new_scenario(false);
