@@ -431,3 +431,13 @@ fn presence_to_a_contact_gives_no_exemption_after_the_contact_ends() {
         &[Action::SendPresence { by, to }, Action::Call { by, to }],
     ]);
 }
+
+#[test]
+fn former_member_loses_a_retracted_mention() {
+    let mention = Action::Mention { by: Alice.desk(), room: ROOM, person: Bob };
+    check(&[
+        &[CREATE_ROOM, join(Alice), affiliate(Bob, Affiliation::Member), mention],
+        &[affiliate(Bob, Affiliation::None), Action::Retract { by: Actor::Operator, room: ROOM }],
+        &[Action::ExportAccount(Bob)],
+    ]);
+}

@@ -3,14 +3,14 @@
 //! JID, or the room's address with the person's nickname.
 
 use crate::protocol::InternalElement;
-use crate::protocol::rooms::{MentionWithdrawal, PendingMention, add_author};
-use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
+use crate::protocol::rooms::{MentionWithdrawal, MentionedAccounts, PendingMention, add_author};
+use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomMessage, RoomView};
 use crate::stanza::xep_0297_forwarding::ForwardedMessage;
-use crate::stanza::xep_0452_mentions::{NS, mentioning_id};
+use crate::stanza::xep_0452_mentions::{NS, forwarded_id, mentioning_id};
 use crate::user::{AccountListener, AccountView, FilterStage, FilterStep};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{EntityKey, FormatLevel, LogId};
-use stentor_xml::ElementBuilder;
+use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
+use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
 const REFERENCES: &str = "urn:xmpp:reference:0";
@@ -39,13 +39,28 @@ impl RoomListener for MentionListener {
         }
     }
 
+    /// Records who is notified. When the message is retracted, they may have left the room or changed their nicknames.
+    fn annotation(room: &RoomView<'_, Self>, message: &Stanza) -> Option<Element> {
+        if room.hosts().level < FormatLevel::V4 {
+            return None;
+        }
+        let mut accounts = room.people_to_notify(message);
+        accounts.retain(|user| room.is_local(user));
+        if accounts.is_empty() {
+            return None;
+        }
+        // Each notification contains the message, so the outbox takes no more than these.
+        accounts.truncate(room.hosts().limits.outbox_bytes_max / message.size().max(1) + 1);
+        Some(MentionedAccounts { accounts }.to_element())
+    }
+
     fn intercept(room: &mut RoomView<'_, Self>, stanza: &Stanza) -> bool {
         let Some((mention, from)) = PendingMention::from_stanza(stanza).zip(stanza.from()) else {
             return false;
         };
         let user = from.to_bare();
         if room.is_member(&user) && matches!(room.authorize_person(&user, stanza), Some(Ok(()))) {
-            room.send_mention(&user, &mention);
+            room.send_unless_retracted(user, mention);
         }
         true
     }
@@ -95,7 +110,8 @@ fn is_end_notice(stanza: &Stanza) -> bool {
 impl RoomView<'_, MentionListener> {
     /// Notifies the people whom a message mentions. `message` is the message as occupants get it.
     fn notify_mentioned(&mut self, message: &Stanza) {
-        if !self.config().forwards_mentions || !message.has_child("reference", REFERENCES) {
+        let people = self.people_to_notify(message);
+        if people.is_empty() {
             return;
         }
         let Some(forwarded) = ForwardedMessage::new(message, Some(self.now.unix)).element() else { return };
@@ -105,11 +121,7 @@ impl RoomView<'_, MentionListener> {
             mentions: Some(ElementBuilder::new("mentions", NS).child(forwarded.root()).build()),
         };
         let mut left_out = 0;
-        for user in self.mentioned_members(message) {
-            let is_present = self.occupants().clients().of_user(&user).next().is_some();
-            if is_present || self.check_access(&user).is_err() {
-                continue;
-            }
+        for user in people {
             let Some(target) = self.hosts().entity_of(&user.to_jid()) else { continue };
             // If the outbox is full, for example because a server is down, the person finds the message in the archive.
             if self.delivery().is_full(&self.hosts().limits, &target) {
@@ -124,6 +136,40 @@ impl RoomView<'_, MentionListener> {
             && let Some(author) = mention.author
         {
             self.report_skipped_mentions(author, left_out);
+        }
+    }
+
+    /// The absent members whom a message mentions, if they have access.
+    fn people_to_notify(&self, message: &Stanza) -> Vec<BareJid> {
+        if !self.config().forwards_mentions || !message.has_child("reference", REFERENCES) {
+            return Vec::new();
+        }
+        let is_absent = |user: &BareJid| self.occupants().clients().of_user(user).next().is_none();
+        let members = self.mentioned_members(message).into_iter();
+        members.filter(|user| is_absent(user) && self.check_access(user).is_ok()).collect()
+    }
+
+    /// Sends a mention that has waited for the scripts. If its message is gone, the withdrawal has overtaken it.
+    fn send_unless_retracted(&mut self, user: BareJid, mention: PendingMention) {
+        let archive_id = mention.mentions.as_ref().and_then(|mentions| forwarded_id(mentions, self.jid().as_str()));
+        let Some(id) = archive_id.and_then(|archive_id| self.ids().decode(&archive_id)) else { return };
+        if self.history().contains(id) {
+            self.send_mention(&user, &mention);
+            return;
+        }
+        let query = StoreQuery::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 };
+        let is_queried = self.query_store(vec![query], move |room, results| {
+            let [QueryResult::Log(rows)] = &results[..] else {
+                room.send_mention(&user, &mention);
+                return;
+            };
+            let stored = rows.first().and_then(|row| RoomMessage::from_row(row, room.jid(), room.ids()));
+            if stored.is_some_and(|(message, _)| message.id == id && !message.is_retracted()) {
+                room.send_mention(&user, &mention);
+            }
+        });
+        if !is_queried {
+            self.out.limit_reached("Too many mentions in a room are waiting for the store, so one was dropped.");
         }
     }
 
@@ -144,8 +190,13 @@ impl RoomView<'_, MentionListener> {
         if self.hosts().level < FormatLevel::V4 {
             return;
         }
-        for user in self.mentioned_members(message) {
-            if matches!(self.hosts().entity_of(&user.to_jid()), Some(EntityKey::User(_))) {
+        // A message from before format level 4 has no annotation.
+        let people = match MentionedAccounts::from_stanza(message) {
+            Some(MentionedAccounts { accounts }) => accounts.into_iter().collect(),
+            None => self.mentioned_members(message),
+        };
+        for user in people {
+            if self.is_local(&user) {
                 let archive_id = self.ids().encode(id);
                 let empty = MentionWithdrawal { oldest: id, ids: Vec::new() };
                 let withdrawal = self.retracted.entry(user).or_insert(empty);
@@ -190,6 +241,10 @@ impl RoomView<'_, MentionListener> {
             }
             _ => Some(address.to_bare()),
         }
+    }
+
+    fn is_local(&self, user: &BareJid) -> bool {
+        matches!(self.hosts().entity_of(&user.to_jid()), Some(EntityKey::User(_)))
     }
 
     fn is_member(&self, user: &BareJid) -> bool {

@@ -26,6 +26,8 @@ elements! { NS;
     MessageAuthor = "author" { jid: Jid }
     /// Beside a request for claims: the notification that a mentioned person gets if the scripts agree.
     PendingMention = "mention" { author: Option<Jid>, mentions: Option<Element> = ChildElements }
+    /// In a stored message: the accounts that may have got a mention of it. Format level 4.
+    MentionedAccounts = "mentioned" { accounts: Vec<BareJid> = TextChildren("jid", NS) }
     /// From a room to an account: the messages with these archive ids are gone, and so are their mentions. `oldest`
     /// is the log entry of the oldest of them. Format level 4.
     MentionWithdrawal = "unmention" { oldest: LogId, ids: Vec<String> = TextChildren("id", NS) }

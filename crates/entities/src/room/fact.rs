@@ -40,7 +40,7 @@ pub(crate) enum RoomFact<'a> {
     Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
     /// A message of an occupant or a backend was handled.
     MessageHandled(&'a Stanza),
-    /// This message was retracted, or deleted by an operator.
+    /// This message was retracted, or deleted by an operator. It has its stored form, with the annotations.
     Retracted { id: LogId, message: &'a Stanza },
     /// A listener has made an event of a change.
     EventEmitted(&'a EventDraft<'a>),

@@ -10,6 +10,7 @@ use crate::user::ListenerRecoverFn;
 use std::any::TypeId;
 use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_transfer::TransferRecord;
+use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
 
 /// A feature of rooms. A value of the type is its state for one room.
@@ -32,6 +33,11 @@ pub(crate) trait RoomListener: Default + Send + 'static {
     /// May change or refuse a participant's message, or let it wait. The participant has the right to send it.
     fn filter_message(_: &mut RoomView<'_, Self>, _: &mut Stanza) -> FilterVerdict {
         FilterVerdict::Pass
+    }
+
+    /// An internal element to store with a new message. No reader gets it, and [`RoomFact::Retracted`] has it.
+    fn annotation(_: &RoomView<'_, Self>, _message: &Stanza) -> Option<Element> {
+        None
     }
 
     /// True while a stanza of this sender has to wait, after [`FilterVerdict::Wait`].
@@ -130,6 +136,13 @@ impl Room {
             return Ok(None);
         });
         Ok(Some(message))
+    }
+
+    /// Adds the listeners' annotations of a new message to its stored form.
+    pub(super) fn annotate(&mut self, now: Now, message: &Stanza, stored: &mut Stanza, effects: &mut Effects) {
+        each!(L => if let Some(annotation) = L::annotation(&RoomView::new(self, now, effects), message) {
+            stored.push(&annotation);
+        });
     }
 
     /// Dispatches the parked stanzas for which no listener waits any more.

@@ -402,7 +402,11 @@ impl Model {
         let is_version = |message: &mut RoomMessage| message.token == text || message.corrects == Some(text);
         let versions: Vec<RoomMessage> = self.room_mut(room).log.extract_if(.., is_version).collect();
         for message in versions {
-            self.secrets.get_mut(&message.token).unwrap().is_retracted = true;
+            let secret = self.secrets.get_mut(&message.token).unwrap();
+            secret.is_retracted = true;
+            // The accounts of this server lose their mentions of it.
+            let writer = secret.author;
+            secret.keepers.retain(|keeper| !keeper.is_local() || Some(*keeper) == writer);
         }
         self.on_retracted(room, text);
     }

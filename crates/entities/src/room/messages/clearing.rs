@@ -1,6 +1,7 @@
 //! An operator clears a room's history. Each request removes one batch of the log, as retention does.
 
 use crate::archive::trim_entries;
+use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::{ClearRoomHistory, ClearedBatch};
 use crate::room::{Room, RoomFact, RoomQuery};
@@ -52,9 +53,11 @@ impl Room {
         if !self.log.is_loading() {
             trim_entries(rows, clearing.before, |id| self.delivery.is_unsettled(id), effects);
             for row in rows.iter().filter(|row| row.id < clearing.before) {
-                let Some(message) = self.parse_message(row) else { continue };
+                let Ok(LogEntry { direction: EntryDirection::Groupchat(_), stanza, .. }) = LogEntry::parse(&row.value) else {
+                    continue;
+                };
                 self.history.remove(row.id);
-                self.emit_fact(now, RoomFact::Retracted { id: row.id, message: &message.stanza }, effects);
+                self.emit_fact(now, RoomFact::Retracted { id: row.id, message: &stanza }, effects);
                 batch.messages += 1;
             }
             batch.next = if rows.len() < BATCH_SIZE as usize { None } else { rows.last().map(|row| row.id) };

@@ -75,6 +75,7 @@ impl Room {
         entry.is_archived = self.archive_retention() != ArchiveRetention::Off
             && !entry.stanza.has_child("no-permanent-store", ns::HINTS);
         entry.stanza.push(&PreviousMessageId { id: after }.to_element());
+        self.annotate(now, &room_message.stanza, &mut entry.stanza, effects);
         effects.append(entry.to_append(id));
         self.unreported.push(id);
         self.page_reads.record_message(&room_message);

@@ -8,8 +8,8 @@ use super::groupchat::is_subject;
 use crate::archive::aliases;
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::delivery::id_timestamp;
-use crate::protocol::rooms::PredecessorRemoval;
-use crate::protocol::{InternalElement, is_internal};
+use crate::protocol::InternalElement;
+use crate::protocol::rooms::{PredecessorRemoval, PreviousMessageId};
 use crate::room::requests::RoomRequest;
 use crate::room::rights::OccupantRole;
 use crate::room::{Room, RoomFact, RoomQuery};
@@ -347,9 +347,8 @@ impl Room {
             stanza.push(&author);
         }
         stanza.push(retracted);
-        let own = message.stanza.children().filter(|child| is_internal(child.namespace));
-        for child in own {
-            stanza.push(&message.stanza.element(child));
+        if let Some(previous) = PreviousMessageId::from_stanza(&message.stanza) {
+            stanza.push(&previous.to_element());
         }
         self.history.remove(id);
         if is_subject(&message.stanza)

@@ -2,14 +2,17 @@
 
 use super::archive::archiving;
 use super::subscribers::{between, logs_in, new_scenario, request, subscribed};
-use super::{A, B, C, R, administers, room, says};
+use super::{A, B, C, R, administers, join, room, says};
 use crate::Scenario;
-use stentor_engine::{CommandReply, EntityCommand};
+use serde_json::Value;
+use stentor_engine::{CommandReply, EntityCommand, LogId};
 use stentor_entities::UserLimits;
 use stentor_entities::admin_tasks::AdminCommand;
 use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::{AccountRooms, ListAccountRooms};
+use stentor_entities::protocol::rooms::ClearRoomHistory;
+use stentor_entities::scripts::{ScriptHook, WebRequest};
 
 fn affiliates_bob(scenario: &mut Scenario, affiliation: &str) {
     administers(scenario, A, "set", &format!("<item jid='bob@b.example' affiliation='{affiliation}'/>"));
@@ -151,6 +154,58 @@ fn delivered_mention_leaves_the_archive_and_the_chat_list_with_its_message() {
     moderates(&mut scenario, &id);
     for got in [bobs_archive(&mut scenario), bobs_chats(&mut scenario)] {
         assert!(got.contains(">lunch<") && !got.contains(">rude<") && !got.contains("unread='2'"), "{got}");
+    }
+}
+
+#[test]
+fn mention_leaves_the_archive_of_a_former_member() {
+    for (affiliation, is_cleared) in [("none", false), ("outcast", false), ("none", true)] {
+        let mut scenario = archiving(&[]);
+        affiliates_bob(&mut scenario, "member");
+        let id = mentions_bob(&mut scenario, "rude");
+        affiliates_bob(&mut scenario, affiliation);
+        assert!(bobs_archive(&mut scenario).contains(">rude<"));
+        if is_cleared {
+            let request = ClearRoomHistory { after: LogId(0), before: None }.to_iq();
+            scenario.commands(scenario.key_of(R), EntityCommand::Request(request));
+        } else {
+            moderates(&mut scenario, &id);
+        }
+        let got = bobs_archive(&mut scenario);
+        assert!(got.contains("<fin ") && !got.contains(">rude<"), "{affiliation} {is_cleared}: {got}");
+    }
+}
+
+#[test]
+fn readers_do_not_see_the_address_behind_a_mentioned_nickname() {
+    let mut scenario = archiving(&[]);
+    affiliates_bob(&mut scenario, "member");
+    scenario.sends(B, &request("nick='bob'", &["messages"]));
+    let mention = format!("<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:{R}/bob'/>");
+    scenario.sends(A, &format!("<message to='{R}' type='groupchat'><body>look</body>{mention}</message>"));
+    assert!(scenario.log_of_room(R).concat().contains("<jid>bob@b.example</jid>"));
+    scenario.room_dies(R);
+    scenario.sends(C, &join("carol"));
+    scenario.sends(C, &format!("<iq type='set' id='m' to='{R}'><query xmlns='urn:xmpp:mam:2'/></iq>"));
+    let got = scenario.take(C).concat();
+    assert!(got.contains(">look<") && !got.contains("bob@b.example"), "{got}");
+}
+
+#[test]
+fn mention_is_not_sent_if_its_message_is_retracted_while_a_script_decides() {
+    for is_retracted in [false, true] {
+        let mut scenario = archiving(&[]);
+        affiliates_bob(&mut scenario, "member");
+        scenario.installs_script(ScriptHook::RoomEnter, |call| {
+            call.call_service(WebRequest { service: "service".to_owned(), body: Value::Null })?;
+            Ok(Value::Null)
+        });
+        let id = mentions_bob(&mut scenario, "rude");
+        if is_retracted {
+            moderates(&mut scenario, &id);
+        }
+        assert!(scenario.service_responds() > 0);
+        assert_eq!(bobs_archive(&mut scenario).contains(">rude<"), !is_retracted);
     }
 }
 
