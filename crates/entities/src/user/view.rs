@@ -299,14 +299,18 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
     }
 
     /// Deletes the messages from exactly this address that `predicate` selects: those that still wait for a client, and
-    /// those in the archive after the entry `after`.
+    /// those in the archive after the entry `after`. If the deletion fails, `on_done` is not called.
     pub(crate) fn delete_received(
         &mut self,
         sender: &Jid,
         after: LogId,
         predicate: impl Fn(&Stanza) -> bool + Send + 'static,
+        on_done: impl FnOnce(&mut AccountView<'_, L>) + Send + 'static,
     ) {
-        self.user.delete_received(self.now, sender.clone(), after, Box::new(predicate), self.out.effects);
+        let on_done = Box::new(move |user: &mut User, now: Now, effects: &mut Effects| {
+            on_done(&mut AccountView::new(user, now, effects));
+        });
+        self.user.delete_received(self.now, sender.clone(), after, Box::new(predicate), on_done, self.out.effects);
     }
 
     /// Handles presence as if a contact had sent it.

@@ -72,6 +72,8 @@ pub(crate) struct Scenario {
     pub(crate) failing_link: Option<(SessionKey, usize)>,
     /// If set, events for nodes of services wait here.
     pub(crate) delayed: Option<Vec<(EntityKey, EntityEvent)>>,
+    /// If set, the queries of this entity fail once it is loaded.
+    pub(crate) fails_queries: Option<EntityKey>,
     /// The entity whose next commit the store refuses.
     rejects_commit: Option<EntityKey>,
     /// Epochs of users that have moved. All others have epoch 1.
@@ -124,6 +126,7 @@ impl Scenario {
             cut_off: None,
             failing_link: None,
             delayed: None,
+            fails_queries: None,
             rejects_commit: None,
             epochs: BTreeMap::new(),
             serial: 0,
@@ -452,6 +455,10 @@ impl Scenario {
             OutgoingEffect::Unreadable(value) => self.unreadable.push(value.error),
             OutgoingEffect::LimitReached(text) => self.limits_reached.push(text),
             OutgoingEffect::AbuseReport(report) => self.reports.push(report),
+            OutgoingEffect::Query(token, queries) if self.fails_queries.as_ref() == Some(key) => {
+                let failed = queries.iter().map(|_| QueryResult::Failed("the store is down".to_owned())).collect();
+                self.events.push_back((key.clone(), EntityEvent::Rows(token, failed)));
+            }
             OutgoingEffect::Query(token, queries) => {
                 let query_result: Vec<QueryResult> =
                     queries.iter().map(|query| self.memory.query(key, query)).collect();

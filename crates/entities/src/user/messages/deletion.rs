@@ -104,12 +104,15 @@ fn is_received(entry: &LogEntry) -> bool {
 /// Selects messages by their content.
 type MessagePredicate = Box<dyn Fn(&Stanza) -> bool + Send>;
 
+/// Continues after a deletion has succeeded.
+type DeletionCallback = Box<dyn FnOnce(&mut User, Now, &mut Effects) + Send>;
+
 /// The entries of a chat that are deleted.
 enum Selection {
     All,
     Versions(MessageVersions),
     /// The received messages from exactly the chat's address that match.
-    Received(MessagePredicate),
+    Received(MessagePredicate, DeletionCallback),
 }
 
 /// A deletion in progress. It reads a whole chat backward, so that new messages stay. It reads the versions of a
@@ -198,22 +201,25 @@ impl Deletion {
         let waiting = open.iter().filter(|row| user.inbox.waiting.contains_key(&row.id));
         let mut entries = BTreeMap::new();
         // A withdrawn message must not be delivered, even if it lies before the part of the archive that is read.
-        let is_withdrawal = matches!(self.selection, Selection::Received(_));
+        let is_withdrawal = matches!(self.selection, Selection::Received(..));
         entries.extend(waiting.filter_map(parse).filter(|(_, entry)| is_withdrawal || !entry.is_archived));
         entries.extend(archived.iter().filter_map(parse).filter(|(_, entry)| entry.is_archived));
         match &mut self.selection {
             Selection::All => {}
             Selection::Versions(message) => entries.retain(|id, entry| message.add_newer(*id, entry)),
-            Selection::Received(predicate) => entries.retain(|_, entry| {
+            Selection::Received(predicate, _) => entries.retain(|_, entry| {
                 is_received(entry) && entry.stanza.from() == Some(&self.with) && predicate(&entry.stanza)
             }),
         }
         self.deleted += entries.len() as u64;
         user.delete_entries(request.now, entries, effects);
-        match next_position(archived) {
-            Some(position) => self.read_batch(position, false),
-            None => respond(request, self.deleted),
+        if let Some(position) = next_position(archived) {
+            return self.read_batch(position, false);
         }
+        if let Selection::Received(_, on_done) = self.selection {
+            on_done(user, request.now, effects);
+        }
+        respond(request, self.deleted)
     }
 }
 
@@ -319,13 +325,14 @@ fn delete_message(id: LogId) -> HandlerResult {
 
 impl User {
     /// Deletes the messages from exactly this address that `predicate` selects. Reads only the waiting messages, and
-    /// the chat with `sender` after the entry `after`.
+    /// the chat with `sender` after the entry `after`. If the deletion fails, `on_done` is not called.
     pub(crate) fn delete_received(
         &mut self,
         now: Now,
         sender: Jid,
         after: LogId,
         predicate: MessagePredicate,
+        on_done: DeletionCallback,
         effects: &mut Effects,
     ) {
         if self.is_removed() {
@@ -334,7 +341,7 @@ impl User {
         let target = DeletionTarget::Chat(sender.to_string());
         // The request only holds the place in the queue. It is not dispatched.
         let request = DeleteArchived { target }.to_command(&self.jid);
-        let deletion = Deletion { with: sender, selection: Selection::Received(predicate), deleted: 0 };
+        let deletion = Deletion { with: sender, selection: Selection::Received(predicate, on_done), deleted: 0 };
         self.emit(now, AccountFact::Deleting, effects);
         self.run_exclusive_for_server(
             now,

@@ -177,6 +177,28 @@ fn mention_leaves_the_archive_of_a_former_member() {
 }
 
 #[test]
+fn interrupted_withdrawal_of_a_mention_is_completed() {
+    for is_crash in [false, true] {
+        let mut scenario = archiving(&[]);
+        affiliates_bob(&mut scenario, "member");
+        mentions_bob(&mut scenario, "lunch");
+        let id = mentions_bob(&mut scenario, "rude");
+        scenario.closes(B);
+        scenario.fails_queries = Some(scenario.key_of("bob@b.example"));
+        moderates(&mut scenario, &id);
+        scenario.fails_queries = None;
+        assert!(scenario.log("bob@b.example").concat().contains(">rude<"));
+        if is_crash {
+            scenario.crashes();
+        }
+        scenario.advance_time(60);
+        logs_in(&mut scenario, B);
+        let got = bobs_archive(&mut scenario);
+        assert!(got.contains(">lunch<") && !got.contains(">rude<"), "{is_crash}: {got}");
+    }
+}
+
+#[test]
 fn readers_do_not_see_the_address_behind_a_mentioned_nickname() {
     let mut scenario = archiving(&[]);
     affiliates_bob(&mut scenario, "member");
