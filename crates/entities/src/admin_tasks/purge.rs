@@ -6,7 +6,8 @@
 use crate::Hosts;
 use crate::delivery::entry::contact;
 use crate::delivery::{SEEN, first_id_at};
-use crate::room::collection::{AFFILIATIONS, OCCUPANTS};
+use crate::room::SUBSCRIBER_PREFIX;
+use crate::room::collection::{AFFILIATIONS, OCCUPANTS, ROOM};
 use crate::user::collection::ROSTER;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -95,6 +96,7 @@ pub fn probe_queries(owner: &EntityKey, sender: &BareJid, hosts: &Hosts) -> Vec<
         let after = Some(format!("{sender}/").into());
         let before = Some(format!("{sender}0").into());
         queries.push(record(AFFILIATIONS, sender.as_str()));
+        queries.push(record(ROOM, &format!("{SUBSCRIBER_PREFIX}{sender}")));
         let first =
             StoreQuery::RecordsBetween { collection: OCCUPANTS, after, before, is_backward: false, limit: 1 };
         queries.push(first);

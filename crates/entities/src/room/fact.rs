@@ -22,7 +22,7 @@ pub(crate) enum RoomFact<'a> {
     RulesChanged,
     /// The affiliations of an earlier import are about to be deleted.
     ImportDiscarded,
-    /// A moderator has kicked this person.
+    /// A moderator has kicked this person, or an operator has banned them from the server.
     Kicked(&'a BareJid),
     /// This client has entered, and has got the subject.
     Entered(&'a FullJid),

@@ -30,7 +30,7 @@ pub(crate) use lifecycle::{name_query, parse_name};
 pub(crate) use listener::RoomListener;
 pub(crate) use messages::{RoomMessage, is_subject};
 pub(crate) use occupants::{JoinRequest, JoinTerms};
-pub(crate) use readers::{RoomSubscriber, RoomSubscribers};
+pub(crate) use readers::{RoomSubscriber, RoomSubscribers, SUBSCRIBER_PREFIX};
 pub(crate) use requests::RoomRequest;
 pub(crate) use rights::{
     AccessRequest, OccupantPrivileges, OccupantRole, Participant, RoomAffiliation, check_role_change,

@@ -1,14 +1,14 @@
 //! A room begins and ends subscriptions, and notifies their accounts.
 
 use super::mucsub::{self, MucSubNode};
-use super::room::{RoomMucSubView, SUBSCRIBER_PREFIX};
+use super::room::RoomMucSubView;
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::{
     RoomLogRange, RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck,
     SubscriptionActor,
 };
 use crate::room::collection::ROOM;
-use crate::room::{RoomLifecycle, RoomSubscriber};
+use crate::room::{RoomLifecycle, RoomSubscriber, SUBSCRIBER_PREFIX};
 use crate::scripts::ScriptHook;
 use crate::{limit, stored};
 use stentor_engine::{EntityKey, FormatLevel, LogId};

@@ -11,7 +11,7 @@ use crate::protocol::subscriptions::{
 };
 use crate::room::collection::ROOM;
 use crate::room::{
-    RoomAffiliation, RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView,
+    RoomAffiliation, RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView, SUBSCRIBER_PREFIX,
 };
 use crate::stanza::response::IqResult;
 use crate::stanza::xep_0045_status::{absent, with_codes};
@@ -27,8 +27,6 @@ use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, StanzaKind, 
 
 /// The record of [`MucSubProgress`].
 const PROGRESS_RECORD: &str = "subscribers";
-/// The prefix of the name of each subscriber's record.
-pub(super) const SUBSCRIBER_PREFIX: &str = "subscriber ";
 /// Milliseconds between two polls of an account. Each poll costs it one write, for all messages of that time.
 const POLL_INTERVAL: u64 = 5_000;
 

@@ -2,8 +2,8 @@
 
 use super::changes::ChangeNotice;
 use super::mucsub;
-use super::room::{RoomMucSubView, SUBSCRIBER_PREFIX};
-use crate::room::RoomSubscriber;
+use super::room::RoomMucSubView;
+use crate::room::{RoomSubscriber, SUBSCRIBER_PREFIX};
 use crate::stored;
 use crate::transfer::{ImportResult, invalid_address};
 use stentor_engine::StoredRecord;

@@ -7,7 +7,7 @@ use crate::admin_tasks::{AdminCommand, response_payload};
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::protocol::InternalElement;
 use crate::room::rights::RoomAffiliation;
-use crate::room::{Room, RoomQuery};
+use crate::room::{Room, RoomFact, RoomQuery};
 use stentor_engine::{CommandReply, Effects, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
@@ -199,6 +199,7 @@ impl Room {
                 );
             }
         }
+        self.emit_fact(now, RoomFact::Kicked(user), effects);
         for client in self.clients_of(user) {
             self.drop_client(now, &client, &[KICKED], effects);
         }

@@ -115,6 +115,21 @@ fn purge_withdraws_only_the_spammers_waiting_mentions() {
     assert_eq!(bodies(&waiting(&mut scenario)), ["You are now a member of the room R.", "lunch"]);
 }
 
+#[test]
+fn ban_ends_the_subscription_of_a_local_account() {
+    for is_dry in [true, false] {
+        let mut scenario = room(&[], &[]);
+        // Bob has sent the room nothing, so only his subscription shows that it knows him.
+        scenario.sends(A, &request("nick='bob' jid='bob@b.example'", &["messages"]));
+        assert!(scenario.is_probed_for(R, "bob@b.example"));
+        let sender = "bob@b.example".to_owned();
+        let purge = PurgeCommand { sender, since: 0, before: None, retractions: 0, is_dry };
+        scenario.admin_command::<PurgeResult>(R, AdminCommand::Purge(purge));
+        scenario.sends(A, &says("later"));
+        assert_eq!(scenario.take(B).concat().contains(">later<"), is_dry);
+    }
+}
+
 /// Alice mentions Bob, who is not in the room. Returns the message's id in the room's archive.
 fn mentions_bob(scenario: &mut Scenario, text: &str) -> String {
     let mention = "<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:bob@b.example'/>";
