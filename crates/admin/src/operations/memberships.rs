@@ -3,13 +3,18 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_engine::EntityKey;
 use stentor_entities::protocol::accounts::{AccountRooms, ListAccountGroups, ListAccountRooms};
+use stentor_entities::{affiliation_query, is_room_member};
+use stentor_xmpp::BareJid;
 
 use super::contacts::AddressEntry;
 use crate::cli::{CliError, CliSession};
 use crate::inputs::AccountJid;
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{
     AdminContext, AdminRole, Caller, CursorPage, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
@@ -43,10 +48,22 @@ impl Operation for Rooms {
         // A limited caller must not learn of another tenant's rooms.
         let host = |room: &str| context.host_of(room.split_once('@')?.1);
         rooms.retain(|room| caller.domain.is_none() || host(room) == caller.domain);
-        let entries = rooms
-            .into_iter()
-            .map(|jid| AddressEntry { subscribed_as: subscriptions.get(&jid).cloned(), jid });
-        Ok(CursorPage::paginate(entries, self.after, |entry| &entry.jid))
+        let remaining: Vec<String> = rooms.into_iter().filter(|room| Some(room) > self.after.as_ref()).collect();
+        let mut entries = Vec::new();
+        // The account also knows the rooms in which it has only a ban, voice or a hat.
+        for batch in remaining.chunks(CONTROL_PAGE_ENTRIES_MAX) {
+            let memberships = try_join_all(batch.iter().map(|room| is_member(context, room, &self.jid))).await?;
+            for (room, has_membership) in batch.iter().zip(memberships) {
+                let subscribed_as = subscriptions.get(room).cloned();
+                if has_membership || subscribed_as.is_some() {
+                    entries.push(AddressEntry { jid: room.clone(), subscribed_as });
+                }
+            }
+            if entries.len() > CONTROL_PAGE_ENTRIES_MAX {
+                break;
+            }
+        }
+        Ok(CursorPage::paginate(entries.into_iter(), self.after, |entry| &entry.jid))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
@@ -56,6 +73,13 @@ impl Operation for Rooms {
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
+}
+
+/// True if the account is a member, an admin or an owner of the room. The room is not loaded for this.
+async fn is_member(context: &AdminContext, room: &str, account: &BareJid) -> OperationResult<bool> {
+    let Ok(room) = BareJid::parse(room) else { return Ok(false) };
+    let results = context.read_with_retry(&EntityKey::Room(room), vec![affiliation_query(account)]).await?;
+    Ok(is_room_member(&results))
 }
 
 /// List the groups of an account

@@ -172,7 +172,7 @@ pub struct ListAccountGroups {}
 /// The rooms of an account.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct AccountRooms {
-    /// The address of each room to which it belongs.
+    /// The address of each room that stores something about it: an affiliation, a ban, voice or a hat.
     pub addresses: Vec<String>,
     /// Its nickname in each room to which it subscribes.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]

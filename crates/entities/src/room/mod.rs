@@ -60,6 +60,7 @@ use occupants::{
 };
 use readers::{CatchUpReads, LaggingClients, RemoteReaders, UnreportedEntries};
 use rights::{AffiliationTable, VoiceTable};
+pub use rights::{affiliation_query, is_room_member};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::{

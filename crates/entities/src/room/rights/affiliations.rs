@@ -6,7 +6,7 @@ use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
-use stentor_engine::{Effects, StoredRecord};
+use stentor_engine::{Effects, QueryResult, StoreQuery, StoredRecord};
 use stentor_xmpp::{BareJid, StanzaError, nickname_comparison_key};
 
 /// People who are affiliated with one room.
@@ -32,6 +32,17 @@ impl AffiliationRecord {
     pub(crate) fn new(affiliation: RoomAffiliation) -> Self {
         Self { v: 1, affiliation, nick: None, reason: None, is_invited: false }
     }
+}
+
+/// The query for a person's affiliation in a room's records. See [`is_room_member`].
+pub fn affiliation_query(user: &BareJid) -> StoreQuery {
+    StoreQuery::Record { collection: AFFILIATIONS, key: user.as_str().into() }
+}
+
+/// True if the results of an [`affiliation_query`] show a member, an admin or an owner.
+pub fn is_room_member(results: &[QueryResult]) -> bool {
+    let [QueryResult::Record(Some(record))] = results else { return false };
+    stored::decode::<AffiliationRecord>(&record.value).is_some_and(|record| record.affiliation > RoomAffiliation::None)
 }
 
 #[derive(Debug, Default)]

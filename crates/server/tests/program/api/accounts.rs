@@ -109,6 +109,12 @@ fn account_lists_its_rooms_and_groups() {
     wait_for("the rooms", || column(&api.call("user.rooms", own.clone()), "jid").len() == 2);
     let tenant = api.token("--domain example.org");
     assert_eq!(column(&api.call_with_token(&tenant, "user.rooms", &own).1, "jid"), [ROOM]);
+
+    let rooms_of_romeo = || column(&api.call("user.rooms", json!({ "jid": ROMEO })), "jid").len();
+    api.run(&format!("room affiliate {ROOM} {ROMEO} member"));
+    wait_for("the membership", || rooms_of_romeo() == 1);
+    api.run(&format!("room affiliate {ROOM} {ROMEO} outcast"));
+    assert_eq!(rooms_of_romeo(), 0);
     api.stop();
 }
 
