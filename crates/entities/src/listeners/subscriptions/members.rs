@@ -88,6 +88,7 @@ impl RoomMucSubView<'_> {
     }
 
     /// True if the setting applies to this person, who is no subscriber yet. Reports a full room to the operator.
+    /// An account of another tenant has to ask itself, or one customer could send pushes to the users of another.
     fn can_subscribe_member(&mut self, user: &BareJid) -> bool {
         let is_due = self.subscribes_members()
             && !self.all.all().contains_key(user)
