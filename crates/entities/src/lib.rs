@@ -169,7 +169,9 @@ pub use kinds::AnyEntity;
 pub use pubsub::node::ServiceNode;
 pub use pubsub::service::NodeService;
 pub use remote::{InboundDispatch, InboundQueue, InboundRoute, RemoteDomain};
-pub use room::{OWN_FIELDS as OWN_ROOM_FIELDS, Room, affiliation_query, collection as room_collection, is_room_member};
+pub use room::{
+    OWN_FIELDS as OWN_ROOM_FIELDS, Room, affiliation_query, collection as room_collection, is_room_member,
+};
 pub use room_service::RoomService;
 pub use stanza::xep_0004_forms;
 pub use user::{IceServer, IceServers, UploadCleanup, User, invitation_uri};

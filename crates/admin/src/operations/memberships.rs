@@ -48,11 +48,13 @@ impl Operation for Rooms {
         // A limited caller must not learn of another tenant's rooms.
         let host = |room: &str| context.host_of(room.split_once('@')?.1);
         rooms.retain(|room| caller.domain.is_none() || host(room) == caller.domain);
-        let remaining: Vec<String> = rooms.into_iter().filter(|room| Some(room) > self.after.as_ref()).collect();
+        let remaining: Vec<String> =
+            rooms.into_iter().filter(|room| Some(room) > self.after.as_ref()).collect();
         let mut entries = Vec::new();
         // The account also knows the rooms in which it has only a ban, voice or a hat.
         for batch in remaining.chunks(CONTROL_PAGE_ENTRIES_MAX) {
-            let memberships = try_join_all(batch.iter().map(|room| is_member(context, room, &self.jid))).await?;
+            let memberships =
+                try_join_all(batch.iter().map(|room| is_member(context, room, &self.jid))).await?;
             for (room, has_membership) in batch.iter().zip(memberships) {
                 let subscribed_as = subscriptions.get(room).cloned();
                 if has_membership || subscribed_as.is_some() {

@@ -134,7 +134,8 @@ impl AccountView<'_, AccountMentions> {
         // A notification is not older than its message, so earlier entries are not read.
         let after = LogId(oldest.0.saturating_sub(CLOCK_SKEW_MAX));
         let withdrawn = ids.clone();
-        let is_withdrawn = move |message: &Stanza| mentioning_id(message).is_some_and(|id| withdrawn.contains(&id));
+        let is_withdrawn =
+            move |message: &Stanza| mentioning_id(message).is_some_and(|id| withdrawn.contains(&id));
         let sender = room.to_jid();
         self.delete_received(&sender, after, is_withdrawn, move |account| {
             if let Some(deletion) = account.deletions.get_mut(&room)
@@ -196,7 +197,8 @@ impl RoomView<'_, MentionListener> {
 
     /// Sends a mention that has waited for the scripts. If its message is gone, the withdrawal has overtaken it.
     fn send_unless_retracted(&mut self, user: BareJid, mention: PendingMention) {
-        let archive_id = mention.mentions.as_ref().and_then(|mentions| forwarded_id(mentions, self.jid().as_str()));
+        let archive_id =
+            mention.mentions.as_ref().and_then(|mentions| forwarded_id(mentions, self.jid().as_str()));
         let Some(id) = archive_id.and_then(|archive_id| self.ids().decode(&archive_id)) else { return };
         if self.history().contains(id) {
             self.send_mention(&user, &mention);
@@ -214,7 +216,8 @@ impl RoomView<'_, MentionListener> {
             }
         });
         if !is_queried {
-            self.out.limit_reached("Too many mentions in a room are waiting for the store, so one was dropped.");
+            self.out
+                .limit_reached("Too many mentions in a room are waiting for the store, so one was dropped.");
         }
     }
 

@@ -139,7 +139,13 @@ impl Room {
     }
 
     /// Adds the listeners' annotations of a new message to its stored form.
-    pub(super) fn annotate(&mut self, now: Now, message: &Stanza, stored: &mut Stanza, effects: &mut Effects) {
+    pub(super) fn annotate(
+        &mut self,
+        now: Now,
+        message: &Stanza,
+        stored: &mut Stanza,
+        effects: &mut Effects,
+    ) {
         each!(L => if let Some(annotation) = L::annotation(&RoomView::new(self, now, effects), message) {
             stored.push(&annotation);
         });

@@ -310,7 +310,14 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         let on_done = Box::new(move |user: &mut User, now: Now, effects: &mut Effects| {
             on_done(&mut AccountView::new(user, now, effects));
         });
-        self.user.delete_received(self.now, sender.clone(), after, Box::new(predicate), on_done, self.out.effects);
+        self.user.delete_received(
+            self.now,
+            sender.clone(),
+            after,
+            Box::new(predicate),
+            on_done,
+            self.out.effects,
+        );
     }
 
     /// Handles presence as if a contact had sent it.

@@ -456,7 +456,8 @@ impl Scenario {
             OutgoingEffect::LimitReached(text) => self.limits_reached.push(text),
             OutgoingEffect::AbuseReport(report) => self.reports.push(report),
             OutgoingEffect::Query(token, queries) if self.fails_queries.as_ref() == Some(key) => {
-                let failed = queries.iter().map(|_| QueryResult::Failed("the store is down".to_owned())).collect();
+                let failed =
+                    queries.iter().map(|_| QueryResult::Failed("the store is down".to_owned())).collect();
                 self.events.push_back((key.clone(), EntityEvent::Rows(token, failed)));
             }
             OutgoingEffect::Query(token, queries) => {

@@ -51,7 +51,8 @@ impl PushRegistration {
 
     /// True if the message with this archive id has a queued notification, or has had the last one.
     pub(super) fn has_notification_for(&self, id: &str) -> bool {
-        self.last_id.as_deref() == Some(id) || self.waiting.iter().any(|queued| queued.id.as_deref() == Some(id))
+        self.last_id.as_deref() == Some(id)
+            || self.waiting.iter().any(|queued| queued.id.as_deref() == Some(id))
     }
 
     /// Until when the request in flight blocks the next one.

@@ -150,7 +150,8 @@ impl PushView<'_> {
                     continue;
                 }
                 // A subscriber gets a message before its mention. The mention only notifies if the message has not.
-                if trigger.stanza().and_then(mentioning_id).is_some_and(|id| client.has_notification_for(&id)) {
+                if trigger.stanza().and_then(mentioning_id).is_some_and(|id| client.has_notification_for(&id))
+                {
                     continue;
                 }
                 if app.is_some() || client.is_encrypted() {

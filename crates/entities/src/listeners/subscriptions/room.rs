@@ -11,7 +11,8 @@ use crate::protocol::subscriptions::{
 };
 use crate::room::collection::ROOM;
 use crate::room::{
-    RoomAffiliation, RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView, SUBSCRIBER_PREFIX,
+    RoomAffiliation, RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView,
+    SUBSCRIBER_PREFIX,
 };
 use crate::stanza::response::IqResult;
 use crate::stanza::xep_0045_status::{absent, with_codes};

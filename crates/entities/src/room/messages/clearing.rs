@@ -53,7 +53,9 @@ impl Room {
         if !self.log.is_loading() {
             trim_entries(rows, clearing.before, |id| self.delivery.is_unsettled(id), effects);
             for row in rows.iter().filter(|row| row.id < clearing.before) {
-                let Ok(LogEntry { direction: EntryDirection::Groupchat(_), stanza, .. }) = LogEntry::parse(&row.value) else {
+                let Ok(LogEntry { direction: EntryDirection::Groupchat(_), stanza, .. }) =
+                    LogEntry::parse(&row.value)
+                else {
                     continue;
                 };
                 self.history.remove(row.id);

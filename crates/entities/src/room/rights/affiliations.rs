@@ -42,7 +42,8 @@ pub fn affiliation_query(user: &BareJid) -> StoreQuery {
 /// True if the results of an [`affiliation_query`] show a member, an admin or an owner.
 pub fn is_room_member(results: &[QueryResult]) -> bool {
     let [QueryResult::Record(Some(record))] = results else { return false };
-    stored::decode::<AffiliationRecord>(&record.value).is_some_and(|record| record.affiliation > RoomAffiliation::None)
+    stored::decode::<AffiliationRecord>(&record.value)
+        .is_some_and(|record| record.affiliation > RoomAffiliation::None)
 }
 
 #[derive(Debug, Default)]

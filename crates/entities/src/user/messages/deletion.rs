@@ -341,7 +341,8 @@ impl User {
         let target = DeletionTarget::Chat(sender.to_string());
         // The request only holds the place in the queue. It is not dispatched.
         let request = DeleteArchived { target }.to_command(&self.jid);
-        let deletion = Deletion { with: sender, selection: Selection::Received(predicate, on_done), deleted: 0 };
+        let deletion =
+            Deletion { with: sender, selection: Selection::Received(predicate, on_done), deleted: 0 };
         self.emit(now, AccountFact::Deleting, effects);
         self.run_exclusive_for_server(
             now,

@@ -253,7 +253,10 @@ fn mentioned_subscriber_gets_one_notification() {
     let senders_of_mention = |scenario: &mut Scenario| {
         responds_to_calls(scenario, PushVerdict::Accepted);
         let mention = "<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:alice@a.example'/>";
-        scenario.sends(BOB, &format!("<message to='{ROOM}' type='groupchat'><body>look</body>{mention}</message>"));
+        scenario.sends(
+            BOB,
+            &format!("<message to='{ROOM}' type='groupchat'><body>look</body>{mention}</message>"),
+        );
         let accepted = responds_to_calls(scenario, PushVerdict::Accepted).into_iter();
         accepted.filter_map(|notification| notification.last_message_sender).collect::<Vec<_>>()
     };

@@ -223,6 +223,7 @@ fn readers_do_not_see_the_address_behind_a_mentioned_nickname() {
     assert!(scenario.log_of_room(R).concat().contains("<jid>bob@b.example</jid>"));
     scenario.room_dies(R);
     scenario.sends(C, &join("carol"));
+    scenario.advance_time(3);
     scenario.sends(C, &format!("<iq type='set' id='m' to='{R}'><query xmlns='urn:xmpp:mam:2'/></iq>"));
     let got = scenario.take(C).concat();
     assert!(got.contains(">look<") && !got.contains("bob@b.example"), "{got}");
