@@ -12,7 +12,7 @@ use stentor_xmpp::ns;
 const ALIASES: Collection = Collection("aliases");
 /// Bytes of an alias. Those of known servers have up to 36.
 const BYTES_MAX: usize = 256;
-/// Aliases that are looked up for one query. It is more than a query may name.
+/// The ids of one query for which aliases are looked up. It is more than a query may name.
 const LOOKUPS_MAX: usize = 256;
 
 /// True if the text can be the name of a record.
@@ -54,10 +54,10 @@ pub(super) fn aliases_in_query(query: &Element, cipher: &ArchiveIdCipher) -> Vec
     let fields = query.child("x", ns::DATA_FORMS).into_iter().flat_map(ElementRef::children);
     let fields =
         fields.filter(|field| matches!(field.attribute("var"), Some("after-id" | "before-id" | "ids")));
-    let named =
-        page.chain(fields.flat_map(ElementRef::children)).map(|id| Box::<str>::from(id.text().trim()));
-    let mut named: Vec<_> =
-        named.filter(|id| is_valid(id) && cipher.decode(id).is_none()).take(LOOKUPS_MAX).collect();
+    let texts = page.chain(fields.flat_map(ElementRef::children)).map(ElementRef::text);
+    // White space around an id can be part of it.
+    let named = texts.take(LOOKUPS_MAX).flat_map(|text| [text.as_str(), text.trim()].map(Box::<str>::from));
+    let mut named: Vec<_> = named.filter(|id| is_valid(id) && cipher.decode(id).is_none()).collect();
     named.sort_unstable();
     named.dedup();
     named

@@ -6,7 +6,7 @@ use super::xep_0431_fulltext::{FIELDS, FullTextFilter};
 use super::{ArchiveQuery, ArchiveResult, ArchiveSource, ArchiveStep, aliases};
 use crate::delivery::entry::LogEntry;
 use crate::delivery::first_id_at;
-use crate::stanza::xep_0059_paging::{RsmRequest, set};
+use crate::stanza::xep_0059_paging::{RsmRequest, resolve_id, set};
 use crate::stanza::xep_0203_delay::parse_timestamp;
 use crate::stanza::xep_0297_forwarding::ForwardedMessage;
 use core::ops::RangeInclusive;
@@ -147,7 +147,7 @@ impl ArchiveSearch {
                 self.times = *self.times.start()..=until;
             }
             "after-id" | "before-id" => {
-                let id = known(value)?;
+                let id = resolve_id(values.first().map_or("", String::as_str), known)?;
                 self.unverified_ids.push(id);
                 match name {
                     "after-id" => self.after = self.after.max(id),
@@ -160,7 +160,7 @@ impl ArchiveSearch {
                 return Err(StanzaError::from(StanzaCondition::PolicyViolation).with_text(text));
             }
             "ids" => {
-                self.ids = values.iter().map(|id| known(id.trim())).collect::<Result<_, _>>()?;
+                self.ids = values.iter().map(|id| resolve_id(id, &known)).collect::<Result<_, _>>()?;
                 self.unverified_ids.extend(&self.ids);
             }
             _ if FIELDS.contains(&name) => {

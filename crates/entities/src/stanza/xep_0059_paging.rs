@@ -35,10 +35,8 @@ impl<T> RsmRequest<T> {
             .filter(|max| !max.trim().is_empty())
             .map(|max| max.trim().parse::<usize>().map_err(|_| StanzaCondition::BadRequest))
             .transpose()?;
-        let item = |text: Option<&String>| {
-            let id = text.map(|id| id.trim()).filter(|id| !id.is_empty());
-            id.map(&known).transpose()
-        };
+        let known_or_empty = |id: &str| if id.is_empty() { Ok(None) } else { known(id).map(Some) };
+        let item = |text: Option<&String>| text.map_or(Ok(None), |text| resolve_id(text, known_or_empty));
         let after = text("after");
         let before = text("before");
         Ok(Self {
@@ -52,6 +50,18 @@ impl<T> RsmRequest<T> {
     }
 }
 
+/// Looks up the id in an element's text. An id is opaque (2.2), so white space around it can be part of it, as it is in
+/// some ids of items and names of nodes. It can also be the indentation of the XML. So both readings are tried, the
+/// likelier one first.
+pub(crate) fn resolve_id<T>(
+    text: &str,
+    known: impl Fn(&str) -> Result<T, StanzaCondition>,
+) -> Result<T, StanzaCondition> {
+    let is_indented = text.starts_with('\n') && text.ends_with(char::is_whitespace);
+    let (first, second) = if is_indented { (text.trim(), text) } else { (text, text.trim()) };
+    known(first).or_else(|_| known(second))
+}
+
 /// The `<set/>` of a response: the first and the last item of the page, and the number of all items, if it is known.
 pub(crate) fn set(edges: Option<(String, String)>, count: Option<usize>) -> Element {
     let mut set = ElementBuilder::new("set", ns::RESULT_SETS);
@@ -60,4 +70,31 @@ pub(crate) fn set(edges: Option<(String, String)>, count: Option<usize>) -> Elem
         set = set.open(name, ns::RESULT_SETS).text(&text).close();
     }
     set.build()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(text: &str, known: impl Fn(&str) -> Result<String, StanzaCondition>) -> Option<String> {
+        let set = Element::parse(&format!("<set><after>{text}</after></set>"), ns::RESULT_SETS).unwrap();
+        RsmRequest::parse(Some(set.root()), 10, known).unwrap().after
+    }
+
+    #[test]
+    fn white_space_is_part_of_an_id_unless_it_is_indentation() {
+        let ids = ["a", "a ", " ", "b", "c\n", "\nd\n"];
+        let look_up =
+            |id: &str| if ids.contains(&id) { Ok(id.to_owned()) } else { Err(StanzaCondition::ItemNotFound) };
+        for id in ids {
+            assert_eq!(after(id, look_up).as_deref(), Some(id));
+        }
+        for (text, expected) in [(" b ", Some("b")), ("\n  b\n", Some("b")), ("  ", None), ("", None)] {
+            assert_eq!(after(text, look_up).as_deref(), expected, "{text:?}");
+        }
+        // A list that is sorted by name accepts any bound.
+        for (text, expected) in [("a ", Some("a ")), ("\n  a\n", Some("a")), ("\n", None)] {
+            assert_eq!(after(text, |name| Ok(name.to_owned())).as_deref(), expected, "{text:?}");
+        }
+    }
 }

@@ -49,8 +49,9 @@ fn lists_follow_their_sources_and_exempt_contacts_and_members() {
     }
     // A list that names a domain of this server does not stop its users.
     publish(&mut juliet, "domains", "example.net");
+    // A pasted id can end with a space, also the last one of a page.
     for number in 1..600 {
-        publish(&mut juliet, "domains", &format!("spam{number}.example"));
+        publish(&mut juliet, "domains", &format!("spam{number}.example "));
     }
     let file = server.folder().join("stentor.toml");
     let before = fs::read_to_string(&file).unwrap();
