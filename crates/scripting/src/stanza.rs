@@ -82,8 +82,15 @@ fn stanza_type(stanza: &Stanza) -> &'static str {
 /// The texts in all languages, so that none passes a filter unseen. The formatted copy (XEP-0071) follows if it has
 /// words that they lack.
 fn body_text(stanza: &Stanza) -> Option<String> {
-    let bodies = stanza.children().filter(|child| child.is("body", ns::CLIENT));
-    let mut texts: Vec<String> = bodies.map(|body| stanza.element(body).text()).collect();
+    let mut texts = Vec::new();
+    for body in stanza.children().filter(|child| child.is("body", ns::CLIENT)) {
+        let body = stanza.element(body);
+        texts.push(body.text());
+        // RFC 6121 5.2.3 forbids nested elements. A client may show the text with them, or without.
+        if body.children().next().is_some() {
+            texts.push(body.root().text_content());
+        }
+    }
     let mut formatted = String::new();
     for html in stanza.children().filter(|child| child.namespace == XHTML_IM) {
         append_shown_text(stanza.element(html).root(), &mut formatted);

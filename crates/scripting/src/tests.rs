@@ -129,6 +129,14 @@ fn bad_calls_end_in_a_failure() {
 }
 
 #[test]
+fn body_has_its_text_with_and_without_nested_elements() {
+    let script = script("function sent(message) return refuse(message.body) end").unwrap();
+    let mut call = call(&script);
+    call.stanza = Stanza::parse("<message><body>cas<b>4<i>1</i></b>ino</body></message>").ok();
+    assert_eq!(call.run().1.unwrap().refuse.unwrap(), "casino\ncas41ino");
+}
+
+#[test]
 fn no_variable_outlives_a_call() {
     let script =
         script("local n = 0\nfunction sent() n += 1 g = (g or 0) + 1 return refuse(n .. g) end").unwrap();

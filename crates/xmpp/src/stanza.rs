@@ -290,10 +290,11 @@ impl Stanza {
         self.children().next().map(|child| self.element(child))
     }
 
-    /// The unescaped text of a first-level child in `jabber:client` (`body`, `show`, `priority`).
+    /// The unescaped text of a first-level child in `jabber:client` (`body`, `show`, `priority`). It includes the text
+    /// of nested elements. RFC 6121 5.2.3 forbids these, but a client may show them.
     #[must_use]
     pub fn child_text(&self, name: &str) -> Option<String> {
-        self.child(name, ns::CLIENT).map(|child| child.text())
+        self.child(name, ns::CLIENT).map(|child| child.root().text_content())
     }
 
     /// Appends a child.

@@ -54,7 +54,7 @@ impl FullTextFilter {
         }
         // RFC 6121 5.2.3: a message can have one body for each language.
         let bodies = message.children().filter(|child| child.is("body", ns::CLIENT));
-        let texts: Vec<String> = bodies.map(|body| message.element(body).text()).collect();
+        let texts: Vec<String> = bodies.map(|body| message.element(body).root().text_content()).collect();
         self.matches_text(&texts.join(" "))
     }
 

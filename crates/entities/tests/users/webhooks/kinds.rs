@@ -65,6 +65,9 @@ fn filters_choose_events_and_their_text() {
     assert_eq!(Stanza::parse(each(&with_text, "/data/xml")[0]).unwrap().id(), Some("\"<\\"));
     assert_eq!(scenario.receives("other"), [""; 0]);
 
+    scenario.sends(JULIET, &format!("<message to='{ROMEOS}' type='chat'><body>a <b>b</b></body></message>"));
+    assert_eq!(each(&scenario.receives("b"), "/data/body"), ["a b"]);
+
     scenario.sends(JULIET, &chat(ROMEOS, "\"".repeat(30_000)));
     let data = &scenario.receives("b")[0]["data"];
     assert_eq!((&data["is_text_too_long"], data.get("body")), (&json!(true), None));
