@@ -1,7 +1,7 @@
 //! One call of a hook: its input and its effects. No effect is applied before the call has ended.
 
 use super::values::{self, ScriptValue, ScriptValues};
-use super::{Script, ScriptHook};
+use super::{Script, ScriptHook, body_ranges};
 use crate::protocol;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -27,6 +27,8 @@ const SECONDS_MAX: f64 = 315_360_000.0;
 
 /// The namespace of the formatted copy of a message's text (XEP-0071).
 pub const XHTML_IM: &str = "http://jabber.org/protocol/xhtml-im";
+/// The namespace of formatting that is given as ranges of a message's text (XEP-0394).
+const MARKUP: &str = "urn:xmpp:markup:0";
 /// The service of a [`WebRequest`] that the host's entity handles. The body has a counter's name and its seconds.
 pub const HOST_COUNTERS: &str = "counters of the host";
 
@@ -419,14 +421,16 @@ impl HookCall {
         stanza.ok_or_else(|| "only sent and room_message can change a message".to_owned())
     }
 
-    /// Replaces the message's text, in all languages. Its formatted copy (XEP-0071) would keep the old text, and is removed.
+    /// Replaces the message's text, in all languages. Its formatted copy (XEP-0071) and its markup belong to the old
+    /// text, and are removed.
     pub fn set_body(&mut self, text: Option<&str>) -> Result<(), String> {
         if let Some(text) = text {
             self.check_size(text.len())?;
             check_text(text)?;
         }
         let stanza = self.stanza_mut()?;
-        stanza.remove(|child| child.is("body", ns::CLIENT) || child.namespace == XHTML_IM);
+        body_ranges::update(stanza, text.unwrap_or_default());
+        stanza.remove(|child| child.is("body", ns::CLIENT) || matches!(child.namespace, XHTML_IM | MARKUP));
         if let Some(text) = text {
             stanza.push(&stentor_xml::ElementBuilder::new("body", ns::CLIENT).text(text).build());
         }

@@ -2,9 +2,11 @@
 //! `docs/decisions/0041-scripts.md` gives the reasons.
 //!
 //! - `call.rs` has the input and the effects of one call of a hook, with their limits.
+//! - `body_ranges.rs` updates the quotes and mentions of a message whose body a script changes.
 //! - `values.rs` has the values and timers that scripts keep in an account or a room.
 //! - `chain.rs` runs all scripts for one hook invocation, and waits for web services.
 
+mod body_ranges;
 mod call;
 mod chain;
 mod values;

@@ -212,6 +212,18 @@ fn changed_text_has_no_formatted_copy() {
     assert!(got.contains("***") && !got.contains("casino"), "{got}");
 }
 
+#[test]
+fn masked_quote_does_not_hide_the_reply() {
+    let mut scenario =
+        with_script(ScriptHook::Sent, |call| call.set_body(Some("> *\nno")).map(|()| Value::Null));
+    let fallback = "<fallback xmlns='urn:xmpp:fallback:0'><body start='0' end='7'/></fallback>";
+    let markup = "<markup xmlns='urn:xmpp:markup:0'><bquote start='0' end='7'/></markup>";
+    let content = format!("<body>&gt; 4111\nno</body>{fallback}{markup}");
+    scenario.sends(BOB, &format!("<message to='{ALICE}' type='chat'>{content}</message>"));
+    let got = scenario.take(ALICE).concat();
+    assert!(got.contains("<body start='0' end='4'/>") && !got.contains("end='7'"), "{got}");
+}
+
 /// The last step of each message from Bob to Alice.
 fn traced(scenario: &mut Scenario) -> Vec<String> {
     let mut view = |own: &str, peer: &str| -> Option<TraceView> {
