@@ -36,7 +36,7 @@ pub(crate) enum RoomFact<'a> {
     Logged { by: &'a BareJid, said: &'a RoomMessage },
     /// A message for all occupants was sent, and is not stored.
     TransientSent(&'a Stanza),
-    /// A message that people read was stored and sent. It has this id, if it is archived.
+    /// A message that people read, or a subject, was stored and sent. It has this id, if it is archived.
     Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
     /// A message of an occupant or a backend was handled.
     MessageHandled(&'a Stanza),

@@ -81,7 +81,7 @@ impl Room {
         self.page_reads.record_message(&room_message);
         self.broadcast_message(&room_message, effects);
         self.emit_fact(now, RoomFact::Logged { by, said: &room_message }, effects);
-        if room_message.is_history() {
+        if room_message.is_history() || super::is_subject(&room_message.stanza) {
             let archive_id = entry.is_archived.then_some(&*name);
             self.emit_fact(now, RoomFact::Stored { by, message: &room_message.stanza, archive_id }, effects);
         }

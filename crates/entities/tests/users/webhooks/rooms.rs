@@ -84,6 +84,17 @@ fn anonymous_room_keeps_the_author_secret() {
 }
 
 #[test]
+fn subject_is_a_message_that_nobody_misses() {
+    let mut scenario = ball(&[]);
+    let kinds = [WebhookEventKind::RoomMessage, WebhookEventKind::RoomMessageOffline];
+    scenario.has_webhooks(&[stentor_entities::webhooks::Webhook { has_text: true, ..webhook(HOOK, &kinds) }]);
+    scenario.sends(JULIET, &format!("<message to='{ROOM}' type='groupchat'><subject>a</subject></message>"));
+    let events = scenario.receives(HOOK);
+    assert_eq!(each(&events, "/type"), ["room.message"]);
+    assert!(each(&events, "/data/xml")[0].contains("<subject>a</subject>"), "{events:#?}");
+}
+
+#[test]
 fn event_names_each_absent_member_once() {
     let mut scenario = ball(&[WebhookEventKind::RoomMessageOffline]);
     affiliates(&mut scenario, "tybalt@a.example", "outcast");
