@@ -9,6 +9,7 @@ use std::fmt;
 use mlua::{Error, Lua, Result, Table, Value};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value as Json};
+use stentor_entities::scripts::quote_long_integers;
 
 use crate::limits::{JSON_BYTES_MAX, VALUE_BYTES_MAX, VALUE_DEPTH_MAX};
 
@@ -138,7 +139,8 @@ pub(crate) fn decode(lua: &Lua, text: &str) -> Result<Value> {
     if text.len() > JSON_BYTES_MAX {
         return Err(Error::runtime(format!("json.decode can read at most {JSON_BYTES_MAX} bytes")));
     }
-    let mut deserializer = serde_json::Deserializer::from_str(text);
+    let json = quote_long_integers(text.as_bytes());
+    let mut deserializer = serde_json::Deserializer::from_slice(&json);
     let value = build(lua, &mut deserializer, false)?;
     deserializer.end().map_err(not_json)?;
     Ok(value)

@@ -61,6 +61,7 @@ fn functions_give_their_results() {
             r#"json.encode(json.decode('{"a":[],"b":{},"c":[1,null,2,null],"d":9007199254740993,"e":-7}'))"#,
             r#"{"a":[],"b":{},"c":[1,null,2,null],"d":"9007199254740993","e":-7}"#,
         ),
+        ("json.decode('[40817810099910004312]')[1]", "40817810099910004312"),
         ("('a.*b'):find('.*', 1, true) .. ('x=y'):match('(.-)=') .. ('abb'):match('(.+)%1')", "2xb"),
         (
             "table.concat({ ('axbx'):gsub('.-x', '-') }) .. table.concat({ ('ab'):gsub('.*x', '-') })",

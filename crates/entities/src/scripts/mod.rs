@@ -3,16 +3,19 @@
 //!
 //! - `call.rs` has the input and the effects of one call of a hook, with their limits.
 //! - `body_ranges.rs` updates the quotes and mentions of a message whose body a script changes.
+//! - `json.rs` keeps long integers in JSON from being rounded.
 //! - `values.rs` has the values and timers that scripts keep in an account or a room.
 //! - `chain.rs` runs all scripts for one hook invocation, and waits for web services.
 
 mod body_ranges;
 mod call;
 mod chain;
+mod json;
 mod values;
 
 pub use call::{HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, WebRequest, XHTML_IM};
 pub(crate) use chain::{HookDecision, HookInvocation, ScriptRunner, ScriptWriter};
+pub use json::quote_long_integers;
 pub(crate) use values::RECORD_PREFIX;
 pub use values::ScriptValue;
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use stentor_config::ScriptConfig;
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
-use stentor_entities::scripts::{ScriptAction, WebRequest};
+use stentor_entities::scripts::{ScriptAction, WebRequest, quote_long_integers};
 use stentor_entities::webhooks::WebhookEvent;
 use stentor_outbound::{HttpClient, Uri};
 use stentor_xmpp::{IqType, Stanza};
@@ -86,7 +86,7 @@ impl ScriptServiceClient {
         match response.status() {
             status if !status.is_success() => Err(format!("the response has the status {}", status.as_u16())),
             _ if response.body().is_empty() => Ok(Value::Null),
-            _ => serde_json::from_slice(response.body())
+            _ => serde_json::from_slice(&quote_long_integers(response.body()))
                 .map_err(|why| format!("the response is not valid JSON: {why}")),
         }
     }

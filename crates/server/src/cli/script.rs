@@ -7,7 +7,7 @@ use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_admin::{ControlErrorKind, OperationEntry};
-use stentor_entities::scripts::{HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, ScriptHook};
+use stentor_entities::scripts::{HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, ScriptHook, quote_long_integers};
 use stentor_xmpp::Stanza;
 
 use super::source::ConfigSource;
@@ -30,13 +30,16 @@ pub struct ScriptTryArguments {
     #[arg(long, value_name = "JSON", value_parser = object)]
     values: Option<Value>,
     /// The response of a web service, as JSON. Repeat the option for each request
-    #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<Value>(text))]
+    #[arg(long, value_name = "JSON", value_parser = parse_json)]
     answer: Vec<Value>,
 }
 
+fn parse_json(text: &str) -> Result<Value, String> {
+    serde_json::from_slice(&quote_long_integers(text.as_bytes())).map_err(|why| why.to_string())
+}
+
 fn object(text: &str) -> Result<Value, String> {
-    let value: Value = serde_json::from_str(text).map_err(|why| why.to_string())?;
-    Some(value)
+    Some(parse_json(text)?)
         .filter(Value::is_object)
         .ok_or_else(|| r#"expected a JSON object, such as '{"age": 60}'"#.to_owned())
 }
