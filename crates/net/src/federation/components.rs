@@ -252,7 +252,8 @@ impl ComponentConnection<'_> {
                 PeerStreamProgress::Action(ComponentAction::Stanza(stanza)) => self.on_stanza(stanza),
                 PeerStreamProgress::Action(ComponentAction::ErrorResponse(response)) => {
                     response.write_to(&mut self.output);
-                    self.inbound.log_malformed();
+                    let domain = response.to().map_or("", |sender| sender.domain());
+                    self.inbound.log_malformed(domain, Some(&*response));
                 }
                 PeerStreamProgress::Action(ComponentAction::Authenticated(_)) => {}
                 PeerStreamProgress::Action(ComponentAction::Failed(error)) => {

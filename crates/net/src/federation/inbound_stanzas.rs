@@ -8,7 +8,7 @@ use futures_util::{FutureExt, StreamExt};
 use std::time::Duration;
 use stentor_engine::CommandReply;
 use stentor_runtime::{InboundQueue, LogThrottle, RuntimeHandle};
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{Jid, Stanza};
 use tokio::time::{Instant, sleep_until};
 
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
@@ -65,20 +65,23 @@ impl InboundStanzas {
         }
     }
 
-    /// Counts a malformed stanza. The error for it goes to the peer on a stream that we opened.
-    pub(super) fn on_malformed(&mut self, response: Option<Box<Stanza>>) {
+    /// Counts a malformed stanza from the peer with this domain. The error for it goes to the peer on a stream that we
+    /// opened.
+    pub(super) fn on_malformed(&mut self, domain: &str, response: Option<Box<Stanza>>) {
+        self.log_malformed(domain, response.as_deref());
         if let Some(response) = response {
             self.runtime.send_remote(*response);
         }
-        self.log_malformed();
         self.incoming.skip();
     }
 
-    /// Tells the operator of a malformed stanza, since its author may never see the error.
-    pub(super) fn log_malformed(&mut self) {
+    /// Tells the operator of a malformed stanza, since its author may never see the error. Only a stanza that gets an
+    /// error `response` has a known sender.
+    pub(super) fn log_malformed(&mut self, domain: &str, response: Option<&Stanza>) {
         if let Some(more) = self.dropped_log.check(std::time::Instant::now()) {
+            let from = response.and_then(Stanza::to).map(Jid::as_str);
             tracing::warn!(
-                target: LOG_TARGET, more,
+                target: LOG_TARGET, domain, from, more,
                 "dropped a stanza from another server or a component: it is malformed or has an invalid \
                  address. If this continues, tell the sender's administrator"
             );

@@ -259,7 +259,7 @@ impl<'a> OutgoingS2sConnection<'a> {
                 }
                 PeerStreamProgress::Action(InitiatingAction::Stanza(stanza)) => self.on_stanza(stanza),
                 PeerStreamProgress::Action(InitiatingAction::Answered(response)) => {
-                    self.inbound.on_malformed(response)
+                    self.inbound.on_malformed(&self.registration.domain(), response)
                 }
                 PeerStreamProgress::Action(InitiatingAction::AckRequest) => {
                     let count = self.inbound.on_ack_request();

@@ -112,6 +112,13 @@ impl S2sRegistration {
         older.filter_map(request_drain).collect()
     }
 
+    /// The other server's domain, for the log. If it has proved several, this is the first.
+    pub(super) fn domain(&self) -> Box<str> {
+        let entries = self.federation.connections.entries.lock();
+        let first = entries.get(&self.number).and_then(|(connection, _)| connection.domains.first());
+        first.cloned().unwrap_or_default()
+    }
+
     pub(super) fn update(&self, change: impl FnOnce(&mut S2sConnectionInfo)) {
         if let Some((connection, _)) = self.federation.connections.entries.lock().get_mut(&self.number) {
             change(connection);

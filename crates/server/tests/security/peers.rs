@@ -8,7 +8,7 @@ use tempfile::TempPath;
 
 use stentor_testkit::certificates::{certificate, write_certificate};
 use stentor_testkit::checked::peer::{DOMAIN, ROMEO, authenticated_stream, message};
-use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
 use stentor_testkit::client::{TestClient, TestTlsConfig};
 
 /// Starts a server that trusts one certificate of [`DOMAIN`], and that cannot connect to that domain. The returned
@@ -180,6 +180,9 @@ fn message_from_an_invalid_address_gets_an_error() {
     let error = peer.read_until("<jid-malformed");
     assert!(error.contains("id='invalid'") && error.contains(&format!("to='{DOMAIN}'")), "{error}");
     assert!(!romeo.read_until("<body>valid</body>").contains("invalid"));
+    let names_peer =
+        |line: &String| line.contains("it is malformed") && line.contains(&format!("\"domain\":\"{DOMAIN}\""));
+    wait_for("a warning names the peer", || server.log().iter().any(names_peer));
 }
 
 #[test]
