@@ -270,7 +270,8 @@ impl<'a> ElementRef<'a> {
     /// The text of the element and of all its descendants, in document order, as one string.
     #[must_use]
     pub fn text_content(self) -> String {
-        let descendants = self.element.nodes.get(self.index + 1..self.data().end as usize).unwrap_or_default();
+        let descendants =
+            self.element.nodes.get(self.index + 1..self.data().end as usize).unwrap_or_default();
         descendants.iter().filter(|node| node.is_text).map(|node| self.element.str(node.name)).collect()
     }
 

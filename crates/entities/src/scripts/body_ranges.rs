@@ -149,7 +149,9 @@ mod tests {
         ] {
             let message = updated(&format!("{quote}{mention}"), new_body);
             let expected = quote_range
-                .map(|(start, end)| quote.replace("start='0' end='9'", &format!("start='{start}' end='{end}'")))
+                .map(|(start, end)| {
+                    quote.replace("start='0' end='9'", &format!("start='{start}' end='{end}'"))
+                })
                 .map(|xml| Element::parse(&xml, "").unwrap());
             assert_eq!(message.child("fallback", FALLBACK), expected, "{new_body}");
             let range = mention_range.map(|(begin, end)| format!("begin='{begin}' end='{end}'"));

@@ -318,7 +318,9 @@ impl IncomingS2sConnection {
             ReceivingAction::Stanza(_)
                 if matches!(self.state, IncomingS2sState::Closed(_)) && self.inbound.is_counted() => {}
             ReceivingAction::Stanza(stanza) => self.inbound.push(stanza),
-            ReceivingAction::Answered(response) => self.inbound.on_malformed(&self.registration.domain(), response),
+            ReceivingAction::Answered(response) => {
+                self.inbound.on_malformed(&self.registration.domain(), response)
+            }
             ReceivingAction::Enabled => self.inbound.on_sm_enabled(),
             ReceivingAction::AckRequest => {
                 let count = self.inbound.on_ack_request();

@@ -7,7 +7,9 @@ use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_admin::{ControlErrorKind, OperationEntry};
-use stentor_entities::scripts::{HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, ScriptHook, quote_long_integers};
+use stentor_entities::scripts::{
+    HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, ScriptHook, quote_long_integers,
+};
 use stentor_xmpp::Stanza;
 
 use super::source::ConfigSource;

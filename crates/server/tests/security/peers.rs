@@ -180,8 +180,9 @@ fn message_from_an_invalid_address_gets_an_error() {
     let error = peer.read_until("<jid-malformed");
     assert!(error.contains("id='invalid'") && error.contains(&format!("to='{DOMAIN}'")), "{error}");
     assert!(!romeo.read_until("<body>valid</body>").contains("invalid"));
-    let names_peer =
-        |line: &String| line.contains("it is malformed") && line.contains(&format!("\"domain\":\"{DOMAIN}\""));
+    let names_peer = |line: &String| {
+        line.contains("it is malformed") && line.contains(&format!("\"domain\":\"{DOMAIN}\""))
+    };
     wait_for("a warning names the peer", || server.log().iter().any(names_peer));
 }
 
