@@ -1,7 +1,7 @@
 //! Reads one page of a directory (XEP-0059 2.1 to 2.5, 2.7).
 
 use super::{DirectoryEntry, DirectoryIndex, LISTINGS, PUBLIC_LISTINGS, query_limit};
-use crate::stanza::xep_0059_paging::RsmRequest;
+use crate::stanza::xep_0059_paging::{RsmRequest, count_fitting};
 use crate::stored;
 use stentor_engine::{Collection, StoreQuery, StoredRecord};
 use stentor_xml::{Element, ElementBuilder};
@@ -77,6 +77,13 @@ impl<L: DirectoryEntry> DirectoryPager<L> {
         let bound = if self.page.is_backward { &mut self.page.before } else { &mut self.page.after };
         *bound = records.last().map(|last| last.key.clone());
         self.has_more || records.len() < self.limit()
+    }
+
+    /// Shortens a complete page to the entries that fit in a response. `size` gives the bytes of an entry there.
+    pub(crate) fn fit_to_response(&mut self, size: impl Fn(&str, &L) -> usize) {
+        let fitting = count_fitting(self.entries.iter().map(|(key, listing)| size(key, listing)));
+        self.has_more |= fitting < self.entries.len();
+        self.entries.truncate(fitting);
     }
 
     /// True if the list continues beyond the page.

@@ -4,6 +4,12 @@
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{StanzaCondition, ns};
 
+/// Bytes of the entries of one page. With the rest of its stanza, a page has at most 512 KiB. Other servers commonly refuse
+/// larger stanzas, and a client with too many unacknowledged bytes loses its stream.
+const PAGE_BYTES_MAX: usize = 496 * 1024;
+/// The most bytes that an entry has besides the values of its attributes and its payload.
+const ENTRY_MARKUP_BYTES: usize = 48;
+
 /// The requested page.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RsmRequest<T> {
@@ -70,6 +76,57 @@ pub(crate) fn set(edges: Option<(String, String)>, count: Option<usize>) -> Elem
         set = set.open(name, ns::RESULT_SETS).text(&text).close();
     }
     set.build()
+}
+
+/// An upper bound for the bytes of an entry whose attributes have these values.
+pub(crate) fn entry_size(values: &[&str]) -> usize {
+    let escaped_size = |byte: u8| match byte {
+        b'<' | b'>' | b'&' | b'\'' | b'"' | b'\t' | b'\n' | b'\r' => "&apos;".len(),
+        _ => 1,
+    };
+    ENTRY_MARKUP_BYTES + values.iter().flat_map(|value| value.bytes()).map(escaped_size).sum::<usize>()
+}
+
+/// How many of the first entries fit in a page, given their sizes. The first entry always fits, so paging makes progress.
+pub(crate) fn count_fitting(sizes: impl IntoIterator<Item = usize>) -> usize {
+    let mut bytes = 0;
+    let mut count = 0;
+    for size in sizes {
+        bytes += size;
+        if count > 0 && bytes > PAGE_BYTES_MAX {
+            break;
+        }
+        count += 1;
+    }
+    count
+}
+
+/// Reduces a list of named entries to those of one response, and returns the `<set/>` of that response. A list that
+/// fits in one response stays as it is, and has none. A longer list has pages, in the order of the names.
+pub(crate) fn keep_page<T>(
+    entries: &mut Vec<(&str, T)>,
+    request: &Element,
+    size: impl Fn(&(&str, T)) -> usize,
+) -> Result<Option<Element>, StanzaCondition> {
+    let count = entries.len();
+    if count_fitting(entries.iter().map(&size)) == count {
+        return Ok(None);
+    }
+    let page = RsmRequest::parse(request.child("set", ns::RESULT_SETS), count, |name| Ok(name.to_owned()))?;
+    entries.retain(|(name, _)| page.after.as_deref().is_none_or(|after| *name > after));
+    entries.retain(|(name, _)| page.before.as_deref().is_none_or(|before| *name < before));
+    entries.sort_by_key(|entry| entry.0);
+    if page.is_backward {
+        let kept = count_fitting(entries.iter().rev().take(page.max).map(&size));
+        let skipped = entries.len() - kept;
+        entries.drain(..skipped);
+    } else {
+        let kept = count_fitting(entries.iter().take(page.max).map(&size));
+        entries.truncate(kept);
+    }
+    let edges = entries.first().zip(entries.last());
+    let edges = edges.map(|(first, last)| (first.0.to_owned(), last.0.to_owned()));
+    Ok(Some(set(edges, Some(count))))
 }
 
 #[cfg(test)]

@@ -123,9 +123,10 @@ pub(crate) fn delete_or_purge(verb: Xml<'_>) -> HandlerResult {
 /// `<subscriptions/>` (8.8.1): the addresses that have subscribed explicitly.
 pub(crate) fn subscriptions(verb: Xml<'_>) -> HandlerResult {
     let name: Box<str> = node_name(verb)?.into();
-    with_node(&name.clone(), move |_, _, node| {
+    with_node(&name.clone(), move |_, request, node| {
         let subscribers = node.subscribers().map(|subscriber| (subscriber, "subscribed"));
-        Ok(HandlerResponse::Payload(changes::list(&name, "subscription", subscribers)))
+        let list = changes::list_page(&request.payload, &name, "subscription", subscribers)?;
+        Ok(HandlerResponse::Payload(list))
     })
 }
 
@@ -138,7 +139,8 @@ pub(crate) fn affiliations(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerRes
         if is_get {
             let named = node.affiliations().map(|(who, what)| (who, what.name()));
             let all = [(account.jid().as_str(), "owner")].into_iter().chain(named);
-            return Ok(HandlerResponse::Payload(changes::list(&name, "affiliation", all)));
+            let list = changes::list_page(&request.payload, &name, "affiliation", all)?;
+            return Ok(HandlerResponse::Payload(list));
         }
         let mut new = BTreeSet::new();
         let mut refused = Vec::new();

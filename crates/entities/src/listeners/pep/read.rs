@@ -5,6 +5,7 @@ use super::{PepView, node_name, parse_node, parse_nodes, query, query_all, with_
 use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::page::{self, ItemSelection};
 use crate::pubsub::model::{NodeHost, NodeRecord, PubSubError, options};
+use crate::stanza::xep_0059_paging::{self as paging, entry_size};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then, require_get};
 use stentor_engine::QueryResult;
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
@@ -33,19 +34,21 @@ pub(crate) fn items(verb: Xml<'_>) -> HandlerResult {
         let next = move |account: &mut PepView<'_>,
                          request: &IqRequest<'_>,
                          query_result: Vec<QueryResult>| {
+            let owner = account.jid().as_str();
+            let size = |id: &str, item: &ItemRecord| entry_size(&[id, owner]) + item.xml.len();
             let (found, set) = if ids.is_empty() {
                 let all = item::parse_items(&name, query_result.into_iter().next());
-                select_items(request, &node, all, newest, |_, item| item.xml.len())?
+                select_items(request, &node, all, newest, size)?
             } else {
-                let found = ids
+                let named = ids
                     .into_iter()
                     .zip(&query_result)
                     .filter_map(|(id, query_result)| Some((id, item::parse_item(Some(query_result))?)));
-                (found.filter(|(_, item)| !node.config.has_expired(item, request.now.unix)).collect(), None)
+                select_items(request, &node, named.collect(), None, size)?
             };
             let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", &*name);
             let list = found.iter().fold(list, |list, (id, item)| {
-                item.write(id, node.config.publisher_of(item, account.jid().as_str()), PUBSUB, list)
+                item.write(id, node.config.publisher_of(item, owner), PUBSUB, list)
             });
             Ok(HandlerResponse::Payload(
                 set.iter().map(Element::root).fold(list.close(), ElementBuilder::child).build(),
@@ -62,7 +65,7 @@ fn select_items(
     node: &NodeRecord,
     mut all: ItemList,
     newest: Option<usize>,
-    size: fn(&str, &ItemRecord) -> usize,
+    size: impl Fn(&str, &ItemRecord) -> usize,
 ) -> Result<(ItemList, Option<Element>), StanzaCondition> {
     all.retain(|(_, item)| !node.config.has_expired(item, request.now.unix));
     let item_selection = ItemSelection {
@@ -96,10 +99,11 @@ fn list_item_ids(name: Box<str>, node: NodeRecord) -> HandlerResult {
     let all = if node.count == 0 { Vec::new() } else { vec![item::query_all(&name, node.count)] };
     let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
         let all = item::parse_items(&name, query_result.into_iter().next());
-        let (items, set) = select_items(request, &node, all, None, |id, _| id.len())?;
+        let owner = account.jid().as_str();
+        let (items, set) = select_items(request, &node, all, None, |id, _| entry_size(&[owner, id]))?;
         let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", &*name);
         let list = items.iter().fold(list, |list, (id, _)| {
-            let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
+            let item = list.open("item", DISCO_ITEMS).attr("jid", owner);
             item.attr("name", &**id).close()
         });
         Ok(HandlerResponse::Payload(set.iter().map(Element::root).fold(list, ElementBuilder::child).build()))
@@ -146,26 +150,31 @@ impl PepView<'_> {
         if self.usage.nodes == 0 {
             return Ok(HandlerResponse::Payload(ElementBuilder::new("query", DISCO_ITEMS).build()));
         }
-        let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+        let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| -> HandlerResult {
             let nodes = parse_nodes(query_result.into_iter().next());
             let readable = nodes.iter().filter(|(_, node)| account.check_access(node, request.from).is_ok());
-            let list = readable.fold(ElementBuilder::new("query", DISCO_ITEMS), |list, (name, node)| {
-                let item =
-                    list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str()).attr("node", &**name);
-                match node.config.title() {
-                    "" => item.close(),
-                    title => item.attr("name", title).close(),
-                }
-            });
+            let mut listed: Vec<(&str, &str)> =
+                readable.map(|(name, node)| (&**name, node.config.title())).collect();
             let has_node = |wanted: &str| nodes.iter().any(|(name, _)| &**name == wanted);
             if account.is_legacy_bookmarks(request, OLD_BOOKMARKS)
                 && has_node(BOOKMARKS)
                 && !has_node(OLD_BOOKMARKS)
             {
-                let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
-                return Ok(HandlerResponse::Payload(item.attr("node", OLD_BOOKMARKS).build()));
+                listed.push((OLD_BOOKMARKS, ""));
             }
-            Ok(HandlerResponse::Payload(list.build()))
+            let owner = account.jid().as_str();
+            let set = paging::keep_page(&mut listed, &request.payload, |&(name, title)| {
+                entry_size(&[owner, name, title])
+            })?;
+            let mut list = ElementBuilder::new("query", DISCO_ITEMS);
+            for (name, title) in listed {
+                list = list.open("item", DISCO_ITEMS).attr("jid", owner).attr("node", name);
+                if !title.is_empty() {
+                    list = list.attr("name", title);
+                }
+                list = list.close();
+            }
+            Ok(HandlerResponse::Payload(set.iter().map(Element::root).fold(list, ElementBuilder::child).build()))
         };
         query_then(vec![query_all(self.usage)], next)
     }

@@ -2,6 +2,7 @@
 //! changes of a request are not possible, the others are still made, and the error lists those that were not.
 
 use super::{NodeAffiliation, PubSubError};
+use crate::stanza::xep_0059_paging::{self as paging, entry_size};
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
 
@@ -24,18 +25,32 @@ pub(crate) fn parse_affiliations(
     Ok(changes)
 }
 
-/// A list of people with their states at a node. `entry_name` is the name of an entry.
-pub(crate) fn list<'a>(
+/// The response to a request for the people with a state at a node. A list that is too long for one response has pages
+/// (XEP-0059). `entry_name` is the name of an entry.
+pub(crate) fn list_page<'a>(
+    request: &Element,
     node: &str,
     entry_name: &str,
     users: impl IntoIterator<Item = (&'a str, &'a str)>,
-) -> Element {
+) -> Result<Element, StanzaCondition> {
+    let mut users: Vec<(&str, &str)> = users.into_iter().collect();
+    let set = paging::keep_page(&mut users, request, |&(jid, state)| entry_size(&[jid, state]))?;
+    let list = list(node, entry_name, users);
+    Ok(set.iter().map(Element::root).fold(list, ElementBuilder::child).build())
+}
+
+/// An open `<pubsub/>` with a list of people and their states.
+fn list<'a>(
+    node: &str,
+    entry_name: &str,
+    users: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> ElementBuilder {
     let list =
         ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open(&format!("{entry_name}s"), ns::PUBSUB_OWNER);
     let list = users.into_iter().fold(list.attr("node", node), |list, (jid, state)| {
         list.open(entry_name, ns::PUBSUB_OWNER).attr("jid", jid).attr(entry_name, state).close()
     });
-    list.build()
+    list.close()
 }
 
 /// The error that lists unchanged entries and their states, if there are any. `limit` is the limit that a change has
@@ -52,6 +67,6 @@ pub(crate) fn error(
     }
     let text = limit.and_then(|limit| StanzaError::from(limit).text);
     let mut reply = request.error_reply(StanzaError { text, ..StanzaCondition::NotAcceptable.into() })?;
-    reply.push(&list(node, entry_name, rejected.iter().map(|(jid, state)| (jid.as_str(), *state))));
+    reply.push(&list(node, entry_name, rejected.iter().map(|(jid, state)| (jid.as_str(), *state))).build());
     Some(reply)
 }

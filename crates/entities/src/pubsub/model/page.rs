@@ -6,12 +6,10 @@ use std::collections::HashSet;
 use stentor_xml::{Element, ElementRef as Xml};
 use stentor_xmpp::StanzaCondition;
 
-/// Bytes of items in one response. This is limited, since a client with too many unacknowledged bytes loses its stream.
-pub(crate) const RESPONSE_BYTES_MAX: usize = 512 * 1024;
 /// Items that a request can name. Each is a store query.
 const REQUESTED_IDS_MAX: usize = 10_000;
 
-/// The selection of a request that names no items.
+/// The part of a list of items that a request asks for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ItemSelection<'a> {
     /// Only so many of the last items.
@@ -33,8 +31,8 @@ pub(crate) fn requested_ids(verb: Xml<'_>) -> Result<Vec<Box<str>>, PubSubError>
 /// The ids of the items on the requested page, oldest first, and the description of the page. Without a requested page,
 /// these are the last items, and the description is there if the response lacks some (6.5.4).
 ///
-/// `all` has the position, the id and the size in the response of each item, oldest first. `position_of` finds the
-/// position of an id.
+/// `all` has the position, the id and the size in the response of each item, oldest first. Items that the request names
+/// are in the order of the request instead. `position_of` finds the position of an id.
 pub(crate) fn select<'a>(
     item_selection: ItemSelection<'_>,
     all: impl DoubleEndedIterator<Item = (u64, &'a str, usize)> + ExactSizeIterator,
@@ -46,23 +44,19 @@ pub(crate) fn select<'a>(
     let count = all.len();
     let newest = item_selection.newest.filter(|max| *max > 0);
     let most = newest.unwrap_or(item_selection.max).min(rsm_request.max);
-    let mut bytes = 0;
-    let fits = |(.., size): &(u64, &str, usize)| {
-        let is_first = bytes == 0;
-        bytes += size.max(&1);
-        is_first || bytes <= RESPONSE_BYTES_MAX
-    };
     let within = all.filter(|(position, ..)| {
         rsm_request.after.is_none_or(|after| *position > after)
             && rsm_request.before.is_none_or(|before| *position < before)
     });
-    let mut ids: Vec<Box<str>>;
-    if item_selection.set.is_none() || rsm_request.is_backward {
-        ids = within.rev().take(most).take_while(fits).map(|(_, id, _)| id.into()).collect();
-        ids.reverse();
-    } else {
-        ids = within.take(most).take_while(fits).map(|(_, id, _)| id.into()).collect();
+    let is_backward = item_selection.set.is_none() || rsm_request.is_backward;
+    let mut page: Vec<_> =
+        if is_backward { within.rev().take(most).collect() } else { within.take(most).collect() };
+    let fitting = paging::count_fitting(page.iter().map(|(.., size)| *size));
+    page.truncate(fitting);
+    if is_backward {
+        page.reverse();
     }
+    let ids: Vec<Box<str>> = page.into_iter().map(|(_, id, _)| id.into()).collect();
     if item_selection.set.is_none() && (ids.len() == count || Some(ids.len()) == newest) {
         return Ok((ids, None));
     }

@@ -4,44 +4,23 @@ use super::ServiceNode;
 use super::requests::NodeRequest;
 use crate::pubsub::model::{AccessModel, NodeAffiliation, NodeRecord, PubSubError, changes};
 use crate::stanza::response::{IqResponse, IqResult};
-use crate::stanza::xep_0059_paging::{self as paging, RsmRequest};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
-use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
-use stentor_xmpp::{BareJid, Jid, ns};
-
-/// Subscribers in one response.
-const LISTED_MAX: usize = 10_000;
+use stentor_xml::ElementRef as Xml;
+use stentor_xmpp::{BareJid, Jid};
 
 impl ServiceNode {
     /// The people with an affiliation (8.9.1).
-    pub(super) fn affiliations(&self) -> IqResponse {
+    pub(super) fn affiliations(&self, request: &NodeRequest<'_>) -> IqResult {
         let named = self.node.affiliations().map(|(who, affiliation)| (who, affiliation.name()));
-        IqResponse::Payload(changes::list(&self.name, "affiliation", named))
+        Ok(IqResponse::Payload(changes::list_page(request.payload, &self.name, "affiliation", named)?))
     }
 
-    /// The subscribers (8.8.1), without pending ones. A list that is too long for one response has pages (XEP-0059).
+    /// The subscribers (8.8.1), without pending ones.
     pub(super) fn subscriptions(&self, request: &NodeRequest<'_>) -> IqResult {
         let approved = self.subscribers.iter().filter(|(_, subscription)| subscription.is_approved);
-        let mut all: Vec<&str> = approved.map(|(jid, _)| jid.as_str()).collect();
-        let count = all.len();
-        let mut set = None;
-        if count > LISTED_MAX {
-            let wanted = request.payload.child("set", ns::RESULT_SETS);
-            let rsm_request = RsmRequest::parse(wanted, LISTED_MAX, |jid| Ok(jid.to_owned()))?;
-            all.retain(|jid| rsm_request.after.as_deref().is_none_or(|after| *jid > after));
-            all.retain(|jid| rsm_request.before.as_deref().is_none_or(|before| *jid < before));
-            all.sort();
-            all.drain(..if rsm_request.is_backward { all.len().saturating_sub(rsm_request.max) } else { 0 });
-            all.truncate(rsm_request.max);
-            let edges = all.first().zip(all.last()).map(|(first, last)| ((*first).into(), (*last).into()));
-            set = Some(paging::set(edges, Some(count)));
-        }
-        let list = changes::list(&self.name, "subscription", all.into_iter().map(|jid| (jid, "subscribed")));
-        let parts = list.root().children().chain(set.as_ref().map(Element::root));
-        Ok(IqResponse::Payload(
-            parts.fold(ElementBuilder::new("pubsub", ns::PUBSUB_OWNER), ElementBuilder::child).build(),
-        ))
+        let approved = approved.map(|(jid, _)| (jid.as_str(), "subscribed"));
+        Ok(IqResponse::Payload(changes::list_page(request.payload, &self.name, "subscription", approved)?))
     }
 
     /// Gives people affiliations, or takes them away (8.9.2).

@@ -43,7 +43,7 @@ impl ServiceNode {
                 }
                 Ok(IqResponse::Empty)
             }
-            ("affiliations", true) => Ok(self.affiliations()),
+            ("affiliations", true) => self.affiliations(request),
             ("affiliations", false) => self.set_affiliations(request, effects),
             ("subscriptions", true) => self.subscriptions(request),
             ("subscriptions", false) => self.manage_subscriptions(request, verb, effects),

@@ -8,12 +8,13 @@ use crate::pubsub::model::PubSubError;
 use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::page::{self, ItemSelection};
 use crate::stanza::response::{IqResponse, IqResult};
+use crate::stanza::xep_0059_paging::entry_size;
 use std::collections::{BTreeSet, HashMap};
 use stentor_engine::{Effects, Now, QueryResult, StoreQuery};
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, ns};
 
-/// Items in one response.
+/// Items in one response, unless the request names them.
 const PAGE_MAX: usize = 1_000;
 /// Requests for items that may wait for the store at one node.
 const READS_MAX: usize = 1_000;
@@ -44,13 +45,15 @@ impl ServiceNode {
         if !self.authorize_read(request, effects)? {
             return Ok(IqResponse::Deferred);
         }
-        let mut named = page::requested_ids(verb)?;
+        let named = page::requested_ids(verb)?;
+        let set = request.payload.child("set", ns::RESULT_SETS);
+        let owner = self.first_owner();
+        let size = |header: &ItemHeader| entry_size(&[&*header.id, &*header.by, owner]) + header.size;
         let (ids, set) = if named.is_empty() {
             let newest = verb.attribute("max_items").and_then(|max| max.parse().ok());
-            self.select_page(newest, request.payload.child("set", ns::RESULT_SETS), |header| header.size)?
+            self.select_page(newest, set, size)?
         } else {
-            named.retain(|id| self.items.get(id).is_some());
-            (named, None)
+            self.select_named(&named, set, size)?
         };
         if ids.is_empty() {
             return Ok(IqResponse::Payload(self.items_element(&[], &HashMap::new(), set.as_ref())));
@@ -68,11 +71,24 @@ impl ServiceNode {
         &self,
         newest: Option<usize>,
         set: Option<Xml<'_>>,
-        size: fn(&ItemHeader) -> usize,
+        size: impl Fn(&ItemHeader) -> usize,
     ) -> Result<(Vec<Box<str>>, Option<Element>), StanzaCondition> {
         let all =
             self.items.iter().map(|(position, item_header)| (position, &*item_header.id, size(item_header)));
         page::select(ItemSelection { newest, set, max: PAGE_MAX }, all, |id| self.items.position(id))
+    }
+
+    /// Selects the items of a response from those that the request names.
+    fn select_named(
+        &self,
+        named: &[Box<str>],
+        set: Option<Xml<'_>>,
+        size: impl Fn(&ItemHeader) -> usize,
+    ) -> Result<(Vec<Box<str>>, Option<Element>), StanzaCondition> {
+        let found: Vec<&ItemHeader> = named.iter().filter_map(|id| self.items.get(id)).collect();
+        let all = found.iter().enumerate().map(|(index, &header)| (index as u64, &*header.id, size(header)));
+        let position = |id: &str| found.iter().position(|header| &*header.id == id).map(|index| index as u64);
+        page::select(ItemSelection { newest: None, set, max: found.len() }, all, position)
     }
 
     /// Queries the store for these items.

@@ -6,6 +6,7 @@ use crate::pubsub::model::{AccessModel, NodeAffiliation, NodeHost, PubSubError, 
 use crate::pubsub::service::names_node;
 use crate::stanza::response::{IqResponse, IqResult, reply_to};
 use crate::stanza::xep_0004_forms::SubmittedForm;
+use crate::stanza::xep_0059_paging::{count_fitting, entry_size};
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
@@ -140,6 +141,14 @@ impl ServiceNode {
             let named = self.node.affiliations().filter(move |(_, affiliation)| *affiliation == wanted);
             named.map(|(who, _)| who).collect::<Vec<_>>()
         };
+        let mut owners = named(NodeAffiliation::Owner);
+        let mut publishers = named(NodeAffiliation::Publisher);
+        let sizes = owners.iter().chain(&publishers).map(|&who| entry_size(&[who]));
+        if count_fitting(sizes) < owners.len() + publishers.len() {
+            // Metadata have no pages, and these fields are optional. Owners can still read the affiliations.
+            owners.clear();
+            publishers.clear();
+        }
         let creation = self.creation.as_ref();
         let (creator, created) = creation.map_or(("", 0), |creation| (&*creation.by, creation.at));
         let created = timestamp(created);
@@ -147,8 +156,8 @@ impl ServiceNode {
         let more = [
             ("creator", "jid-single", vec![creator]),
             ("creation_date", "text-single", vec![&created]),
-            ("owner", "jid-multi", named(NodeAffiliation::Owner)),
-            ("publisher", "jid-multi", named(NodeAffiliation::Publisher)),
+            ("owner", "jid-multi", owners),
+            ("publisher", "jid-multi", publishers),
             ("num_subscribers", "text-single", vec![&subscribers]),
         ];
         let form = self.node.config.to_meta_data(NodeHost::Service, &more);
@@ -167,8 +176,9 @@ impl ServiceNode {
         if !self.authorize_read(request, effects)? {
             return Ok(IqResponse::Deferred);
         }
+        let set = request.payload.child("set", ns::RESULT_SETS);
         let (ids, set) =
-            self.select_page(None, request.payload.child("set", ns::RESULT_SETS), |header| header.id.len())?;
+            self.select_page(None, set, |header| entry_size(&[self.service.as_str(), &*header.id]))?;
         let list = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", &*self.name);
         let list = ids.iter().fold(list, |list, id| {
             let item = list.open("item", ns::DISCO_ITEMS).attr("jid", self.service.as_str());

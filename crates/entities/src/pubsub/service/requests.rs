@@ -12,7 +12,7 @@ use crate::protocol::nodes::ServiceShardTag;
 use crate::pubsub::model::{NodeHost, PubSubError, action_element, address, roster_groups};
 use crate::pubsub::node::{default_config, default_options};
 use crate::stanza::response::{IqResponse, IqResult};
-use crate::stanza::xep_0059_paging::RsmRequest;
+use crate::stanza::xep_0059_paging::{RsmRequest, entry_size};
 use crate::xep_0115_caps::with_features;
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now, QueryResult};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
@@ -208,7 +208,8 @@ impl NodeService {
         }
     }
 
-    fn page_element(&self, request: &Stanza, pager: DirectoryPager<NodeListing>) -> Element {
+    fn page_element(&self, request: &Stanza, mut pager: DirectoryPager<NodeListing>) -> Element {
+        pager.fit_to_response(|name, listing| entry_size(&[self.service.as_str(), name, &*listing.title]));
         let is_paged = request.payload().is_some_and(|query| query.child("set", ns::RESULT_SETS).is_some());
         let has_set = is_paged || pager.has_more();
         let (nodes, set) = pager.finish(&self.index);

@@ -9,7 +9,7 @@ use crate::protocol::InternalElement;
 use crate::protocol::nodes::LegacyRelations;
 use crate::pubsub::model::action_element;
 use crate::stanza::response::{IqResponse, IqResult};
-use crate::stanza::xep_0059_paging::{self as paging, RsmRequest};
+use crate::stanza::xep_0059_paging::{self as paging, RsmRequest, entry_size};
 use crate::stored;
 use std::collections::BTreeMap;
 use stentor_engine::{Collection, Effects, EntityEvent, StoreQuery, StoredRecord as Row};
@@ -119,7 +119,17 @@ pub(super) fn owned_nodes(own: &UserRelations) -> impl Iterator<Item = &str> {
     own.iter().filter(move |(_, record)| record.as_ref().is_some_and(is_owned)).map(|(node, _)| &**node)
 }
 
+/// An upper bound for the bytes that a person's relations with one node take in a response.
+fn listed_size(node: &str, record: Option<&RelationRecord>) -> usize {
+    let Some(record) = record else { return 0 };
+    let subscriptions = record.subscriptions.iter().map(|(jid, state)| entry_size(&[node, &**jid, &**state]));
+    let affiliation = record.affiliation.as_deref().map_or(0, |affiliation| entry_size(&[node, affiliation]));
+    subscriptions.sum::<usize>().max(affiliation)
+}
+
 fn relations_element(verb: &str, own: &UserRelations, max: usize) -> Element {
+    let sizes = own.iter().take(max).map(|(node, record)| listed_size(node, record.as_ref()));
+    let max = paging::count_fitting(sizes);
     let shown = || own.iter().take(max);
     let is_subscriptions = verb == "subscriptions";
     let name = if is_subscriptions { "subscriptions" } else { "affiliations" };

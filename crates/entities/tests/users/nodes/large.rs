@@ -345,6 +345,7 @@ fn owner_reads_a_long_list_in_pages() {
         let got =
             get(&mut scenario, HAMLET, "#owner", &format!("<subscriptions node='{NODE}'/>{set}")).concat();
         assert!(got.contains("<count>10002</count>"), "{}", &got[got.len() - 300..]);
+        assert!(got.len() <= RESPONSE_BYTES_MAX, "{}", got.len());
         (
             got.matches("<subscription ").count(),
             got.split("<last>").nth(1).unwrap().split('<').next().unwrap().to_owned(),
@@ -352,7 +353,7 @@ fn owner_reads_a_long_list_in_pages() {
     };
     let (count, last) = page("");
     let rest = page(&format!("<set xmlns='http://jabber.org/protocol/rsm'><after>{last}</after></set>"));
-    assert_eq!((count, rest.0), (10_000, 2));
+    assert_eq!(count + rest.0, 10_002);
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod options;
 mod pep_parity;
 mod removal;
 mod requests;
+mod response_size;
 mod retention;
 mod services;
 mod sessions;
@@ -24,6 +25,8 @@ const SERVICE: &str = "pubsub.a.example";
 const HOMES: [&str; 2] = [SERVICE, "hamlet@a.example"];
 const NODE: &str = "princely_musings";
 const NS: &str = "http://jabber.org/protocol/pubsub";
+/// The limit of a response, according to the manual.
+const RESPONSE_BYTES_MAX: usize = 512 * 1024;
 
 /// Three people are online. No node exists yet.
 fn online_scenario() -> Scenario {
