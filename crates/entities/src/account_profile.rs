@@ -11,6 +11,8 @@ use stentor_xmpp::ns;
 
 /// The node with the nickname (XEP-0172), which is also the namespace of its item.
 pub const NICK_NODE: &str = "http://jabber.org/protocol/nick";
+/// The node with the pictures (XEP-0084). The id of each is its hash.
+pub const AVATAR_DATA_NODE: &str = "urn:xmpp:avatar:data";
 /// The node with the vCard4 (XEP-0292).
 pub(crate) const VCARD4_NODE: &str = "urn:xmpp:vcard4";
 /// The namespace of a vCard4.

@@ -5,7 +5,7 @@ use data_encoding::BASE64;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::account_profile::NICK_NODE;
+use stentor_entities::account_profile::{AVATAR_DATA_NODE, NICK_NODE};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::VCARD;
 use stentor_xmpp::{BareJid, IqType, ns};
@@ -189,6 +189,9 @@ impl Operation for Change {
             card = photo.open("BINVAL", VCARD).text(&picture).close().close();
         }
         context.request_as((&self.jid, None), IqType::Set, &card.build()).await?;
+        if self.picture.as_deref() == Some("") {
+            purge_pictures(context, &self.jid).await?;
+        }
         if let Some(name) = &self.name {
             let item = nick("publish").open("item", ns::PUBSUB).attr("id", "current");
             context
@@ -206,6 +209,16 @@ impl Operation for Change {
 async fn card(context: &AdminContext, account: &BareJid) -> OperationResult<Element> {
     let empty = ElementBuilder::new("vCard", VCARD).build();
     Ok(context.request_as((account, None), IqType::Get, &empty).await?.unwrap_or(empty))
+}
+
+/// Deletes the data of an account's pictures. A vCard does not show those that a client has only disabled (XEP-0084 3.5).
+async fn purge_pictures(context: &AdminContext, account: &BareJid) -> OperationResult<()> {
+    let purge = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open("purge", ns::PUBSUB_OWNER);
+    let purge = purge.attr("node", AVATAR_DATA_NODE).build();
+    match context.request_as((account, None), IqType::Set, &purge).await {
+        Err(error) if error.kind != crate::ControlErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// The text of a vCard's field. `None` if it is missing or empty.

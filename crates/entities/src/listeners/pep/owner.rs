@@ -82,9 +82,17 @@ pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
 
 /// `<delete/>` (8.4) and `<purge/>` (8.5).
 pub(crate) fn delete_or_purge(verb: Xml<'_>) -> HandlerResult {
-    let name: Box<str> = node_name(verb)?.into();
-    let is_deleted = verb.name() == "delete";
-    let redirect: Option<Box<str>> = event::redirect_uri(verb).map(Into::into);
+    let redirect = event::redirect_uri(verb).map(Into::into);
+    remove_all_items(node_name(verb)?.into(), verb.name() == "delete", redirect)
+}
+
+/// Removes all items of a node. The request must have exclusive access.
+pub(super) fn purge(name: &str) -> HandlerResult {
+    remove_all_items(name.into(), false, None)
+}
+
+/// Removes all items of a node, and with `is_deleted` the node too.
+fn remove_all_items(name: Box<str>, is_deleted: bool, redirect: Option<Box<str>>) -> HandlerResult {
     with_node(&name.clone(), move |_, _, mut node| {
         let all = if node.count == 0 { Vec::new() } else { vec![item::query_all(&name, node.count)] };
         let next =

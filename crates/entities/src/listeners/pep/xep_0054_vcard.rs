@@ -3,7 +3,7 @@
 
 use super::xep_0292_vcard4::{self, NODE};
 use super::xep_0398_avatars::{DATA_NODE, METADATA_NODE};
-use super::{PepView, publish};
+use super::{PepView, owner, publish};
 pub(super) use crate::account_profile::VCARDS;
 use crate::account_profile::{REPLACED_RECORD, VCARD_RECORD};
 use crate::listeners::pep;
@@ -11,7 +11,7 @@ use crate::pubsub::model::item;
 use crate::state::ListenerEffects;
 use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};
-use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, query_then};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -206,7 +206,12 @@ fn store(account: &mut PepView<'_>, request: &IqRequest<'_>, before: Option<&Ele
     let metadata = ElementBuilder::new("metadata", METADATA_NODE);
     let Some(VCardPhoto { hash, mime_type, bytes, base64 }) = card_photo else {
         // XEP-0084 3.5.
-        return publish::publish_item(publication(METADATA_NODE, "none", metadata.build()), Box::new(store));
+        let no_picture = publication(METADATA_NODE, "none", metadata.build());
+        // Empty metadata only hide the picture: anybody could still read its data. The purge comes first, so that a
+        // retry after a crash still finds a picture to remove. Its only error is that there is no such node.
+        return and_then(account, request, owner::purge(DATA_NODE), move |_, _, _| {
+            publish::publish_item(no_picture, Box::new(store))
+        });
     };
     // XEP-0398 3.2: first the data, then the metadata.
     let data = ElementBuilder::new("data", DATA_NODE).text(&base64).build();

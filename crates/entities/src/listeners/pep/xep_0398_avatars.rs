@@ -3,15 +3,13 @@
 //! (XEP-0153), by which rooms and old clients find it.
 
 use super::PepView;
-pub(super) use crate::account_profile::AVATAR_RECORD;
+pub(super) use crate::account_profile::{AVATAR_DATA_NODE as DATA_NODE, AVATAR_RECORD};
 use crate::stored;
 use crate::user::ProtocolFeature;
 use crate::user::collection::STATE;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Stanza, ns};
 
-/// The node with the pictures. The id of each is its hash.
-pub(crate) const DATA_NODE: &str = "urn:xmpp:avatar:data";
 /// The node with the metadata, which names the current picture.
 pub(crate) const METADATA_NODE: &str = "urn:xmpp:avatar:metadata";
 

@@ -95,6 +95,9 @@ fn picture_of_a_vcard_is_published() {
     assert!(scenario.take(ROMEO).concat().contains("<photo/>"));
     let got = card_of(&mut scenario, ROMEO, "juliet@a.example");
     assert!(got.contains("<vCard xmlns='vcard-temp'><FN>Juliet</FN></vCard>"), "{got}");
+    scenario.sends(ROMEO, &items.replace("avatar:metadata", "avatar:data"));
+    let got = scenario.take(ROMEO).concat();
+    assert!(got.contains("<items node='urn:xmpp:avatar:data'/>"), "the data are deleted: {got}");
 }
 
 #[test]

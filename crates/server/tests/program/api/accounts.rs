@@ -94,6 +94,15 @@ fn name_and_picture_show_in_old_and_new_clients() {
     }
     api.call("profile.change", json!({ "jid": JULIET, "name": "", "picture": "" }));
     assert_eq!(show(), json!({ "name": null, "picture": null, "picture_type": null }));
+    let pubsub = |action: &str| format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{action}</pubsub>");
+    let pictures = pubsub("<items node='urn:xmpp:avatar:data'/>");
+    assert!(!send_iq(&mut romeo, JULIET, "get", &pictures).contains(PNG));
+    // A picture that the metadata do not name is removed too.
+    let item = format!("<item id='a'><data xmlns='urn:xmpp:avatar:data'>{PNG}</data></item>");
+    let publish = pubsub(&format!("<publish node='urn:xmpp:avatar:data'>{item}</publish>"));
+    assert!(send_iq(&mut romeo, ROMEO, "set", &publish).contains("type='result'"));
+    api.call("profile.change", json!({ "jid": ROMEO, "picture": "" }));
+    assert!(!send_iq(&mut romeo, ROMEO, "get", &pictures).contains(PNG));
     drop(romeo);
     api.stop();
 }
