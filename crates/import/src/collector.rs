@@ -17,13 +17,12 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::SystemTime;
+use stentor_transfer::bookmarks::{self, LEGACY as OLD_BOOKMARKS, NATIVE as BOOKMARKS};
 use stentor_transfer::{
     TransferCredentials, TransferMessage, TransferNodeItem, TransferOwner, TransferRecord, TransferScramKeys,
 };
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 
-pub(crate) const BOOKMARKS: &str = "urn:xmpp:bookmarks:1";
-const OLD_BOOKMARKS: &str = "storage:bookmarks";
 const AVATAR_DATA: &str = "urn:xmpp:avatar:data";
 const AVATAR_METADATA: &str = "urn:xmpp:avatar:metadata";
 const VCARD: &str = "vcard-temp";
@@ -264,7 +263,7 @@ impl<'a> ImportCollector<'a> {
                 if child.is("conference", OLD_BOOKMARKS)
                     && let Some(room) = child.attribute("jid")
                 {
-                    self.add_derived_item(owner, BOOKMARKS, room, &bookmark(child))?;
+                    self.add_derived_item(owner, BOOKMARKS, room, &bookmarks::to_native(child, None))?;
                 } else {
                     rest = rest.child(child);
                 }
@@ -397,13 +396,4 @@ impl<'a> ImportCollector<'a> {
         self.spool.record_absent()?;
         Ok((self.spool, self.report.into_inner()))
     }
-}
-
-/// A room of XEP-0048 in the form of XEP-0402.
-fn bookmark(old: ElementRef<'_>) -> Element {
-    let attributes = ["name", "autojoin"].into_iter().filter_map(|name| Some((name, old.attribute(name)?)));
-    let room = attributes
-        .fold(ElementBuilder::new("conference", BOOKMARKS), |room, (name, value)| room.attr(name, value));
-    let children = old.children().filter(|child| matches!(child.name(), "nick" | "password"));
-    children.fold(room, |room, child| room.open(child.name(), BOOKMARKS).text(&child.text()).close()).build()
 }

@@ -124,7 +124,7 @@ impl MigrationReport {
             TransferRecord::Affiliation { .. } => "affiliations with nodes",
             TransferRecord::Subscription { .. } => "subscriptions to nodes",
             TransferRecord::RoomSubscriber { .. } => "subscribers of rooms",
-            TransferRecord::Item(item) if item.node == crate::collector::BOOKMARKS => "bookmarks",
+            TransferRecord::Item(item) if item.node == stentor_transfer::bookmarks::NATIVE => "bookmarks",
             TransferRecord::Item(item) if item.node.contains("axolotl") || item.node.contains(":omemo:") => {
                 "OMEMO keys"
             }

@@ -4,6 +4,7 @@
 //! records, and back for an export. So neither side knows the formats of the other.
 
 mod batch;
+pub mod bookmarks;
 mod files;
 mod record;
 mod reimport;

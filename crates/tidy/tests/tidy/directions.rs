@@ -11,7 +11,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("xml", &[]),
     ("xmpp", &["xml"]),
     ("upload", &[]),
-    ("transfer", &[]),
+    ("transfer", &["xml"]),
     ("import", &["transfer", "xml"]),
     ("auth", &["xmpp"]),
     ("stream", &["auth", "xml", "xmpp"]),

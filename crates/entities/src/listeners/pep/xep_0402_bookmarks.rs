@@ -10,6 +10,7 @@ use crate::pubsub::model::{NodeConfig, NodeRecord, event, item};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::QueryResult;
+use stentor_transfer::bookmarks::{to_legacy, to_native};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::Jid;
 use stentor_xmpp::ns::{BOOKMARKS, OLD_BOOKMARKS as OLD, PUBSUB};
@@ -176,22 +177,9 @@ fn list(rest: Option<&Element>, items: &[Bookmark]) -> Element {
     for (jid, item) in items {
         // A room that cannot be read is left out, so that clients still see the others.
         let Some(room) = item.payload() else { continue };
-        list = copy_common_fields(list.open("conference", OLD).attr("jid", &**jid), room.root(), OLD).close();
+        list = list.child(to_legacy(jid, &room).root());
     }
     rest.into_iter().flat_map(Element::children).fold(list, ElementBuilder::child).build()
-}
-
-/// Copies the content that both forms of a room have.
-fn copy_common_fields(mut room: ElementBuilder, from: ElementRef<'_>, namespace: &str) -> ElementBuilder {
-    for name in ["name", "autojoin"] {
-        if let Some(value) = from.attribute(name) {
-            room = room.attr(name, value);
-        }
-    }
-    for child in from.children().filter(|child| matches!(child.name(), "nick" | "password")) {
-        room = room.open(child.name(), namespace).text(&child.text()).close();
-    }
-    room
 }
 
 /// Stores a complete list. Changed rooms are published or retracted one by one (5.3.2). The request must have
@@ -223,13 +211,7 @@ fn changes(list: &Element, items: &[Bookmark]) -> pep::publish::ItemChanges {
         let existing = index.find(address);
         let id: Box<str> = existing.map_or_else(|| jid.as_str().into(), |(id, _)| id.clone());
         let before = existing.and_then(|(_, item)| item.payload());
-        let new = copy_common_fields(ElementBuilder::new("conference", BOOKMARKS), room, BOOKMARKS);
-        // 4.3: data from other clients stay.
-        let kept = before
-            .iter()
-            .flat_map(Element::children)
-            .filter(|child| !matches!(child.name(), "nick" | "password"));
-        let new = kept.fold(new, ElementBuilder::child).build();
+        let new = to_native(room, before.as_ref());
         let is_first = named.insert(id.clone());
         if is_first && before.as_ref() != Some(&new) {
             changes.push((id, Some(item::serialize_payload(new.root()))));
