@@ -6,14 +6,14 @@
 //! A client that comes online also gets the last items of the nodes to which it has subscribed (XEP-0060 8.2,
 //! `on_sub_and_presence`). The same request asks for them, so that the client gets no item twice.
 
-use super::{PepView, parse_node, parse_nodes, query, query_all};
+use super::{PepView, parse_node, parse_nodes, query, query_all, xep_0402_bookmarks};
 use crate::RouteTarget;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::LastItemsRequest;
 use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::{NAME_MAX, NodeRecord, event};
 use crate::stanza::xep_0203_delay;
-use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOrigin, query_then};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOrigin, and_then, query_then};
 use std::collections::BTreeSet;
 use stentor_engine::QueryResult;
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
@@ -118,6 +118,8 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
         return Ok(HandlerResponse::Deferred);
     }
     account.start_maintenance();
+    let wants_legacy_bookmarks =
+        request.from.bare() == account.jid().as_str() && wanted.iter().any(|name| &**name == ns::OLD_BOOKMARKS);
     let reads_all = includes_subscribed || account.usage.nodes <= READ_ALL_MAX;
     let each = wanted.iter().map(|name| query(name));
     let queries = if reads_all { vec![query_all(account.usage)] } else { each.collect() };
@@ -162,7 +164,12 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
             };
         query_then(queries, next)
     };
-    query_then(queries, next)
+    let last_items = query_then(queries, next);
+    if !wants_legacy_bookmarks {
+        return last_items;
+    }
+    // The only error of the first part is that the account has no bookmarks.
+    and_then(account, request, xep_0402_bookmarks::send_as_last_item(), move |_, _, _| last_items)
 }
 
 impl PepView<'_> {

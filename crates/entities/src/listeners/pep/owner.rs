@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use stentor_engine::QueryResult;
 use stentor_xml::{ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::StanzaCondition;
-use stentor_xmpp::ns::{PUBSUB, PUBSUB_OWNER};
+use stentor_xmpp::ns::{OLD_BOOKMARKS, PUBSUB, PUBSUB_OWNER};
 
 /// `<create/>` (8.1), which may come with a configuration.
 pub(crate) fn create(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult {
@@ -47,9 +47,10 @@ pub(crate) fn handle_default(account: &PepView<'_>) -> HandlerResult {
 
 /// `<configure/>` (8.2): a request for the form, or the submitted form.
 pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
-    let name: Box<str> = node_name(verb)?.into();
+    let requested = node_name(verb)?;
+    let name: Box<str> = requested.into();
     let form = SubmittedForm::find_in(verb);
-    with_node(&name.clone(), move |account, request, mut node| {
+    let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, mut node: NodeRecord, is_stored: bool| -> HandlerResult {
         let Some(form) = form else {
             let payload = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("configure", PUBSUB_OWNER);
             let payload = payload
@@ -61,10 +62,13 @@ pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
             return Ok(HandlerResponse::Empty);
         }
         let config = node.config.submit(NodeHost::Account, &form).map_err(PubSubError::from)?;
+        if !is_stored {
+            account.usage.check_nodes()?;
+        }
         // If the node has too many items for it, the next publication removes the oldest.
         node.config = config;
         account.end_unauthorized_subscriptions(&name, &mut node);
-        account.put_node(&name, Some(node.bytes), &node);
+        account.put_node(&name, is_stored.then_some(node.bytes), &node);
         if node.count > 0 && node.config.expiry().is_some() {
             account.schedule_expiry(request.now.unix);
         }
@@ -77,7 +81,12 @@ pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
             account.notify(&name, &node, &event);
         }
         Ok(HandlerResponse::Empty)
-    })
+    };
+    if requested == OLD_BOOKMARKS {
+        xep_0402_bookmarks::with_legacy_node(next)
+    } else {
+        with_node(requested, move |account, request, node| next(account, request, node, true))
+    }
 }
 
 /// `<delete/>` (8.4) and `<purge/>` (8.5).

@@ -1,6 +1,6 @@
 //! Reading nodes: their items (XEP-0060 6.5), and their service discovery (5.2 to 5.5).
 
-use super::xep_0402_bookmarks::CURRENT;
+use super::xep_0402_bookmarks::{CURRENT, with_legacy_node};
 use super::{PepView, node_name, parse_node, parse_nodes, query, query_all, with_node};
 use crate::pubsub::model::item::{self, ItemRecord};
 use crate::pubsub::model::page::{self, ItemSelection};
@@ -80,20 +80,6 @@ fn select_items(
     Ok((all.into_iter().skip(first).take(ids.len()).collect(), set))
 }
 
-/// Continues with the node of the legacy bookmarks. Unless a client has created it, it exists as long as [`BOOKMARKS`].
-fn with_legacy_bookmarks(
-    next: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, NodeRecord) -> HandlerResult + Send + 'static,
-) -> HandlerResult {
-    let next = |account: &mut PepView<'_>,
-                request: &IqRequest<'_>,
-                query_result: Vec<QueryResult>|
-     -> HandlerResult {
-        let node = parse_node(query_result.first()).or_else(|| parse_node(query_result.get(1)));
-        next(account, request, node.ok_or(PubSubError::NodeNotFound)?)
-    };
-    query_then(vec![query(OLD_BOOKMARKS), query(BOOKMARKS)], next)
-}
-
 /// Responds with the ids of a node's items (5.5). The caller has checked the sender's access.
 fn list_item_ids(name: Box<str>, node: NodeRecord) -> HandlerResult {
     let all = if node.count == 0 { Vec::new() } else { vec![item::query_all(&name, node.count)] };
@@ -135,7 +121,7 @@ impl PepView<'_> {
         require_get(request)?;
         if let Some(name) = request.payload.attribute("node") {
             if self.is_legacy_bookmarks(request, name) {
-                return with_legacy_bookmarks(|account, _, _| {
+                return with_legacy_node(|account, _, _, _| {
                     let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", OLD_BOOKMARKS);
                     let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
                     Ok(HandlerResponse::Payload(item.attr("name", CURRENT).build()))
@@ -200,7 +186,7 @@ impl PepView<'_> {
                 Ok(HandlerResponse::Payload(info.child(form.root()).build()))
             };
         if self.is_legacy_bookmarks(request, name) {
-            with_legacy_bookmarks(next)
+            with_legacy_node(move |account, request, node, _| next(account, request, node))
         } else {
             with_node(name, next)
         }

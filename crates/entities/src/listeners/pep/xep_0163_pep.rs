@@ -93,6 +93,8 @@ fn is_legacy_bookmarks(verb: ElementRef<'_>) -> bool {
     verb.attribute("node") == Some(ns::OLD_BOOKMARKS)
 }
 
+/// Stores the list. Publishing options (XEP-0060 7.1.5) are not checked: the list is always private and persistent, and a
+/// conflict between the options of two legacy clients would only lose a change.
 fn publish_legacy_bookmarks(verb: ElementRef<'_>) -> HandlerResult {
     let list = verb.children().next().and_then(|item| item.children().next());
     let list = list.filter(|list| xep_0402_bookmarks::is_list(*list)).ok_or(PubSubError::InvalidPayload)?;

@@ -6,7 +6,7 @@
 use super::{PepView, xep_0049_private_storage as private};
 use crate::listeners::pep;
 use crate::protocol::nodes::SetBookmark;
-use crate::pubsub::model::{NodeConfig, NodeRecord, event, item};
+use crate::pubsub::model::{NodeConfig, NodeRecord, PubSubError, event, item};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::QueryResult;
@@ -56,6 +56,42 @@ pub(crate) fn as_items() -> HandlerResult {
         let item = items.open("item", PUBSUB).attr("id", CURRENT).child(list.root());
         Ok(HandlerResponse::Payload(item.build()))
     })
+}
+
+/// Continues with the node of the complete list, and with whether it is stored. That is only so if a client has created
+/// or configured it. Otherwise it exists as long as [`BOOKMARKS`].
+pub(super) fn with_legacy_node(
+    next: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, NodeRecord, bool) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| -> HandlerResult {
+        match (pep::parse_node(query_result.first()), pep::parse_node(query_result.get(1))) {
+            (Some(node), _) => next(account, request, node, true),
+            (None, Some(_)) => next(account, request, NodeRecord::new(pep::default_config(OLD)), false),
+            (None, None) => Err(PubSubError::NodeNotFound.into()),
+        }
+    };
+    query_then(vec![pep::query(OLD), pep::query(BOOKMARKS)], next)
+}
+
+/// Sends the complete list to the user's client that requests last items (XEP-0163 4.3.4). Some clients never ask for the
+/// list. Without it, they would save one that lacks all rooms.
+pub(super) fn send_as_last_item() -> HandlerResult {
+    with_legacy_node(|_, _, node, _| {
+        if !node.config.sends_last_on_presence() {
+            return Ok(HandlerResponse::Deferred);
+        }
+        with_list(|account, request, list| {
+            let item = list_item(request, list);
+            let last = account.last_item_notification(OLD, &NodeRecord::default(), CURRENT, &item);
+            account.send_copy(&last, request.from.clone());
+            Ok(HandlerResponse::Deferred)
+        })
+    })
+}
+
+/// The complete list as an item that is published now.
+fn list_item(request: &IqRequest<'_>, list: &Element) -> item::ItemRecord {
+    item::ItemRecord::new(0, request.now.unix, item::serialize_payload(list.root()))
 }
 
 /// Notifies the user's legacy clients if the list has changed, because the node did. Then it returns `response`. A
@@ -228,7 +264,7 @@ fn changes(list: &Element, items: &[Bookmark]) -> pep::publish::ItemChanges {
 impl PepView<'_> {
     /// Sends the notification of the node with the complete list.
     fn notify_list(&mut self, request: &IqRequest<'_>, list: &Element) {
-        let item = item::ItemRecord::new(0, request.now.unix, item::serialize_payload(list.root()));
+        let item = list_item(request, list);
         let event = event::published(OLD, CURRENT, &item, &NodeConfig::default(), self.jid().as_str());
         self.notify_own_clients(OLD, &event);
     }

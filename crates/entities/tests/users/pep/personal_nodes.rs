@@ -326,6 +326,27 @@ fn bookmarks_appear_in_three_forms() {
     }
 }
 
+/// XEP-0163 4.3.4 for the list of XEP-0048, which only the owner may read.
+#[test]
+fn legacy_bookmarks_are_a_last_item() {
+    const NODE: &str = "storage:bookmarks";
+    let mut scenario = contacts_scenario();
+    let list = "<storage xmlns='storage:bookmarks'><conference jid='play@c.example'/></storage>";
+    scenario.sends(JULIET, &publish(NODE, "current", list, &[("access_model", "whitelist")]));
+    comes_online_with_interests(&mut scenario, CHAMBER, &[NODE]);
+    let last = format!("<items node='{NODE}'><item id='current'>{list}</item></items>");
+    assert_eq!(events(&mut scenario, CHAMBER), [last]);
+    comes_online_with_interests(&mut scenario, ROMEO, &[NODE]);
+    assert_eq!(events(&mut scenario, ROMEO), Vec::<String>::new());
+
+    let field = "<field var='pubsub#send_last_published_item'><value>never</value></field>";
+    let form = format!("<x xmlns='jabber:x:data' type='submit'>{field}</x>");
+    scenario.sends(JULIET, &by_owner(&format!("<configure node='{NODE}'>{form}</configure>")));
+    assert!(is_result(&mut scenario, JULIET));
+    comes_online_with_interests(&mut scenario, JULIET, &[NODE]);
+    assert_eq!(events(&mut scenario, JULIET), Vec::<String>::new());
+}
+
 /// XEP-0490 3.5: the user's own clients get the displayed marker. It is removed from the message.
 #[test]
 fn displayed_marker_is_removed_from_the_message() {
