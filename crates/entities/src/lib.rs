@@ -166,6 +166,7 @@ pub use hosts::{
     UserLimits,
 };
 pub use kinds::AnyEntity;
+pub use pubsub::model::options::check_node_option_range;
 pub use pubsub::node::ServiceNode;
 pub use pubsub::service::NodeService;
 pub use remote::{InboundDispatch, InboundQueue, InboundRoute, RemoteDomain};

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_entities::check_node_option_range;
 use stentor_entities::xep_0004_forms::{self as forms, FormField};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, ns};
@@ -46,6 +47,7 @@ impl Operation for Create {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         for option in &self.options {
             validate_text(&option.to_string())?;
+            check_node_option_range(&option.name, &option.value).map_err(ControlError::refused)?;
         }
         let default = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open("default", ns::PUBSUB_OWNER);
         let default = send_request(context, &self.jid, IqType::Get, default).await?;

@@ -118,8 +118,8 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
         return Ok(HandlerResponse::Deferred);
     }
     account.start_maintenance();
-    let wants_legacy_bookmarks =
-        request.from.bare() == account.jid().as_str() && wanted.iter().any(|name| &**name == ns::OLD_BOOKMARKS);
+    let wants_legacy_bookmarks = request.from.bare() == account.jid().as_str()
+        && wanted.iter().any(|name| &**name == ns::OLD_BOOKMARKS);
     let reads_all = includes_subscribed || account.usage.nodes <= READ_ALL_MAX;
     let each = wanted.iter().map(|name| query(name));
     let queries = if reads_all { vec![query_all(account.usage)] } else { each.collect() };

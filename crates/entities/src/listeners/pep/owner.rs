@@ -50,7 +50,11 @@ pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
     let requested = node_name(verb)?;
     let name: Box<str> = requested.into();
     let form = SubmittedForm::find_in(verb);
-    let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, mut node: NodeRecord, is_stored: bool| -> HandlerResult {
+    let next = move |account: &mut PepView<'_>,
+                     request: &IqRequest<'_>,
+                     mut node: NodeRecord,
+                     is_stored: bool|
+          -> HandlerResult {
         let Some(form) = form else {
             let payload = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("configure", PUBSUB_OWNER);
             let payload = payload

@@ -31,29 +31,28 @@ pub(crate) fn items(verb: Xml<'_>) -> HandlerResult {
             ids => ids.iter().map(|id| item::query(&name, id)).collect(),
         };
         let is_empty = queries.is_empty();
-        let next = move |account: &mut PepView<'_>,
-                         request: &IqRequest<'_>,
-                         query_result: Vec<QueryResult>| {
-            let owner = account.jid().as_str();
-            let size = |id: &str, item: &ItemRecord| entry_size(&[id, owner]) + item.xml.len();
-            let (found, set) = if ids.is_empty() {
-                let all = item::parse_items(&name, query_result.into_iter().next());
-                select_items(request, &node, all, newest, size)?
-            } else {
-                let named = ids
-                    .into_iter()
-                    .zip(&query_result)
-                    .filter_map(|(id, query_result)| Some((id, item::parse_item(Some(query_result))?)));
-                select_items(request, &node, named.collect(), None, size)?
+        let next =
+            move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+                let owner = account.jid().as_str();
+                let size = |id: &str, item: &ItemRecord| entry_size(&[id, owner]) + item.xml.len();
+                let (found, set) = if ids.is_empty() {
+                    let all = item::parse_items(&name, query_result.into_iter().next());
+                    select_items(request, &node, all, newest, size)?
+                } else {
+                    let named = ids
+                        .into_iter()
+                        .zip(&query_result)
+                        .filter_map(|(id, query_result)| Some((id, item::parse_item(Some(query_result))?)));
+                    select_items(request, &node, named.collect(), None, size)?
+                };
+                let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", &*name);
+                let list = found.iter().fold(list, |list, (id, item)| {
+                    item.write(id, node.config.publisher_of(item, owner), PUBSUB, list)
+                });
+                Ok(HandlerResponse::Payload(
+                    set.iter().map(Element::root).fold(list.close(), ElementBuilder::child).build(),
+                ))
             };
-            let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", &*name);
-            let list = found.iter().fold(list, |list, (id, item)| {
-                item.write(id, node.config.publisher_of(item, owner), PUBSUB, list)
-            });
-            Ok(HandlerResponse::Payload(
-                set.iter().map(Element::root).fold(list.close(), ElementBuilder::child).build(),
-            ))
-        };
         if is_empty { next(account, request, Vec::new()) } else { query_then(queries, next) }
     })
 }
@@ -136,7 +135,10 @@ impl PepView<'_> {
         if self.usage.nodes == 0 {
             return Ok(HandlerResponse::Payload(ElementBuilder::new("query", DISCO_ITEMS).build()));
         }
-        let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| -> HandlerResult {
+        let next = |account: &mut PepView<'_>,
+                    request: &IqRequest<'_>,
+                    query_result: Vec<QueryResult>|
+         -> HandlerResult {
             let nodes = parse_nodes(query_result.into_iter().next());
             let readable = nodes.iter().filter(|(_, node)| account.check_access(node, request.from).is_ok());
             let mut listed: Vec<(&str, &str)> =
@@ -160,7 +162,9 @@ impl PepView<'_> {
                 }
                 list = list.close();
             }
-            Ok(HandlerResponse::Payload(set.iter().map(Element::root).fold(list, ElementBuilder::child).build()))
+            Ok(HandlerResponse::Payload(
+                set.iter().map(Element::root).fold(list, ElementBuilder::child).build(),
+            ))
         };
         query_then(vec![query_all(self.usage)], next)
     }

@@ -63,7 +63,10 @@ pub(crate) fn as_items() -> HandlerResult {
 pub(super) fn with_legacy_node(
     next: impl FnOnce(&mut PepView<'_>, &IqRequest<'_>, NodeRecord, bool) -> HandlerResult + Send + 'static,
 ) -> HandlerResult {
-    let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| -> HandlerResult {
+    let next = |account: &mut PepView<'_>,
+                request: &IqRequest<'_>,
+                query_result: Vec<QueryResult>|
+     -> HandlerResult {
         match (pep::parse_node(query_result.first()), pep::parse_node(query_result.get(1))) {
             (Some(node), _) => next(account, request, node, true),
             (None, Some(_)) => next(account, request, NodeRecord::new(pep::default_config(OLD)), false),

@@ -219,6 +219,24 @@ pub(super) fn treats_zero_as_default(name: &str) -> bool {
     matches!(name, "max_items" | "item_expire")
 }
 
+/// Checks that a service would use an option's number as it is. Clients may send any number, which becomes a value in the
+/// range, because they cannot know each server's limits. An operator should learn of the limit instead.
+///
+/// # Errors
+/// The value is a number outside the option's range. The text names the range.
+pub fn check_node_option_range(name: &str, value: &str) -> Result<(), String> {
+    let name = name.strip_prefix("pubsub#").unwrap_or(name);
+    let option_type = row(name).map(|option_spec| option_spec.kind(NodeHost::Service));
+    let Some(OptionType::Count(most)) = option_type else { return Ok(()) };
+    let least = u64::from(name == "max_items");
+    match value.trim().parse::<u64>() {
+        Ok(count) if !(least..=u64::from(most)).contains(&count) => {
+            Err(format!("{name} must be a number from {least} to {most}, or {MAX}"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// True if the values ask for nothing that a node lacks, although the table does not have the option.
 pub(super) fn is_noop_option(name: &str, values: &[String]) -> bool {
     let harmless = UNSUPPORTED.iter().find(|(unused, _)| *unused == name).map(|(_, harmless)| harmless);

@@ -18,10 +18,16 @@ fn bounded_response(scenario: &mut Scenario, to: &str, payload: &str) -> String 
 
 /// Counts the entries of a list of two pages. `request` makes the payload around a `<set/>`.
 #[track_caller]
-fn count_in_two_pages(scenario: &mut Scenario, to: &str, entry: &str, request: impl Fn(&str) -> String) -> usize {
+fn count_in_two_pages(
+    scenario: &mut Scenario,
+    to: &str,
+    entry: &str,
+    request: impl Fn(&str) -> String,
+) -> usize {
     let first = bounded_response(scenario, to, &request(&format!("<set xmlns='{RSM}'/>")));
     let last = first.split_once("<last>").unwrap().1.split_once("</last>").unwrap().0;
-    let second = bounded_response(scenario, to, &request(&format!("<set xmlns='{RSM}'><after>{last}</after></set>")));
+    let second =
+        bounded_response(scenario, to, &request(&format!("<set xmlns='{RSM}'><after>{last}</after></set>")));
     assert!(second.contains(entry), "{to}: the second page is empty");
     first.matches(entry).count() + second.matches(entry).count()
 }
@@ -40,10 +46,15 @@ fn items_requested_by_id_come_in_pages() {
             publishes_at(&mut scenario, home, id, &"a".repeat(190_000), &[]);
         }
         let named = "<item id='d'/><item id='x'/><item id='a'/><item id='b'/>";
-        let request = |set: &str| format!("<pubsub xmlns='{NS}'><items node='{NODE}'>{named}</items>{set}</pubsub>");
+        let request =
+            |set: &str| format!("<pubsub xmlns='{NS}'><items node='{NODE}'>{named}</items>{set}</pubsub>");
         let got = bounded_response(&mut scenario, home, &request(""));
         assert!(got.contains("<first>a</first><last>b</last><count>3</count>"), "{home}");
-        let got = bounded_response(&mut scenario, home, &request(&format!("<set xmlns='{RSM}'><before>a</before></set>")));
+        let got = bounded_response(
+            &mut scenario,
+            home,
+            &request(&format!("<set xmlns='{RSM}'><before>a</before></set>")),
+        );
         assert!(got.contains("<item id='d'>") && got.matches("<item ").count() == 1, "{home}");
     }
 }
@@ -84,13 +95,16 @@ fn affiliations_with_long_addresses_come_in_pages() {
         creates_at(&mut scenario, home, &[]);
         for batch in 0..3 {
             let entry = |number: usize| {
-                format!("<affiliation jid='{batch}{number:0>1000}@there.example' affiliation='{affiliation}'/>")
+                format!(
+                    "<affiliation jid='{batch}{number:0>1000}@there.example' affiliation='{affiliation}'/>"
+                )
             };
             let entries: String = (0..200).map(entry).collect();
             let change = format!("<affiliations node='{NODE}'>{entries}</affiliations>");
             requests_at(&mut scenario, (HAMLET, home), "set", "#owner", &change);
         }
-        let list = |set: &str| format!("<pubsub xmlns='{NS}#owner'><affiliations node='{NODE}'/>{set}</pubsub>");
+        let list =
+            |set: &str| format!("<pubsub xmlns='{NS}#owner'><affiliations node='{NODE}'/>{set}</pubsub>");
         assert_eq!(count_in_two_pages(&mut scenario, home, "<affiliation ", list), 601, "{home}");
         let info = format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{NODE}'/>");
         bounded_response(&mut scenario, home, &info);

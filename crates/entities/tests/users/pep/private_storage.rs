@@ -63,7 +63,8 @@ fn an_account_stores_a_limited_number_of_elements() {
 fn bookmark_keeps_the_settings_of_its_client() {
     let mut scenario = Scenario::online(&[A]);
     for settings in ["<minimize xmlns='xmpp:gajim.org/bookmarks'>true</minimize>", ""] {
-        let room = format!("<conference jid='r@c.example' autojoin='true'><nick>N</nick>{settings}</conference>");
+        let room =
+            format!("<conference jid='r@c.example' autojoin='true'><nick>N</nick>{settings}</conference>");
         let list = format!("<storage xmlns='storage:bookmarks'>{room}</storage>");
         check(&mut scenario, "set", &list, Ok(""));
         check(&mut scenario, "get", "<storage xmlns='storage:bookmarks'/>", Ok(&list));

@@ -94,7 +94,8 @@ fn name_and_picture_show_in_old_and_new_clients() {
     }
     api.call("profile.change", json!({ "jid": JULIET, "name": "", "picture": "" }));
     assert_eq!(show(), json!({ "name": null, "picture": null, "picture_type": null }));
-    let pubsub = |action: &str| format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{action}</pubsub>");
+    let pubsub =
+        |action: &str| format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{action}</pubsub>");
     let pictures = pubsub("<items node='urn:xmpp:avatar:data'/>");
     assert!(!send_iq(&mut romeo, JULIET, "get", &pictures).contains(PNG));
     // A picture that the metadata do not name is removed too.

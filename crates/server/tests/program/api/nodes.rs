@@ -18,7 +18,9 @@ fn node_is_managed_through_the_api_alone() {
     let status =
         |operation, jid| api.call_with_token(&api.token, operation, &json!({ "jid": jid, "node": "news" })).0;
     let create = |option| json!({ "jid": JULIET, "node": "news", "options": [option] });
-    assert_eq!(api.call_with_token(&api.token, "node.create", &create("colour=red")).0, 422);
+    for option in ["colour=red", "max_items=0", "pubsub#max_items=50000", "max_payload_size=1000000"] {
+        assert_eq!(api.call_with_token(&api.token, "node.create", &create(option)).0, 422, "{option}");
+    }
     let options = ["title=News", "pubsub#notification_type=normal"];
     api.call("node.create", json!({ "jid": JULIET, "node": "news", "options": options }));
     assert_eq!([status("node.create", JULIET), status("node.subscribe", ROMEO)], [409, 200]);
