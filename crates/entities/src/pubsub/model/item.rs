@@ -28,10 +28,6 @@ pub(crate) struct ItemRecord {
     /// The bare JID of the publisher, if that may be somebody else than the owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<Box<str>>,
-    /// True if somebody else had published an earlier item with this id, and it was replaced. The previous release
-    /// ignores it.
-    #[serde(default, rename = "shared", skip_serializing_if = "std::ops::Not::not")]
-    pub is_shared: bool,
     /// The dedup key of the request that published the item, in the format of `DedupKey`. Set if a retransmitted
     /// request must be recognised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -44,7 +40,7 @@ pub(crate) struct ItemRecord {
 impl ItemRecord {
     /// An item.
     pub(crate) fn new(position: u64, at: u64, xml: Box<str>) -> Self {
-        Self { v: 1, position, at, xml, by: None, is_shared: false, request: None, round: None }
+        Self { v: 1, position, at, xml, by: None, request: None, round: None }
     }
 
     /// Parses the output of [`ItemRecord::to_json`]; `None` if it is invalid.

@@ -14,8 +14,6 @@ pub(super) struct ItemHeader {
     pub size: usize,
     /// The bare JID of its publisher.
     pub by: Box<str>,
-    /// True if it has replaced somebody else's item, directly or through further replacements.
-    pub is_shared: bool,
     /// The dedup key and the round of the request that published it.
     pub request: Option<(DedupKey, u64)>,
 }
@@ -25,12 +23,7 @@ impl ItemHeader {
     pub(super) fn from_item(id: &str, item: &ItemRecord) -> Self {
         let by = item.by.clone().unwrap_or_default();
         let request = item.request.as_deref().and_then(DedupKey::parse).zip(item.round);
-        Self { id: id.into(), at: item.at, size: item.xml.len(), by, is_shared: item.is_shared, request }
-    }
-
-    /// True if this bare JID has published the item, and all items that it has replaced.
-    pub(super) fn is_only_by(&self, who: &str) -> bool {
-        !self.is_shared && *self.by == *who
+        Self { id: id.into(), at: item.at, size: item.xml.len(), by, request }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::webhooks::{EventDraft, EventText, WebhookEventKind};
 use serde_json::json;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, ElementRef as Xml};
-use stentor_xmpp::{StanzaError, ns};
+use stentor_xmpp::ns;
 
 /// An item in a publication: its id, if the publisher gave one, and its payload.
 type SubmittedItem = (Option<Box<str>>, Box<str>);
@@ -52,9 +52,6 @@ impl ServiceNode {
         let id = id.unwrap_or_else(|| self.node.next_id(now.unix));
         let mut item = ItemRecord::new(0, now.unix, xml);
         item.by = Some(requester.as_str().into());
-        // 7.1.3: a publication must not fail because its id is taken. Prosody follows that, and writers that share an
-        // item need it. ejabberd refuses it instead. Here it succeeds, but gives no right to retract the item.
-        item.is_shared = self.items.get(&id).is_some_and(|replaced| !replaced.is_only_by(requester.as_str()));
         if let Some(publish_round) = publish_round {
             item.request = Some(dedup_key.to_string().into());
             item.round = Some(publish_round.round);
@@ -180,7 +177,7 @@ impl ServiceNode {
         }
     }
 
-    /// `<retract/>` (7.2): an owner may remove any item, others only those that they alone have published (4.1).
+    /// `<retract/>` (7.2): an owner may remove any item, a publisher only their own.
     pub(super) fn retract(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
         let verb = request.action()?;
         if !self.node.config.persists_items() {
@@ -195,9 +192,8 @@ impl ServiceNode {
         // 12.14: either all of them are removed, or none.
         for id in &ids {
             let header = self.items.get(id).ok_or(PubSubError::NodeNotFound)?;
-            if affiliation != Some(NodeAffiliation::Owner) && !header.is_only_by(request.requester.as_str()) {
-                let text = "Somebody else has published under this id. Only an owner of the node can retract the item.";
-                return Err(StanzaError::from(PubSubError::Forbidden).with_text(text));
+            if affiliation != Some(NodeAffiliation::Owner) && *header.by != *request.requester.as_str() {
+                return Err(PubSubError::Forbidden.into());
             }
         }
         for id in &ids {

@@ -118,35 +118,6 @@ fn publisher_can_retract_only_own_items() {
     assert_eq!(set(&mut scenario, HAMLET, "", &retract("a")), [empty_result(HAMLET)]);
 }
 
-/// 7.1.3 lets every publisher replace an item. That is no way around 4.1.
-#[test]
-fn replacing_an_item_gives_no_right_to_retract_it() {
-    let cases: [(&[&str], bool); 5] = [
-        (&[FRANCISCO, FRANCISCO], true),
-        (&[HAMLET, FRANCISCO], false),
-        (&[HORATIO, FRANCISCO, FRANCISCO], false),
-        (&[FRANCISCO, HAMLET], false),
-        (&[FRANCISCO, HAMLET, FRANCISCO], false),
-    ];
-    let retract = format!("<retract node='{NODE}'><item id='a'/></retract>");
-    for (publishers, is_allowed) in cases {
-        let mut scenario = with_node(&[("publish_model", "open")]);
-        for (number, publisher) in publishers.iter().enumerate() {
-            let got = publishes(&mut scenario, publisher, "a", &number.to_string()).concat();
-            assert!(got.contains("type='result'"), "{publishers:?}: {got}");
-        }
-        scenario.restarts();
-        scenario.come_online(&[HAMLET, FRANCISCO]);
-        let got = set(&mut scenario, FRANCISCO, "", &retract);
-        if is_allowed {
-            assert_eq!(got, [empty_result(FRANCISCO)], "{publishers:?}");
-        } else {
-            assert_rejected(&got, "forbidden", "");
-            assert_eq!(set(&mut scenario, HAMLET, "", &retract), [empty_result(HAMLET)], "{publishers:?}");
-        }
-    }
-}
-
 /// Only the service passes on requests to create a node. It checks the sender and the limits. Other requests go
 /// directly to the node, and must not create it.
 #[test]
