@@ -212,7 +212,7 @@ impl fmt::Debug for ScramKeys {
 
 /// The SASLprep form (RFC 4013) of a password that was prepared by RFC 8265. For example, `m²` becomes `m2`. RFC 5802
 /// 2.2 asks clients to use SASLprep.
-fn sasl_prepare(prepared: &str) -> String {
+pub(crate) fn sasl_prepare(prepared: &str) -> String {
     // OpaqueString has already replaced by a space, or refused, all other characters that SASLprep maps. The only
     // exception is U+1806, a hyphen that SASLprep removes.
     ComposingNormalizerBorrowed::new_nfkc().normalize(prepared).into_owned()

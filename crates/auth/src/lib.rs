@@ -62,6 +62,6 @@ pub use hashed_token::TokenProof;
 pub use known_client::{KnownClient, TokenRecord, TokenVerdict};
 pub use mechanism::{Mechanism, MechanismFamily};
 pub use offer::{MechanismOffer, NS_CHANNEL_BINDING, SaslSettings, StreamSecurity};
-pub use plain::{PasswordCheck, PasswordVerdict};
+pub use plain::{PasswordCheck, PasswordForms, PasswordVerdict};
 pub use provider::{LoginProviders, ProviderFuture, ProviderLogin, ProviderVerdict};
 pub use scram::ServerNonce;

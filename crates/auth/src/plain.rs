@@ -2,9 +2,10 @@
 //! work.
 
 use stentor_xmpp::{BareJid, prepare_password};
+use stringprep::tables::commonly_mapped_to_nothing;
 use zeroize::Zeroizing;
 
-use crate::credential::ScramKeys;
+use crate::credential::{ScramKeys, sasl_prepare};
 use crate::exchange::{ExchangeState, SaslStep, identity};
 use crate::{CredentialLookup, HashAlgorithm, Iterations, SaslFailure, ServerSecret};
 
@@ -22,7 +23,30 @@ pub(crate) struct PlainStart {
 pub(crate) struct PlainLookup {
     start: PlainStart,
     pub(crate) identity: BareJid,
-    password: Zeroizing<String>,
+    password: PasswordForms,
+}
+
+/// The prepared forms of a typed password: that of OpaqueString (RFC 8265 4.2), and that of SASLprep (RFC 4013) if it
+/// differs. Prosody, ejabberd and MongooseIM store only the keys of the second, so imported accounts need it.
+pub struct PasswordForms(Vec<Zeroizing<String>>);
+
+impl PasswordForms {
+    /// Prepares a password as a person has typed it. `None` if it cannot be the password of any account.
+    pub fn new(typed: &str) -> Option<Self> {
+        let prepare = |text: &str| Some(Zeroizing::new(prepare_password(text).ok()?.into_owned()));
+        // SASLprep removes invisible characters, such as the variation selector of an emoji. OpaqueString refuses them.
+        let visible = Zeroizing::new(typed.replace(commonly_mapped_to_nothing, ""));
+        let sasl_prepared = prepare(&visible).map(|visible| Zeroizing::new(sasl_prepare(&visible)));
+        let mut forms: Vec<_> = prepare(typed).into_iter().chain(sasl_prepared).collect();
+        forms.dedup();
+        if forms.is_empty() { None } else { Some(Self(forms)) }
+    }
+}
+
+impl std::fmt::Debug for PasswordForms {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PasswordForms(..)")
+    }
 }
 
 /// The account and the password in the client's message.
@@ -43,8 +67,7 @@ pub(crate) fn parse<'a>(message: &'a [u8], domain: &str) -> Result<(BareJid, &'a
 impl PlainStart {
     pub(crate) fn on_message(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
         let (identity, password) = parse(message, &self.domain)?;
-        let password = prepare_password(password).map_err(|_| SaslFailure::NotAuthorized)?;
-        let password = Zeroizing::new(password.into_owned());
+        let password = PasswordForms::new(password).ok_or(SaslFailure::NotAuthorized)?;
         let plain_lookup = PlainLookup { identity: identity.clone(), password, start: self };
         Ok((ExchangeState::PlainLookup(plain_lookup), SaslStep::NeedCredentials { identity }))
     }
@@ -61,18 +84,18 @@ impl PlainLookup {
 /// A password that must be checked. This is **blocking work** of some milliseconds (PBKDF2). Do it on a thread for
 /// blocking work, and never on an arbiter.
 pub struct PasswordCheck {
-    password: Zeroizing<String>,
+    password: PasswordForms,
     hash: HashAlgorithm,
     keys: ScramKeys,
     is_known: bool,
 }
 
 impl PasswordCheck {
-    /// Creates the check for a prepared password. A nonexistent account gets fake keys with `iterations` iterations.
+    /// Creates the check for a password. A nonexistent account gets fake keys with `iterations` iterations.
     pub fn new(
         lookup: CredentialLookup,
         account: &BareJid,
-        password: Zeroizing<String>,
+        password: PasswordForms,
         secret: &ServerSecret,
         iterations: Iterations,
     ) -> Self {
@@ -88,12 +111,15 @@ impl PasswordCheck {
 
     /// Checks the password. This takes the same time for an account that does not exist.
     pub fn run(self) -> PasswordVerdict {
-        let salt = self.keys.salt.clone();
-        let iterations = self.keys.iterations;
-        let derived = ScramKeys::derive(self.hash, self.password.as_bytes(), salt, iterations);
-        let proven =
-            self.keys.verify_proof(|stored_key| stored_key.constant_time_eq(derived.stored_key.as_bytes()));
-        PasswordVerdict { is_valid: proven.is_some() & self.is_known }
+        let mut is_proven = false;
+        for form in &self.password.0 {
+            let salt = self.keys.salt.clone();
+            let derived = ScramKeys::derive(self.hash, form.as_bytes(), salt, self.keys.iterations);
+            let proven =
+                self.keys.verify_proof(|stored_key| stored_key.constant_time_eq(derived.stored_key.as_bytes()));
+            is_proven |= proven.is_some();
+        }
+        PasswordVerdict { is_valid: is_proven & self.is_known }
     }
 }
 
@@ -135,12 +161,32 @@ mod tests {
     fn unknown_account_fails_even_with_right_keys() {
         let keys = ScramKeys::derive(HashAlgorithm::Sha256, b"pencil", vec![1], Iterations::default());
         let check = |is_known| {
-            let password = Zeroizing::new("pencil".to_owned());
+            let password = PasswordForms::new("pencil").unwrap();
             PasswordCheck { password, hash: HashAlgorithm::Sha256, keys: keys.clone(), is_known }
                 .run()
                 .is_valid
         };
         assert!(check(true));
         assert!(!check(false));
+    }
+
+    #[test]
+    fn typed_password_matches_the_keys_of_its_saslprep_form() {
+        for (stored, typed, expected) in [
+            ("zwei2drei", "zwei²drei", true),
+            ("it \u{301}s me", "it´s me", true),
+            ("5\u{3bc}m-Film", "5\u{b5}m-Film", true),
+            ("warte...", "warte…", true),
+            ("love\u{2764}", "love\u{2764}\u{fe0f}", true),
+            ("pencil", "pen\u{ad}cil", true),
+            ("zwei2drei", "zwei³drei", false),
+        ] {
+            let hash = HashAlgorithm::Sha1;
+            let keys = ScramKeys::derive(hash, stored.as_bytes(), vec![1], Iterations::new(4_096).unwrap());
+            let password = PasswordForms::new(typed).unwrap();
+            let verdict = PasswordCheck { password, hash, keys, is_known: true }.run();
+            assert_eq!(verdict.is_valid, expected, "{typed:?}");
+        }
+        assert!(PasswordForms::new("\u{ad}").is_none());
     }
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_auth::{CredentialLookup, Iterations, PasswordCheck, ProviderLogin};
+use stentor_auth::{CredentialLookup, Iterations, PasswordCheck, PasswordForms, ProviderLogin};
 use stentor_logins::{
     LoginProvider, LoginTrace, ProviderIdentity, ProviderLoginError, ProviderUnavailableError,
     ProviderUserStatus,
@@ -204,11 +204,11 @@ async fn check_local_credentials(
         login_trace.record("no password was given, so none is checked");
         return Ok(Ok(()));
     };
-    let Ok(password) = stentor_xmpp::prepare_password(&password) else {
+    let Some(password) = PasswordForms::new(&password) else {
         return denied("the password is wrong");
     };
     let secret = context.services.settings.load().secret().clone();
-    let check = PasswordCheck::new(lookup, jid, password.into_owned().into(), &secret, Iterations::default());
+    let check = PasswordCheck::new(lookup, jid, password, &secret, Iterations::default());
     if !tokio::task::spawn_blocking(move || check.run()).await.map_err(ControlError::unexpected)?.is_valid() {
         return denied("the password is wrong");
     }

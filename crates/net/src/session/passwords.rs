@@ -5,7 +5,7 @@ use crate::addresses::LoginDecision;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use stentor_auth::{Iterations, PasswordCheck, ProviderLogin, SaslFailure};
+use stentor_auth::{Iterations, PasswordCheck, PasswordForms, ProviderLogin, SaslFailure};
 use stentor_xmpp::{BareJid, StanzaCondition};
 
 impl SessionServices {
@@ -56,9 +56,9 @@ impl SessionServices {
     ) -> Result<bool, StanzaCondition> {
         let found =
             self.credentials.credential(account).await.map_err(|_| StanzaCondition::InternalServerError)?;
-        let Ok(password) = stentor_xmpp::prepare_password(password) else { return Ok(false) };
+        let Some(password) = PasswordForms::new(password) else { return Ok(false) };
         let secret = self.settings.load().secret().clone();
-        let check = PasswordCheck::new(found, account, password.into_owned().into(), &secret, iterations);
+        let check = PasswordCheck::new(found, account, password, &secret, iterations);
         let _permit = self.password_check_permits.acquire().await.ok();
         let verdict = tokio::task::spawn_blocking(move || check.run()).await;
         Ok(verdict.map_err(|_| StanzaCondition::InternalServerError)?.is_valid())
