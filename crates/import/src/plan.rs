@@ -10,7 +10,7 @@ use rusqlite::OptionalExtension;
 use sha1::Sha1;
 use std::collections::{BTreeMap, HashMap};
 use stentor_transfer::{
-    ImportBatch, ImportManifest, ImportedOwner, TransferCredentials, TransferMessage, TransferOwner,
+    ImportBatch, ImportManifest, ImportedOwner, OfflineDigest, TransferCredentials, TransferMessage, TransferOwner,
     TransferRecord, TransferRecordKind,
 };
 
@@ -27,6 +27,8 @@ pub struct OwnerImportPlan<'a> {
     pub credentials: Option<TransferCredentials>,
     /// True if the archive no longer has the last messages of the earlier run.
     pub has_lost_archive: bool,
+    /// The number of offline messages at the start of the queue that the earlier run has imported as such.
+    pub imported_offline: usize,
     /// True if a group has a member that no earlier run has imported, or that was deleted here since.
     pub has_new_member: bool,
     /// A hash of all records, and of the revision that they renew.
@@ -109,6 +111,16 @@ fn add(digests: &mut BTreeMap<TransferRecordKind, u64>, kind: TransferRecordKind
     *digest = digest.wrapping_add(hash);
 }
 
+/// The digest of the first `count_max` offline messages. `None` if there are none.
+fn offline_digest(messages: &[MessageHeader], count_max: usize) -> Option<OfflineDigest> {
+    let mut digest = OfflineDigest { count: 0, hash: 0 };
+    for header in messages.iter().filter(|header| header.location.is_pending).take(count_max) {
+        digest.count += 1;
+        digest.hash = digest.hash.wrapping_add(header.hash);
+    }
+    (digest.count > 0).then_some(digest)
+}
+
 impl<'a> OwnerImportPlan<'a> {
     /// The plan for an owner. `now` is the time in milliseconds since 1970 UTC.
     ///
@@ -131,6 +143,11 @@ impl<'a> OwnerImportPlan<'a> {
         let before = known.as_ref().map_or(0, |known| known.contents.since);
         let since = since.max(before);
         let mut has_lost_archive = before > 0;
+        let offline = offline_digest(&messages, usize::MAX);
+        let imported_offline = match known.as_ref().and_then(|known| known.contents.offline) {
+            Some(earlier) if offline_digest(&messages, earlier.count) == Some(earlier) => earlier.count,
+            _ => 0,
+        };
 
         let mut rows = Vec::new();
         let mut kinds = Vec::new();
@@ -196,7 +213,7 @@ impl<'a> OwnerImportPlan<'a> {
         let source = format!("{source:x}");
         let manifest = match &known {
             Some(known) if is_unchanged => known.contents.clone(),
-            _ => ImportManifest { owner: owner.clone(), origin, since, digests, fingerprint },
+            _ => ImportManifest { owner: owner.clone(), origin, since, digests, fingerprint, offline },
         };
         if let Some(known) = &mut known
             && known.contents.origin != manifest.origin
@@ -210,6 +227,7 @@ impl<'a> OwnerImportPlan<'a> {
             known,
             credentials,
             has_lost_archive,
+            imported_offline,
             has_new_member,
             source,
             duplicates,

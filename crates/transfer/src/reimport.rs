@@ -47,6 +47,19 @@ pub struct ImportManifest {
     /// read again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<u64>,
+    /// The offline messages of an account, if it has any. Format level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offline: Option<OfflineDigest>,
+}
+
+/// Identifies the offline messages that a run has imported. A server appends to its queue until it delivers all of it.
+/// So the next run finds these messages at the start of the queue, or not at all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OfflineDigest {
+    /// The number of messages.
+    pub count: usize,
+    /// A hash of the messages, which does not depend on their order.
+    pub hash: u64,
 }
 
 /// An owner that an earlier run has imported.

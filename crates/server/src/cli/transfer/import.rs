@@ -115,7 +115,7 @@ fn import(
     let mut summary = TransferSummary { report, ..TransferSummary::default() };
     let domains = domains(&spool, arguments, cli_session, &mut summary)?;
     let spool = Mutex::new(spool);
-    let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run, is_renewable);
+    let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run, level);
     let done = for_each_owner(&spool, |owner| {
         domains.for_owner(owner).map_or(Ok(()), |domain| run.import_owner(owner, domain))
     });

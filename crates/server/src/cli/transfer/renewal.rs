@@ -157,6 +157,8 @@ pub(super) struct IncrementalImport<'a> {
     kinds: BTreeSet<TransferRecordKind>,
     /// The server's offline messages that have not been seen as offline messages in the source yet. Maps alias to entry.
     waiting: BTreeMap<String, u64>,
+    /// The number of the source's next offline messages that a client may have fetched here since an earlier run.
+    fetchable: usize,
     /// The number of records in the batches so far.
     pieces: u64,
     /// True if the account is no longer disabled in the source.
@@ -184,7 +186,9 @@ impl<'a> IncrementalImport<'a> {
         }
         let lifts_ban = kinds.contains(&TransferRecordKind::Disabled)
             && !plan.contents.digests.contains_key(&TransferRecordKind::Disabled);
-        Ok(Self { server, kinds, waiting, pieces: 0, lifts_ban })
+        let is_used = plan.known.as_ref().is_some_and(|known| known.is_used);
+        let fetchable = if is_used { plan.imported_offline } else { 0 };
+        Ok(Self { server, kinds, waiting, fetchable, pieces: 0, lifts_ban })
     }
 
     /// Removes the messages that the server already has from a batch, and adds what the server has to delete.
@@ -204,7 +208,7 @@ impl<'a> IncrementalImport<'a> {
             false => self.server.query(&ImportQuery::Archived(plan.contents.owner.clone(), ids))?,
         };
         let archived = BTreeMap::from_iter(archived);
-        batch.pieces.retain(|record| match record {
+        batch.pieces.retain_mut(|record| match record {
             TransferRecord::Message(message) => {
                 self.classify_message(message, &archived, &mut reimport_delta)
             }
@@ -228,11 +232,19 @@ impl<'a> IncrementalImport<'a> {
     /// `archived` has the entries of the messages that are in the server's archive.
     fn classify_message(
         &mut self,
-        message: &TransferMessage,
+        message: &mut TransferMessage,
         archived: &BTreeMap<String, u64>,
         reimport_delta: &mut ReimportDelta,
     ) -> bool {
         let id = message.id.as_deref().unwrap_or_default();
+        if message.is_waiting && self.fetchable > 0 {
+            self.fetchable -= 1;
+            if !self.waiting.contains_key(&*alias_of(id)) {
+                // It was delivered here, which the old server cannot know. Only the archive may still lack it.
+                message.is_waiting = false;
+                return message.is_archived && !archived.contains_key(id);
+            }
+        }
         match archived.get(id) {
             // A copy that the server has only as an offline message counts as delivered, so this one replaces it.
             None if message.is_archived || !message.is_waiting => true,

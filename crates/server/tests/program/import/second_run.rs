@@ -83,6 +83,42 @@ fn messages_are_imported_once_and_in_order() {
     assert!(after(&mut juliet, "juliet@example.org", "old-205").contains("<first>old-206</first>"));
 }
 
+#[test]
+fn offline_message_that_was_fetched_here_is_not_delivered_again() {
+    let server = CheckedServer::start(&[]);
+    let import = |last, offline: &[String]| {
+        let files = [
+            ("example%2eorg/accounts/juliet.dat", password(PASSWORD)),
+            ("example%2eorg/archive/juliet.list", archive(1..=last)),
+            ("example%2eorg/offline/juliet.list", lines(offline.to_vec())),
+        ];
+        let source = folder_with(&server, &files);
+        // The import fails until the server has noticed the end of the last session.
+        wait_for("the import", || server.command(&["import", source.to_str().unwrap()]).status.success());
+    };
+    let fetch = |last: &str| {
+        let mut juliet = TestClient::bound(&server, address("moving"), "juliet@example.org/a");
+        juliet.send("<presence/>");
+        let got = juliet.read_until(&format!("text of {last}.")) + &juliet.sync();
+        juliet.send("</stream:stream>");
+        juliet.read_until("</stream:stream>");
+        let text = |part: &str| part.split('.').next().unwrap().to_owned();
+        got.split("text of ").skip(1).map(text).collect::<Vec<_>>()
+    };
+    let mut offline = vec![item("unarchived", 1, RECEIVED, ""), offline_item(10)];
+    import(10, &offline);
+    assert_eq!(fetch("old-10"), ["unarchived", "old-10"]);
+
+    offline.push(offline_item(20));
+    import(20, &offline);
+    assert_eq!(fetch("old-20"), ["old-20"]);
+
+    // The old server has delivered its queue, and its client has not acknowledged message 15.
+    import(30, &[offline_item(15), offline_item(30)]);
+    assert_eq!(fetch("old-30"), ["old-15", "old-30"]);
+    assert_eq!(archived(&server).len(), 30);
+}
+
 /// Exports the domain, once it has these numbers of rooms and nodes.
 fn exported(server: &CheckedServer, rooms: u64, nodes: u64) -> String {
     let folder = server.folder().join("export");
