@@ -4,7 +4,7 @@ use super::moderation::ModerationRequest;
 use crate::admin_tasks::purge::{PurgeCommand, PurgeResult, next_position};
 use crate::admin_tasks::trace::{DeliveryState, TraceCommand, TraceDirection, TraceEvent, TraceView};
 use crate::admin_tasks::{AdminCommand, response_payload};
-use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::delivery::entry::LogEntry;
 use crate::protocol::InternalElement;
 use crate::room::rights::RoomAffiliation;
 use crate::room::{Room, RoomFact, RoomQuery};
@@ -33,13 +33,13 @@ enum RoomAdminAction {
     Purge(PurgeCommand, Option<LogId>),
 }
 
-/// The entry of a row, if it is a message of this person.
-fn entry_by_author(user: &BareJid, row: &LogRow) -> Option<(LogId, LogEntry)> {
-    let entry = LogEntry::parse(&row.value).ok()?;
-    matches!(&entry.direction, EntryDirection::Groupchat(author) if author == user).then_some((row.id, entry))
-}
-
 impl Room {
+    /// The entry of a row, if it is a message of this person.
+    fn entry_by_author(&self, user: &BareJid, row: &LogRow) -> Option<(LogId, LogEntry)> {
+        let entry = LogEntry::parse(&row.value).ok()?;
+        self.is_author(user, &entry).then_some((row.id, entry))
+    }
+
     /// Starts the admin command in a request.
     pub(crate) fn handle_admin_command(
         &mut self,
@@ -84,7 +84,9 @@ impl Room {
                 let shown =
                     self.oldest_readable().map(|oldest| LogId(oldest.0.saturating_sub(1)).max(purge.start()));
                 let shown = shown.filter(|shown| shown.next() < purge.end());
-                let author = shown.is_none().then_some(&user);
+                // The index of authors lacks the messages that Prosody has stored without theirs.
+                let is_indexed = shown.is_none() && !self.occupant_id_key.is_from_prosody();
+                let author = is_indexed.then_some(&user);
                 let query = purge.query(author, shown.unwrap_or(purge.start()));
                 Some((user, RoomAdminAction::Purge(purge, shown), vec![query]))
             }
@@ -141,7 +143,7 @@ impl Room {
                 DeliveryState::Done(Some(at)),
             )
         };
-        let events = archived.iter().chain(end).filter_map(|row| entry_by_author(user, row)).map(event);
+        let events = archived.iter().chain(end).filter_map(|row| self.entry_by_author(user, row)).map(event);
         let view =
             TraceView::from_events(trace, events.collect(), archived.len() >= trace.events_max() as usize);
         let room = &self.jid;
@@ -169,7 +171,7 @@ impl Room {
             entry.at >= command.since && !entry.stanza.has_child("retracted", ns::RETRACT)
         };
         let spam: Vec<_> =
-            rows.iter().filter_map(|row| entry_by_author(user, row)).filter(predicate).collect();
+            rows.iter().filter_map(|row| self.entry_by_author(user, row)).filter(predicate).collect();
         let is_sole_owner = self.affiliations.list(RoomAffiliation::Owner).map(|(owner, _)| owner).eq([user]);
         let purge_result =
             PurgeResult { archived: spam.len() as u64, is_sole_owner, ..PurgeResult::default() };
@@ -178,7 +180,7 @@ impl Room {
         }
         for (number, (id, entry)) in (0..).zip(spam) {
             if number < command.retractions {
-                let message_id = self.ids.encode(id);
+                let message_id = entry.alias.as_deref().map_or_else(|| self.ids.encode(id), str::to_owned);
                 let user = self.jid.clone();
                 self.apply_moderation(
                     now,

@@ -1,7 +1,8 @@
 //! Finds the other versions of a message in a room's log: the original and its corrections (XEP-0308 4). They are
 //! retracted together.
 
-use crate::delivery::entry::{EntryDirection, LogEntry, contact};
+use super::authors::{has_same_author, known_author};
+use crate::delivery::entry::{LogEntry, contact};
 use std::collections::BTreeSet;
 use stentor_engine::{LogId, QueryResult, StoreQuery};
 use stentor_xmpp::Stanza;
@@ -18,8 +19,8 @@ fn replaced_id(stanza: &Stanza) -> Option<String> {
 /// The queries for the later messages, and for the earlier ones if this is a correction. Only archived messages can
 /// be found by their author.
 pub(super) fn queries(id: LogId, message: &LogEntry) -> impl Iterator<Item = StoreQuery> {
-    let contact = match &message.direction {
-        EntryDirection::Groupchat(author) if message.is_archived => Some(contact(&author.to_jid())),
+    let contact = match known_author(message) {
+        Some(author) if message.is_archived => Some(contact(&author.to_jid())),
         _ => None,
     };
     let earlier = replaced_id(&message.stanza).map(|_| (LogId(0), id, true));
@@ -38,7 +39,7 @@ pub(super) fn versions(message: &LogEntry, results: &[QueryResult]) -> Vec<(LogI
             &[]
         };
         let entries = query_result.iter().filter_map(|row| Some((row.id, LogEntry::parse(&row.value).ok()?)));
-        entries.filter(|(_, entry)| entry.direction == message.direction)
+        entries.filter(|(_, entry)| has_same_author(message, entry))
     };
     let ids = |entry: &LogEntry| [entry.stanza.id().map(String::from), replaced_id(&entry.stanza)];
     let mut names: BTreeSet<String> = ids(message).into_iter().flatten().collect();

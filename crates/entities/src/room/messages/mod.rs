@@ -1,6 +1,7 @@
 //! The messages of a room: its log, history and archive, private messages, invitations and moderation.
 
 mod admin_tasks;
+mod authors;
 mod clearing;
 mod corrections;
 mod groupchat;

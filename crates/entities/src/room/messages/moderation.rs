@@ -222,8 +222,10 @@ impl Room {
             return;
         }
         // XEP-0424 5: people can only retract their own messages.
-        let message = message
-            .filter(|message| !matches!(&actor, RetractionActor::Author { user, .. } if message.direction != EntryDirection::Groupchat(user.clone())));
+        let message = message.filter(|message| match &actor {
+            RetractionActor::Author { user, .. } => self.is_author(user, message),
+            RetractionActor::Moderator(..) => true,
+        });
         let versions = match (&message, query_result) {
             (Some(message), [_]) => {
                 let queries = [query(id)].into_iter().chain(corrections::queries(id, message));

@@ -10,6 +10,8 @@ use stentor_xmpp::{BareJid, Stanza, ns};
 
 /// Bytes of an id. Each is written as two digits.
 const ID_BYTES: usize = 20;
+/// The beginning of a key that was imported from Prosody.
+const PROSODY_PREFIX: &str = "prosody:";
 
 /// The id of a person in one room.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,9 +55,14 @@ impl OccupantIdKey {
         Self(text.into())
     }
 
+    /// True if the room was imported from Prosody.
+    pub(crate) fn is_from_prosody(&self) -> bool {
+        self.0.starts_with(PROSODY_PREFIX)
+    }
+
     /// The id of a person in this room.
     pub(crate) fn occupant_id(&self, user: &BareJid) -> OccupantId {
-        if let Some(salt) = self.0.strip_prefix("prosody:") {
+        if let Some(salt) = self.0.strip_prefix(PROSODY_PREFIX) {
             return OccupantId::Prosody(hash(user.as_str().as_bytes(), salt).into());
         }
         let hash = hash(self.0.as_bytes(), user.as_str());

@@ -7,6 +7,7 @@ mod blocked;
 mod catching_up;
 mod clearing;
 mod corrections;
+mod imported;
 mod invitations;
 mod large;
 mod limits;
