@@ -42,6 +42,8 @@ pub(crate) struct ImportCollector<'a> {
     pub skips_subscribers: bool,
     /// True if the server cannot store the boxes and mutes of chats.
     pub skips_chats: bool,
+    /// True if the keys and filters of push registrations are left out.
+    pub skips_push_extensions: bool,
     /// Set if there is only one source: the time up to which the changes of its files count as finished.
     pub stable_before: Option<SystemTime>,
 }
@@ -61,6 +63,7 @@ impl<'a> ImportCollector<'a> {
             skips_logouts: false,
             skips_subscribers: false,
             skips_chats: false,
+            skips_push_extensions: false,
             stable_before: None,
         })
     }
@@ -110,6 +113,15 @@ impl<'a> ImportCollector<'a> {
                 owner,
                 "boxes and mutes of chats: they need `stentor cluster upgrade finish`",
             ),
+            TransferRecord::Push { service, node, resource, options, tigase: Some(_) }
+                if self.skips_push_extensions =>
+            {
+                self.report_omitted(
+                    owner,
+                    "keys and filters of push registrations: they need `stentor cluster upgrade finish`",
+                )?;
+                self.add(owner, TransferRecord::Push { service, node, resource, options, tigase: None })
+            }
             TransferRecord::LastLogout { .. } if self.skips_logouts => {
                 self.report_omitted(owner, "last logouts: they need `stentor cluster upgrade finish`")
             }

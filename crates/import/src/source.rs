@@ -11,6 +11,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use stentor_transfer::NOT_EXPORTED;
 
 /// The data of a server.
 pub enum ImportSource {
@@ -33,6 +34,8 @@ pub struct ImportOptions {
     pub skips_subscribers: bool,
     /// True if the server's format level is too low for the boxes and mutes of chats.
     pub skips_chats: bool,
+    /// True if the server cannot store the keys and filters of push registrations yet.
+    pub skips_push_extensions: bool,
 }
 
 /// The kinds of sources.
@@ -62,8 +65,8 @@ impl SourceFormat {
     }
 
     /// Its name, and the data that it never holds.
-    fn description(self) -> &'static str {
-        match self {
+    fn description(self) -> String {
+        let text = match self {
             Self::ProsodyFolder => {
                 "Prosody's data folder. It does not contain LDAP passwords, stores that use SQL, \
                  or the groups of mod_groups (pass their file as another source)."
@@ -87,11 +90,9 @@ impl SourceFormat {
                  groups or files. ejabberd's export also lacks archives, OMEMO keys and all other \
                  PEP nodes. Prosody's export also lacks block lists and offline messages."
             }
-            Self::Export => {
-                "an export of Stentor. It does not contain login tokens, invitations, last \
-                 logouts, unread counts, or hats and voice grants in rooms."
-            }
-        }
+            Self::Export => return format!("an export of Stentor. It does not contain {NOT_EXPORTED}."),
+        };
+        text.to_owned()
     }
 }
 
@@ -111,6 +112,7 @@ pub fn read(
     collector.skips_logouts = options.skips_logouts;
     collector.skips_subscribers = options.skips_subscribers;
     collector.skips_chats = options.skips_chats;
+    collector.skips_push_extensions = options.skips_push_extensions;
     // With several sources, each has only a part of an account.
     if sources.len() == 1 {
         collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE);

@@ -92,6 +92,10 @@ pub struct ExportCursor {
     pub after: Option<String>,
 }
 
+/// The kinds of data that no export contains, as a phrase for reports.
+pub const NOT_EXPORTED: &str = "login tokens, invitations, admin roles, last logouts, unread counts, contacts that \
+                                come only from a group, data of scripts, abuse reports, hats or voice grants";
+
 /// A part of an owner's export.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ExportPage {
@@ -99,6 +103,9 @@ pub struct ExportPage {
     pub pieces: Vec<(u64, TransferRecord)>,
     /// The names of stored values that cannot be read.
     pub unreadable: Vec<String>,
+    /// The kind, in the plural, of each stored value that an export cannot hold.
+    #[serde(default)]
+    pub omitted: Vec<String>,
     /// `None` after the last page.
     pub next: Option<ExportCursor>,
 }

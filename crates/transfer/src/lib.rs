@@ -9,7 +9,7 @@ mod files;
 mod record;
 mod reimport;
 
-pub use batch::{ExportCursor, ExportPage, ImportBatch, ImportProgress, TransferOwner};
+pub use batch::{ExportCursor, ExportPage, ImportBatch, ImportProgress, NOT_EXPORTED, TransferOwner};
 pub use files::{CHUNK_BYTES, FileRequest, FileResponse};
 pub use record::{
     TransferContact, TransferCredentials, TransferFormFields, TransferGroup, TransferKeyPair,

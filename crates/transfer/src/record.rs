@@ -56,7 +56,7 @@ pub enum TransferRecord {
         /// The addresses whose messages are not.
         never: Vec<String>,
     },
-    /// The box and the mute of a chat. Members below format level 4 do not know this record.
+    /// The box, the mute and the unread flag of a chat. Members below format level 4 do not know this record.
     Chat {
         /// The other address. That of a subscribed room ends with a slash.
         with: String,
@@ -66,6 +66,9 @@ pub enum TransferRecord {
         muted_until: u64,
         /// The time of its last message. A later one brings it back from the box `archive`.
         at: u64,
+        /// True if the user has marked it as unread.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_flagged: bool,
     },
     /// A registration for push notifications (XEP-0357).
     Push {
@@ -77,6 +80,9 @@ pub enum TransferRecord {
         resource: Option<String>,
         /// The form with the service's secret.
         options: Option<String>,
+        /// The key and the filters of Tigase's extensions, as JSON. Format level 4.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        tigase: Option<String>,
     },
     /// The configuration of a node or a room.
     Settings {

@@ -454,6 +454,7 @@ impl Operation for Export {
         let mut page = ExportPage { next: Some(cursor), ..ExportPage::default() };
         while page.pieces.is_empty()
             && page.unreadable.is_empty()
+            && page.omitted.is_empty()
             && let Some(cursor) = &page.next
         {
             let rows = context.administration.read(key.clone(), export_queries(&key, cursor)).await;

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stentor_import::{ImportSpool, write_export};
-use stentor_transfer::{ExportCursor, ExportPage, TransferOwner, TransferRecord};
+use stentor_transfer::{ExportCursor, ExportPage, NOT_EXPORTED, TransferOwner, TransferRecord};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -31,7 +31,7 @@ pub struct Export {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Exported")]
 pub struct AccountExport {
-    /// The document.
+    /// The document. A comment at its start says what it does not contain.
     pub xml: String,
     /// The number of stored values that were skipped because they are damaged.
     pub unreadable: usize,
@@ -85,15 +85,26 @@ impl Operation for Export {
         let xml = run_blocking(move || {
             write_export(&spool, &domain, &mut xml, "the export".as_ref()).map(|()| xml)
         });
-        Ok(AccountExport {
-            xml: String::from_utf8(xml.await?).map_err(ControlError::unexpected)?,
-            unreadable,
-        })
+        let mut xml = String::from_utf8(xml.await?).map_err(ControlError::unexpected)?;
+        let after_declaration = xml.find('\n').map_or(xml.len(), |end| end + 1);
+        xml.insert_str(after_declaration, &omissions_comment(unreadable));
+        Ok(AccountExport { xml, unreadable })
     }
 
     fn format_output(&self, account_export: &AccountExport) -> Vec<String> {
         account_export.xml.lines().map(str::to_owned).collect()
     }
+}
+
+/// An XML comment that says what the document lacks. Somebody who downloads it from a page gets no other report.
+fn omissions_comment(unreadable: usize) -> String {
+    let mut comment = format!(
+        "<!-- This export does not contain the password, push registrations, uploaded files, {NOT_EXPORTED}."
+    );
+    if unreadable > 0 {
+        comment += &format!(" Stored values that are left out because they are damaged: {unreadable}.");
+    }
+    comment + " -->\n"
 }
 
 /// True for records that an export omits. Credentials would let the reader guess the password, and a push

@@ -2,7 +2,7 @@
 
 use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use crate::delivery::entry::{EntryDirection, LogEntry};
-use crate::{protocol, pubsub, room, stored, user};
+use crate::{protocol, pubsub, room, scripts, stored, user};
 use stentor_engine::{
     Collection, EntityKey, LOG, LogId, OPEN_RECORD, QueryResult, StoreQuery, StoredRecord, UnsettledRanges,
 };
@@ -22,6 +22,9 @@ type RecordExporter = fn(&StoredRecord) -> Option<Vec<(u64, TransferRecord)>>;
 pub(crate) enum ExportStage {
     /// The records of a collection. The function returns `None` for one that cannot be read.
     Records(Collection, RecordExporter),
+    /// The records of a collection that an export cannot hold. The function returns their kind, in the plural, and
+    /// `None` for the other records.
+    Omitted(Collection, fn(&StoredRecord) -> Option<&'static str>),
     /// The messages in the log. The collection has the key of their ids, and the record with this name: which messages
     /// a client has taken, or up to which one a room hides addresses.
     Log(Collection, &'static str),
@@ -36,6 +39,11 @@ fn stages(key: &EntityKey) -> &'static [ExportStage] {
     }
 }
 
+/// The kind of a record of an account or a room, if it is a value or a timer of a script.
+pub(crate) fn omitted_script_data(record: &StoredRecord) -> Option<&'static str> {
+    record.key.starts_with(scripts::RECORD_PREFIX).then_some("data of scripts")
+}
+
 /// A stanza as text.
 pub(crate) fn stanza_text(stanza: &Stanza) -> String {
     String::from_utf8_lossy(&stanza.to_bytes()).into_owned()
@@ -45,7 +53,7 @@ pub(crate) fn stanza_text(stanza: &Stanza) -> String {
 pub fn export_queries(key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery> {
     let after = cursor.after.as_deref();
     match stages(key).get(cursor.stage) {
-        Some(&ExportStage::Records(collection, _)) => {
+        Some(&(ExportStage::Records(collection, _) | ExportStage::Omitted(collection, _))) => {
             vec![StoreQuery::Records { collection, after: after.map(Into::into), limit: BATCH_SIZE }]
         }
         Some(&ExportStage::Log(collection, name)) => vec![
@@ -83,6 +91,11 @@ pub fn export_page(
                 }
                 last = Some(record.key.to_string());
             }
+            records.len()
+        }
+        (ExportStage::Omitted(_, kind), [QueryResult::Records(records)]) => {
+            page.omitted.extend(records.iter().filter_map(kind).map(str::to_owned));
+            last = records.last().map(|record| record.key.to_string());
             records.len()
         }
         (

@@ -14,7 +14,7 @@ mod previous_run;
 
 pub use crate::user::parse_credentials;
 pub use dry_run::DryRun;
-pub(crate) use export::{ExportStage, stanza_text};
+pub(crate) use export::{ExportStage, omitted_script_data, stanza_text};
 pub use export::{export_page, export_queries};
 pub(crate) use import::{
     IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, handle_request, invalid_address,

@@ -57,9 +57,10 @@ pub fn parse_offline(query_result: &[QueryResult]) -> Option<impl Iterator<Item 
 fn collections() -> impl Iterator<Item = Collection> {
     let mut stages = Vec::<ExportStage>::new();
     each!(L => stages.extend(L::EXPORTED));
-    stages
-        .into_iter()
-        .map(|(ExportStage::Records(collection, _) | ExportStage::Log(collection, _))| collection)
+    stages.into_iter().filter_map(|stage| match stage {
+        ExportStage::Records(collection, _) | ExportStage::Log(collection, _) => Some(collection),
+        ExportStage::Omitted(..) => None,
+    })
 }
 
 /// The queries for the records of an account's nodes, which the account does not have in memory.

@@ -6,12 +6,14 @@ use super::collection::{ACCOUNT, ROSTER, STATE};
 use super::contacts::{Blocklist, exported_contact};
 use super::feature::ProtocolFeature;
 use super::messages::{ArchivePreferences, DELIVERED_RECORD, Inbox, PREFERENCES};
-use super::{AccountFact, AccountListener, Roster, User};
+use super::{AccountFact, AccountListener, ROLE, Roster, User};
+use crate::admin_tasks::reports::OMITTED_REPORTS;
 use crate::archive::ArchiveIdCipher;
 use crate::listeners::each_of_account as each;
 use crate::stored;
 use crate::transfer::{
     ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,
+    omitted_script_data,
 };
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
@@ -28,7 +30,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0227", "Portable Import/Export Format", "1.1")
 };
 
-/// The data that an account exports. A host has only the first kind.
+/// The data that an account exports. A host has only removed names, and data that is omitted.
 pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
     let mut all = vec![
         ExportStage::Records(REMOVED, |record| {
@@ -40,6 +42,11 @@ pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
         }),
         ExportStage::Records(STATE, exported_state),
         ExportStage::Records(ROSTER, exported_contact),
+        ExportStage::Omitted(STATE, |record| match &*record.key {
+            ROLE => Some("admin roles"),
+            _ => omitted_script_data(record),
+        }),
+        OMITTED_REPORTS,
     ];
     each!(L => all.extend(L::EXPORTED));
     all.push(ExportStage::Log(STATE, DELIVERED_RECORD));

@@ -207,6 +207,7 @@ fn read_account_row(table: &str, jid: &str, row: SqlRow<'_>, collector: &ImportC
                     node: text("node"),
                     resource: None,
                     options,
+                    tigase: None,
                 },
             )
         }

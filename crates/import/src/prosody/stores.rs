@@ -130,9 +130,13 @@ impl<'a> ProsodyImporter<'a> {
                 self.add_element(&TransferOwner::Room(location.address()), value, TransferRecord::Card)
             }
             "archive_prefs" | "archive2_prefs" => collector.add(account, preferences(value)),
-            "cloud_notify" => {
-                value.named().try_for_each(|(_, push)| collector.add(account, registration(push)))
-            }
+            "cloud_notify" => value.named().try_for_each(|(_, push)| {
+                if push.get("encryption").is_true() {
+                    let reason = "keys and filters of push registrations: the app has to register again";
+                    collector.report_omitted(account, reason)?;
+                }
+                collector.add(account, registration(push))
+            }),
             "pep" => value.named().try_for_each(|(name, node)| self.add_node(account, &name, node)),
             "pubsub_nodes" => self.add_node(
                 &TransferOwner::Node { service: location.host.to_owned(), name: location.user.to_owned() },
@@ -389,5 +393,5 @@ fn preferences(value: &LuaValue) -> TransferRecord {
 fn registration(push: &LuaValue) -> TransferRecord {
     let text = |name| push.get(name).text().unwrap_or_default().to_owned();
     let options = to_xml(push.get("options"), false);
-    TransferRecord::Push { service: text("jid"), node: text("node"), resource: None, options }
+    TransferRecord::Push { service: text("jid"), node: text("node"), resource: None, options, tigase: None }
 }

@@ -152,8 +152,8 @@ impl AccountListener for ConversationListener {
         record: &TransferRecord,
         _: &mut Vec<String>,
     ) -> Option<ImportResult> {
-        let TransferRecord::Chat { with, folder, muted_until, at } = record else { return None };
-        Some(view.import_chat(with, folder, *muted_until, *at))
+        let TransferRecord::Chat { with, folder, muted_until, at, is_flagged } = record else { return None };
+        Some(view.import_chat(with, folder, *muted_until, *at, *is_flagged))
     }
 
     fn is_muted(&self, stanza: &Stanza, unix: u64) -> bool {

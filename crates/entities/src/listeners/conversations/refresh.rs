@@ -157,6 +157,7 @@ pub(super) fn count_all(
                 }
                 if let (Some(imported), Some(new)) = (imported, &mut new) {
                     view.apply_imported(&imported, new);
+                    new.is_flagged &= markers.is_empty();
                 }
                 // A room that has changed during the count is counted again.
                 if view.room_log(&name).map(|(room, log)| (room, log.last)) == room {

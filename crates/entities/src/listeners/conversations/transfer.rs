@@ -1,4 +1,4 @@
-//! The export and the import of the boxes and mutes of chats. The rest of the list is counted from the archive.
+//! The export and the import of the boxes, mutes and unread flags of chats. The rest of the list is counted from the archive.
 //!
 //! A chat has no record until it is counted, so its imported properties are stored apart until then.
 
@@ -27,6 +27,9 @@ pub(super) struct ImportedChat {
     muted_until: u64,
     /// The time of the last message, in milliseconds since 1970 UTC.
     at: u64,
+    /// True if the user has marked the chat as unread.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_flagged: bool,
 }
 
 impl ImportedChat {
@@ -42,14 +45,15 @@ impl ImportedChat {
     }
 }
 
-/// The transfer record of a chat, if it has a box or a mute. `None` if the stored record cannot be read.
+/// The transfer record of a chat, if it has a box, a mute or a flag. `None` if the stored record cannot be read.
 fn export(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
-    let ImportedChat { folder, muted_until, at } = stored::decode(&record.value)?;
-    if folder == ChatFolder::Inbox && muted_until == 0 {
+    let ImportedChat { folder, muted_until, at, is_flagged } = stored::decode(&record.value)?;
+    if folder == ChatFolder::Inbox && muted_until == 0 && !is_flagged {
         return Some(Vec::new());
     }
     let with = record.key.to_string();
-    Some(vec![(0, TransferRecord::Chat { with, folder: folder.name().to_owned(), muted_until, at })])
+    let folder = folder.name().to_owned();
+    Some(vec![(0, TransferRecord::Chat { with, folder, muted_until, at, is_flagged })])
 }
 
 impl ConversationView<'_> {
@@ -60,6 +64,7 @@ impl ConversationView<'_> {
         folder: &str,
         muted_until: u64,
         at: u64,
+        is_flagged: bool,
     ) -> ImportResult {
         if self.hosts().level < FormatLevel::V4 {
             return Err("they need `stentor cluster upgrade finish`".to_owned());
@@ -69,7 +74,7 @@ impl ConversationView<'_> {
         }
         Jid::parse(super::rooms::room_for_chat(with).unwrap_or(with)).map_err(invalid_address)?;
         let folder = ChatFolder::parse(folder).ok_or_else(|| "the box is unknown".to_owned())?;
-        let record = stored::encode(&ImportedChat { folder, muted_until, at });
+        let record = stored::encode(&ImportedChat { folder, muted_until, at, is_flagged });
         self.out.put(IMPORTED, with, record);
         let unix = self.now.unix;
         self.record_mute(with, Some(muted_until).filter(|until| *until > unix));
@@ -87,6 +92,8 @@ impl ConversationView<'_> {
         let has_left_archive = imported.folder == ChatFolder::Archive && chat.at > imported.at;
         chat.folder = if has_left_archive { ChatFolder::Inbox } else { imported.folder };
         chat.muted_until = imported.muted_until;
+        // A later message is either unread itself, or the user's reply.
+        chat.is_flagged |= imported.is_flagged && chat.at <= imported.at;
         self.out.delete(IMPORTED, &*chat.with);
     }
 }

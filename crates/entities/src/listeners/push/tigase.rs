@@ -126,15 +126,26 @@ impl TigaseOptions {
                 _ => {}
             }
         }
-        let rooms = options.rooms.iter().flatten();
-        let room_bytes: usize =
-            rooms.map(|(room, nickname)| room.len() + nickname.as_ref().map_or(0, String::len)).sum();
-        if room_bytes + options.muted.iter().map(String::len).sum::<usize>() > FILTER_BYTES_MAX {
+        if options.filter_bytes() > FILTER_BYTES_MAX {
             let text =
                 format!("The addresses in the filters can have at most {FILTER_BYTES_MAX} bytes in total.");
             return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
         }
         Ok((options != Self::default()).then_some(options))
+    }
+
+    /// Parses the options in an export. `None` if they are invalid or too large.
+    pub(super) fn from_json(json: &str) -> Option<Self> {
+        let options: Self = serde_json::from_str(json).ok()?;
+        (options.filter_bytes() <= FILTER_BYTES_MAX).then_some(options)
+    }
+
+    /// The size of the addresses and nicknames in the filters.
+    fn filter_bytes(&self) -> usize {
+        let rooms = self.rooms.iter().flatten();
+        let room_bytes: usize =
+            rooms.map(|(room, nickname)| room.len() + nickname.as_ref().map_or(0, String::len)).sum();
+        room_bytes + self.muted.iter().map(String::len).sum::<usize>()
     }
 
     /// True if the filters let this stanza wake the client. `is_contact` says whether the roster has its sender.

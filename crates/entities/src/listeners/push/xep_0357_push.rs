@@ -122,11 +122,12 @@ pub(crate) fn exported(record: &StoredRecord) -> Vec<TransferRecord> {
     let push_record = if &*record.key == PUSH_RECORD { stored::decode(&record.value) } else { None };
     let Some(PushRecord { clients, .. }) = push_record else { return Vec::new() };
     let to_transfer_record =
-        |PushRegistration { service, node, resource, options, .. }| TransferRecord::Push {
+        |PushRegistration { service, node, resource, options, tigase, .. }| TransferRecord::Push {
             service: service.into(),
             node: node.into(),
             resource: Some(resource.into()),
             options: options.map(Into::into),
+            tigase: tigase.map(|tigase| stored::encode_sorted(&tigase)),
         };
     clients.into_iter().map(to_transfer_record).collect()
 }
@@ -274,7 +275,7 @@ impl PushView<'_> {
     /// Stores an imported registration. Without a resource it counts as that of a client which is away, until the
     /// client registers the same node again.
     pub(crate) fn import_push(&mut self, record: &TransferRecord) -> ImportResult {
-        let TransferRecord::Push { service, node, resource, options } = record else { return Ok(()) };
+        let TransferRecord::Push { service, node, resource, options, tigase } = record else { return Ok(()) };
         let service = Jid::parse(service).map_err(invalid_address)?;
         let options = options.as_deref().map(|xml| Element::parse(xml, "")).transpose();
         let options = options.map_err(|_| "its XML is invalid")?;
@@ -289,13 +290,20 @@ impl PushView<'_> {
             ));
         }
         let resource = resource.clone().unwrap_or_else(|| format!("imported-{}", self.clients.len() + 1));
-        let new = PushRegistration::new(
+        let mut new = PushRegistration::new(
             self.now,
             service.as_str().into(),
             (**node).into(),
             resource.into(),
             options,
         );
+        if let Some(json) = tigase {
+            if self.hosts().level < FormatLevel::V4 {
+                return Err("its key and filters need `stentor cluster upgrade finish`".to_owned());
+            }
+            let tigase = TigaseOptions::from_json(json).ok_or("its key or its filters are invalid")?;
+            new.tigase = Some(Box::new(tigase));
+        }
         let is_direct = new.own_device(self.hosts(), self.jid()).is_some();
         self.register(new, is_direct);
         self.store_registrations();

@@ -4,10 +4,11 @@ use super::RoomSubject;
 use super::config::RoomConfig;
 use crate::listeners::each_of_room as each;
 use crate::room::RoomListener;
-use crate::room::collection::{AFFILIATIONS, ROOM};
+use crate::room::collection::{AFFILIATIONS, ROOM, VOICES};
+use crate::room::occupants::HATS_RECORD;
 use crate::room::rights::AffiliationRecord;
 use crate::stored;
-use crate::transfer::ExportStage;
+use crate::transfer::{ExportStage, omitted_script_data};
 use std::sync::LazyLock;
 use stentor_engine::StoredRecord;
 use stentor_transfer::TransferRecord;
@@ -25,6 +26,11 @@ pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
                 TransferRecord::Affiliation { node: String::new(), jid, affiliation, nick, reason },
             )])
         }),
+        ExportStage::Omitted(ROOM, |record| match &*record.key {
+            HATS_RECORD => Some("hats in rooms"),
+            _ => omitted_script_data(record),
+        }),
+        ExportStage::Omitted(VOICES, |_| Some("voice grants in rooms")),
     ];
     each!(L => all.extend(L::EXPORTED));
     all.push(ExportStage::Log(ROOM, "revealed"));

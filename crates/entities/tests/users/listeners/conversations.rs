@@ -5,7 +5,7 @@ use stentor_engine::{Collection, CommandReply, EntityCommand, FormatLevel, LogId
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entities::transfer;
-use stentor_transfer::{ExportCursor, ImportBatch, TransferOwner, TransferRecord};
+use stentor_transfer::{ImportBatch, TransferOwner, TransferRecord};
 
 const ALICE: &str = "alice@a.example/phone";
 const LAPTOP: &str = "alice@a.example/laptop";
@@ -303,14 +303,7 @@ fn properties_are_the_same_on_all_devices() {
 /// Exports Alice's messages and the properties of her chats, and imports them into a new scenario.
 fn export_and_import(source: &Scenario) -> Scenario {
     let owner = transfer::owner_key(&TransferOwner::Account("alice@a.example".into())).unwrap();
-    let mut pieces = Vec::new();
-    let mut cursor = Some(ExportCursor::default());
-    while let Some(at) = cursor {
-        let rows = source.read("alice@a.example", &transfer::export_queries(&owner, &at));
-        let page = transfer::export_page(&owner, &at, &rows).unwrap();
-        pieces.extend(page.pieces.into_iter().map(|(_, piece)| piece));
-        cursor = page.next;
-    }
+    let (mut pieces, _) = source.exports("alice@a.example");
     pieces.retain(|piece| matches!(piece, TransferRecord::Chat { .. } | TransferRecord::Message(_)));
     let mut scenario = Scenario::archiving();
     // The messages must not be from the future.
@@ -339,6 +332,32 @@ fn export_and_import_keep_boxes_and_mutes() {
     writes(&mut scenario, BOB, &["b2"]);
     let bob = sets(&mut scenario, "bob@b.example", "").concat();
     assert!(bob.contains("<box>inbox</box>") && bob.contains("<mute>2"), "{bob}");
+}
+
+#[test]
+fn export_and_import_keep_an_unread_flag() {
+    let mut source = new_scenario();
+    writes(&mut source, BOB, &["b1"]);
+    sets(&mut source, "bob@b.example", "<read>true</read>");
+    sets(&mut source, "bob@b.example", "<read>false</read>");
+    assert_eq!(chats(&mut source), ["b1 1"]);
+
+    let (mut pieces, _) = source.exports("alice@a.example");
+    pieces.retain(|piece| matches!(piece, TransferRecord::Chat { .. } | TransferRecord::Message(_)));
+    // An offline message would be unread without the flag.
+    for piece in &mut pieces {
+        if let TransferRecord::Message(message) = piece {
+            message.is_waiting = false;
+        }
+    }
+    let mut scenario = Scenario::archiving();
+    scenario.advance_time(600);
+    let batch = ImportBatch { source: "export".to_owned(), pieces, is_last: true, ..ImportBatch::default() };
+    scenario.commands(scenario.key_of("alice@a.example"), transfer::request(&batch));
+    scenario.come_online(&[ALICE]);
+    assert_eq!(chats(&mut scenario), ["b1 1"]);
+    sets(&mut scenario, "bob@b.example", "<read>true</read>");
+    assert_eq!(chats(&mut scenario), ["b1 0"]);
 }
 
 #[test]

@@ -10,6 +10,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use stentor_engine::{EntityCommand, FormatLevel};
+use stentor_entities::transfer;
+use stentor_transfer::{ImportBatch, TransferRecord};
 use stentor_xml::Element;
 use stentor_xmpp::{Stanza, ns};
 
@@ -89,6 +91,17 @@ fn each_message_has_an_encrypted_notification() {
     says(&mut scenario, "3", &format!("<body>{}</body>", "\"ü".repeat(1_000)));
     let long = decrypted(&mut scenario).remove(0);
     assert!(long["message"].as_str().is_some_and(|text| text.starts_with("\"ü\"ü") && text.ends_with('…')));
+}
+
+#[test]
+fn export_and_import_keep_the_key() {
+    let (mut pieces, _) = new_scenario("").exports("juliet@a.example");
+    pieces.retain(|piece| matches!(piece, TransferRecord::Push { .. }));
+    let mut scenario = Scenario::online(&[ROMEO, SERVICE]);
+    let batch = ImportBatch { source: "export".to_owned(), pieces, is_last: true, ..ImportBatch::default() };
+    scenario.commands(scenario.key_of("juliet@a.example"), transfer::request(&batch));
+    says(&mut scenario, "1", "<body>Wherefore?</body>");
+    assert_eq!(decrypted(&mut scenario)[0]["message"], "Wherefore?");
 }
 
 #[test]

@@ -21,6 +21,14 @@ const WITH_IDS: &str = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:re
     <text xml:lang='en'>\n  Never came trouble to my house like this.\n</text></report>";
 
 #[test]
+fn export_names_the_reports_that_it_omits() {
+    let mut scenario = Scenario::online(&[JULIET, ABUSE]);
+    assert!(scenario.exports("b.example").1.is_empty());
+    scenario.sends(JULIET, &block(WITH_IDS));
+    assert_eq!(scenario.exports("b.example").1, ["abuse reports"]);
+}
+
+#[test]
 fn report_reaches_the_contact_for_abuse() {
     let mut scenario = Scenario::online(&[JULIET, ABUSE]);
     scenario.sends(JULIET, &block(WITH_IDS));

@@ -289,6 +289,7 @@ fn accounts_of_a_host_share_a_counter() {
         scenario.take(to).len()
     };
     assert_eq!([ALICE, CAROL, ALICE, BOB].map(|to| arrives(&mut scenario, to)), [1, 1, 0, 1]);
+    assert_eq!(scenario.exports("a.example").1, ["data of scripts"]);
     scenario.reloads("a.example");
     assert_eq!(arrives(&mut scenario, CAROL), 0);
     scenario.advance_time(3_601);

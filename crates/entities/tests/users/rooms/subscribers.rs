@@ -6,7 +6,7 @@ use crate::scenario::{key, webhook};
 use stentor_engine::{EntityCommand, FormatLevel};
 use stentor_entities::transfer;
 use stentor_entities::webhooks::WebhookEventKind;
-use stentor_transfer::{ExportCursor, ImportBatch, ImportProgress};
+use stentor_transfer::{ImportBatch, ImportProgress};
 
 const NS: &str = "urn:xmpp:mucsub:0";
 const BOB: &str = "bob@b.example";
@@ -306,14 +306,7 @@ fn messages_of_visits_during_catch_up_come_once() {
 fn export_and_import_keep_subscriptions() {
     let source = new_scenario();
     let room = source.key_of(R);
-    let mut pieces = Vec::new();
-    let mut cursor = Some(ExportCursor::default());
-    while let Some(at) = cursor {
-        let rows = source.read(R, &transfer::export_queries(&room, &at));
-        let page = transfer::export_page(&room, &at, &rows).unwrap();
-        pieces.extend(page.pieces.into_iter().map(|(_, piece)| piece));
-        cursor = page.next;
-    }
+    let (pieces, _) = source.exports(R);
 
     let mut scenario = Scenario::online(&[A, B]);
     let batch = ImportBatch { source: "export".to_owned(), pieces, is_last: true, ..ImportBatch::default() };

@@ -4,6 +4,8 @@ use super::{Scenario, bare};
 use serde::de::DeserializeOwned;
 use stentor_engine::{CommandReply, EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
 use stentor_entities::admin_tasks::{AdminCommand, parse_response, purge};
+use stentor_entities::transfer;
+use stentor_transfer::{ExportCursor, TransferRecord};
 
 impl Scenario {
     /// The key of an account, a host or a room.
@@ -31,6 +33,22 @@ impl Scenario {
     /// Runs store queries for an account, a host or a room, and returns their results.
     pub(crate) fn read(&self, jid: &str, queries: &[StoreQuery]) -> Vec<QueryResult> {
         queries.iter().map(|query| self.memory.query(&self.key_of(jid), query)).collect()
+    }
+
+    /// Exports an account, a host or a room. Returns its records, and the kinds of those that are omitted.
+    pub(crate) fn exports(&self, jid: &str) -> (Vec<TransferRecord>, Vec<String>) {
+        let owner = self.key_of(jid);
+        let mut records = Vec::new();
+        let mut omitted = Vec::new();
+        let mut next = Some(ExportCursor::default());
+        while let Some(cursor) = next {
+            let rows = self.read(jid, &transfer::export_queries(&owner, &cursor));
+            let page = transfer::export_page(&owner, &cursor, &rows).unwrap();
+            records.extend(page.pieces.into_iter().map(|(_, record)| record));
+            omitted.extend(page.omitted);
+            next = page.next;
+        }
+        (records, omitted)
     }
 
     /// True if a ban of the sender would send a purge command to this account or room.

@@ -13,7 +13,7 @@ use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
 use stentor_admin::operations::{group_list, transfer, user_list};
 use stentor_import::{ExportTarget, FILES, ImportSpool, write_export};
-use stentor_transfer::{ExportCursor, ExportPage, FileRequest, FileResponse, TransferOwner, TransferRecord};
+use stentor_transfer::{ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord};
 
 use super::server::{ProgressTicker, TransferAbortError, call, call_json, request_file, unexpected};
 use super::summary::TransferSummary;
@@ -121,6 +121,7 @@ fn export(
         write_export(&run.spool, &domain, &mut out, &path)?;
         out.flush().map_err(|error| CliError::for_file(&path, &error))?;
     }
+    run.summary.notes.push(format!("An export does not contain {NOT_EXPORTED}."));
     let synced = stentor_files::sync_tree(folder).and_then(|()| stentor_files::sync_name(folder));
     synced.map_err(|error| CliError::for_file(folder, &error))?;
     Ok(run.summary)
@@ -190,6 +191,10 @@ impl ExportRun<'_> {
                 self.summary
                     .report
                     .record_omitted(format!("{owner} {location}"), "the stored value is damaged");
+            }
+            for kind in page.omitted {
+                let reason = format!("{kind}: an export cannot hold them; `stentor backup` keeps them");
+                self.summary.report.record_omitted(owner, &reason);
             }
             for (position, piece) in page.pieces {
                 self.add(owner, position, piece)?;

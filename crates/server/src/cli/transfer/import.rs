@@ -102,6 +102,7 @@ fn import(
         skips_logouts: !is_renewable,
         skips_subscribers: level < FormatLevel::V4.number(),
         skips_chats: level < FormatLevel::V4.number(),
+        skips_push_extensions: level < FormatLevel::V4.number(),
     };
     let ticker = ProgressTicker::new(cli_session.output);
     let server = ServerImportHistory(cli_session);

@@ -20,6 +20,9 @@ fn export_has_the_data_but_no_keys() {
     {
         assert!(xml.contains(part), "{part}: {xml}");
     }
+    let comment = xml.lines().nth(1).unwrap();
+    assert!(comment.starts_with("<!-- This export does not contain") && comment.contains("scripts"), "{xml}");
+    roxmltree::Document::parse(&xml).unwrap();
     assert!(!xml.contains("scram") && xml.ends_with("</server-data>\n"), "{xml}");
     assert_eq!(api.call("audit", json!({}))["entries"][0]["operation"], "user.export");
     assert_eq!(
