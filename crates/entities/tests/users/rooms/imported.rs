@@ -26,7 +26,10 @@ fn message(nick: &str, occupant_id: &str, id: &str, text: &str, extension: &str)
 fn imported_room() -> Scenario {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[A, B, C]);
+    let enabled = |name: &str| (format!("muc#roomconfig_{name}"), vec!["1".to_owned()]);
+    let fields = ["persistentroom", "enablearchiving"].map(enabled).into();
     let pieces = vec![
+        TransferRecord::Settings { node: String::new(), fields },
         message("bob", BOB_ID, "1", "bob-first", ""),
         message("carol", CAROL_ID, "1", "carol-first", ""),
         message("bob", BOB_ID, "2", "bob-corrected", REPLACE),
@@ -62,9 +65,15 @@ fn only_the_author_retracts_an_imported_message() {
 fn purge_retracts_imported_messages_by_their_old_ids() {
     let mut scenario = imported_room();
     let sender = "bob@b.example".to_owned();
-    let purge = PurgeCommand { sender, since: 0, before: None, retractions: 3, is_dry: false };
-    let result: PurgeResult = scenario.admin_command(R, AdminCommand::Purge(purge)).unwrap();
-    assert_eq!((result.archived, texts(&scenario)), (2, [0, 2]));
+    let mut purge = PurgeCommand { sender, since: 0, before: None, retractions: 3, is_dry: false };
+    loop {
+        let result: PurgeResult = scenario.admin_command(R, AdminCommand::Purge(purge.clone())).unwrap();
+        purge.before = result.next;
+        if result.next.is_none() {
+            break;
+        }
+    }
+    assert_eq!(texts(&scenario), [0, 2]);
     let got = scenario.take(A).concat();
     assert!(got.contains("id='bob-first'"), "{got}");
 }
