@@ -115,8 +115,9 @@ impl PasswordCheck {
         for form in &self.password.0 {
             let salt = self.keys.salt.clone();
             let derived = ScramKeys::derive(self.hash, form.as_bytes(), salt, self.keys.iterations);
-            let proven =
-                self.keys.verify_proof(|stored_key| stored_key.constant_time_eq(derived.stored_key.as_bytes()));
+            let proven = self
+                .keys
+                .verify_proof(|stored_key| stored_key.constant_time_eq(derived.stored_key.as_bytes()));
             is_proven |= proven.is_some();
         }
         PasswordVerdict { is_valid: is_proven & self.is_known }

@@ -10,8 +10,8 @@ use rusqlite::OptionalExtension;
 use sha1::Sha1;
 use std::collections::{BTreeMap, HashMap};
 use stentor_transfer::{
-    ImportBatch, ImportManifest, ImportedOwner, OfflineDigest, TransferCredentials, TransferMessage, TransferOwner,
-    TransferRecord, TransferRecordKind,
+    ImportBatch, ImportManifest, ImportedOwner, OfflineDigest, TransferCredentials, TransferMessage,
+    TransferOwner, TransferRecord, TransferRecordKind,
 };
 
 /// The batches of an owner, and the manifest that a second run compares. It takes 25 bytes of memory for each record,

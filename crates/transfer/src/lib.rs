@@ -15,4 +15,6 @@ pub use record::{
     TransferContact, TransferCredentials, TransferFormFields, TransferGroup, TransferKeyPair,
     TransferMessage, TransferNodeItem, TransferRecord, TransferScramKeys,
 };
-pub use reimport::{ImportManifest, ImportQuery, ImportedOwner, OfflineDigest, ReimportDelta, TransferRecordKind};
+pub use reimport::{
+    ImportManifest, ImportQuery, ImportedOwner, OfflineDigest, ReimportDelta, TransferRecordKind,
+};

@@ -18,8 +18,9 @@ const TIME_MAX: u64 = (1 << 48) - 1;
 /// Days for which a report stays, unless an operator dismisses it.
 pub const RETENTION_DAYS: u64 = 90;
 /// An export only counts the reports.
-pub(crate) const OMITTED_REPORTS: ExportStage =
-    ExportStage::Omitted(REPORTS, |record| record.key.starts_with(&key_prefix(None)).then_some("abuse reports"));
+pub(crate) const OMITTED_REPORTS: ExportStage = ExportStage::Omitted(REPORTS, |record| {
+    record.key.starts_with(&key_prefix(None)).then_some("abuse reports")
+});
 
 /// A user's report about an address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -140,8 +140,16 @@ fn read_account_row(table: &str, row: DumpRow<'_>, collector: &ImportCollector<'
         "push_session" => {
             let service = address(row.get("service"));
             let options = to_xml(row.get("xml"));
-            collector
-                .add(owner, TransferRecord::Push { service, node: row.text("node"), resource: None, options, tigase: None })
+            collector.add(
+                owner,
+                TransferRecord::Push {
+                    service,
+                    node: row.text("node"),
+                    resource: None,
+                    options,
+                    tigase: None,
+                },
+            )
         }
         "archive_prefs" => collector
             .add(owner, accounts::preferences(&row.text("default"), row.get("always"), row.get("never"))),

@@ -56,7 +56,10 @@ fn only_the_author_retracts_an_imported_message() {
     scenario.sends(C, &retraction);
     assert_eq!(texts(&scenario), [2, 2]);
 
-    scenario.sends(B, &format!("<message to='{R}' type='groupchat' id='3'><body>bob-new</body>{REPLACE}</message>"));
+    scenario.sends(
+        B,
+        &format!("<message to='{R}' type='groupchat' id='3'><body>bob-new</body>{REPLACE}</message>"),
+    );
     scenario.sends(B, &retraction);
     assert_eq!(texts(&scenario), [0, 2]);
 }

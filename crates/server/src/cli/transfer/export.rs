@@ -13,7 +13,9 @@ use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
 use stentor_admin::operations::{group_list, transfer, user_list};
 use stentor_import::{ExportTarget, FILES, ImportSpool, write_export};
-use stentor_transfer::{ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord};
+use stentor_transfer::{
+    ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord,
+};
 
 use super::server::{ProgressTicker, TransferAbortError, call, call_json, request_file, unexpected};
 use super::summary::TransferSummary;

@@ -194,7 +194,8 @@ impl<'a> ImportRun<'a> {
         while let Some(mut written) = plan.next_batch()? {
             advance(written.size());
             let is_last = written.batch.is_last;
-            written.batch.contents = (is_last && is_renewable).then(|| imported_contents(plan, domain, self.level));
+            written.batch.contents =
+                (is_last && is_renewable).then(|| imported_contents(plan, domain, self.level));
             let json = (can_forward_json && !(is_last && has_password)).then(|| written.to_json());
             if json.is_none() {
                 written.complete()?;
