@@ -152,7 +152,7 @@ impl RunningServer {
         jobs.keystore.reconfigure(key_settings);
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {
-            federation.tls.store(Arc::new(tls));
+            federation.replace_tls(tls);
         }
         self.reload_federation(&next);
         jobs.block_lists.configure(&next.block_lists);

@@ -11,6 +11,7 @@ use super::limits::{
 use super::rates::DomainRateLimit;
 use super::registry::{IncomingS2sCommand, S2sRegistration};
 use super::socket::PeerSocket;
+use super::trust::PeerTrust;
 use super::xep_0288_return::{BidiCommand, BidiSender};
 use crate::addresses::{ConnectionGuard, PreAuthGuard};
 use crate::listener::TlsMode;
@@ -36,6 +37,7 @@ pub(super) async fn run(
     (guard, auth_guard): (ConnectionGuard, PreAuthGuard),
 ) {
     let mut peer_socket = PeerSocket::Clear(socket);
+    let mut trust = PeerTrust::new(&federation);
     let mut tls = None;
     if tls_mode == TlsMode::Direct {
         let config = federation.tls.load().server(None);
@@ -49,6 +51,7 @@ pub(super) async fn run(
                 return;
             }
         }
+        trust.record_certificates(&peer_socket);
         tls = Some(domain_verifier(peer_socket.certificates(), &federation.tls.load().roots));
     }
     let (registration, commands) = S2sRegistration::new(&federation, None, Some(address));
@@ -58,6 +61,7 @@ pub(super) async fn run(
         inbound: InboundStanzas::new(&federation.runtime),
         federation,
         stream,
+        trust,
         registration,
         address,
         rate: DomainRateLimit::new(UNAUTHENTICATED_RATE),
@@ -87,6 +91,7 @@ type DialbackCheckResult = (Box<str>, Box<str>, DialbackVerdict);
 struct IncomingS2sConnection {
     federation: Arc<FederationManager>,
     stream: ReceivingStream,
+    trust: PeerTrust,
     registration: S2sRegistration,
     address: IpAddr,
     rate: Arc<DomainRateLimit>,
@@ -208,14 +213,14 @@ impl IncomingS2sConnection {
                     }
                 }
                 () = sleep_until(self.throttled_until), if self.throttled_until > Instant::now() => {}
+                reason = self.trust.withdrawn() => {
+                    self.fail_untrusted(&reason);
+                    self.end(peer_socket).await;
+                    return;
+                }
                 Some(command) = commands.recv() => match command {
                     IncomingS2sCommand::Close if self.state == IncomingS2sState::Open => self.state = IncomingS2sState::Closing,
                     IncomingS2sCommand::Close => {}
-                    IncomingS2sCommand::Forbid => {
-                        self.stream.fail(StreamCondition::PolicyViolation, &mut self.output);
-                        self.end(peer_socket).await;
-                        return;
-                    }
                     IncomingS2sCommand::Drain(newer) => {
                         self.last_read_at = Instant::now();
                         self.newer.push(newer);
@@ -254,6 +259,7 @@ impl IncomingS2sConnection {
                 return None;
             }
         }
+        self.trust.record_certificates(&peer_socket);
         self.stream
             .tls_established(domain_verifier(peer_socket.certificates(), &self.federation.tls.load().roots));
         Some(peer_socket)
@@ -266,6 +272,12 @@ impl IncomingS2sConnection {
             let count = self.inbound.on_ack_request();
             self.stream.send_ack(count, &mut self.output);
         }
+    }
+
+    /// Ends the stream, because the settings do not accept the peer's proof any more.
+    fn fail_untrusted(&mut self, reason: &S2sError) {
+        tracing::info!(%reason, address = %self.address, "closed the stream of a server that is no longer allowed");
+        self.stream.fail(StreamCondition::PolicyViolation, &mut self.output);
     }
 
     async fn end(&mut self, mut peer_socket: PeerSocket) {
@@ -291,12 +303,18 @@ impl IncomingS2sConnection {
             match self.stream.receive(&mut input, &mut self.output) {
                 PeerStreamProgress::More => return false,
                 PeerStreamProgress::Ended => return true,
-                PeerStreamProgress::Action(action) => self.handle_action(action),
+                PeerStreamProgress::Action(action) => {
+                    if let Err(reason) = self.handle_action(action) {
+                        self.fail_untrusted(&reason);
+                        return true;
+                    }
+                }
             }
         }
     }
 
-    fn handle_action(&mut self, action: ReceivingAction) {
+    /// Executes an action of the stream. Fails if the peer has proved a domain in a way that is no longer accepted.
+    fn handle_action(&mut self, action: ReceivingAction) -> Result<(), S2sError> {
         match action {
             ReceivingAction::StartTls { host } => self.pending_tls = Some(host),
             ReceivingAction::VerifyDialbackKey { from, to, id, key } => {
@@ -307,7 +325,8 @@ impl IncomingS2sConnection {
                 }));
             }
             ReceivingAction::Authenticated { domain, by_certificate } => {
-                self.on_authenticated(&domain, by_certificate)
+                self.trust.admit(&domain, by_certificate)?;
+                self.on_authenticated(&domain, by_certificate);
             }
             // One pair of domains on this stream is enough. The peer has other connections for further pairs.
             ReceivingAction::Both(from, to) if self.bidi.is_none() => {
@@ -333,6 +352,7 @@ impl IncomingS2sConnection {
                 tracing::info!(condition, text, address = %self.address, "the stream from another server ended with an error");
             }
         }
+        Ok(())
     }
 
     fn on_authenticated(&mut self, domain: &str, by_certificate: bool) {

@@ -22,6 +22,7 @@ mod resolve;
 mod socket;
 mod targets;
 mod tls;
+mod trust;
 mod unreachable;
 mod xep_0288_return;
 
@@ -49,6 +50,7 @@ use stentor_stream::server::ReceivingStreamSettings;
 use stentor_xmpp::BareJid;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Sender, channel};
+use tokio::sync::watch;
 
 /// The settings for connections with other servers. They are always replaced as a whole. A stream keeps the settings
 /// with which it began.
@@ -69,7 +71,9 @@ pub struct FederationManager {
     /// The settings.
     pub settings: ArcSwap<FederationSettings>,
     /// The certificates.
-    pub tls: ArcSwap<S2sTlsConfig>,
+    tls: ArcSwap<S2sTlsConfig>,
+    /// Tells all connections that the rules for domains or the trusted CAs have changed.
+    trust_changes: watch::Sender<()>,
     /// The counts of incoming connections by address.
     pub addresses: Arc<AddressLimiter>,
     runtime: RuntimeHandle,
@@ -93,6 +97,7 @@ impl FederationManager {
         Self {
             settings: ArcSwap::from_pointee(settings),
             tls: ArcSwap::from_pointee(tls),
+            trust_changes: watch::Sender::new(()),
             addresses: Arc::new(limiter),
             runtime: runtime_handle,
             resolver: S2sResolver::new(),

@@ -9,6 +9,7 @@ use super::limits::{
     ACK_REQUEST_INTERVAL, CLOSE_TIMEOUT, PENDING_OUTPUT_BYTES_MAX, WRITE_BYTES, WRITE_TIMEOUT,
 };
 use super::registry::S2sRegistration;
+use super::trust::PeerTrust;
 use std::sync::Arc;
 use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_runtime::RemoteDomainHandle;
@@ -23,8 +24,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 pub(super) enum OutgoingS2sCommand {
     Send(Stanza),
     Close,
-    /// End the stream at once: the settings do not allow it any more.
-    Forbid,
 }
 
 /// Connects in the name of `from`, executes commands, and reports events to the domain's entity.
@@ -39,11 +38,18 @@ pub(super) async fn run(
     let (registration, _commands) = S2sRegistration::new(&federation, Some(&to), None);
     let is_bidirectional = federation.settings.load().streams.is_bidirectional;
     let purpose = if is_bidirectional { StreamPurpose::Bidirectional } else { StreamPurpose::Stanzas };
+    let mut trust = PeerTrust::new(&federation);
     let reached = tokio::select! {
         reached = federation.connect(&from, &to, &purpose) => reached,
         // No stanza is sent before the stream is open, so a command means that the entity has given up.
         _ = commands.recv() => Err(S2sError::Closed),
+        () = trust.blocked(&to) => Err(S2sError::Blocked),
     };
+    let reached = reached.and_then(|established| {
+        trust.record_certificates(&established.socket);
+        trust.admit(&to, established.by_certificate)?;
+        Ok(established)
+    });
     federation.unreachable.record(&to, reached.as_ref().err(), Instant::now().into_std());
     let disconnect = match reached {
         Ok(reached) => {
@@ -53,7 +59,7 @@ pub(super) async fn run(
                 connection.by_certificate = Some(reached.by_certificate);
             });
             let ended = OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation)
-                .run(&mut commands)
+                .run(&mut commands, &mut trust)
                 .await;
             tracing::info!(domain = to, from, reason = %ended, "a connection to another server ended");
             ended.to_disconnect(true)
@@ -124,13 +130,13 @@ impl<'a> OutgoingS2sConnection<'a> {
     }
 
     /// Runs until the stream is over. Stanzas that arrived on it are still handled.
-    async fn run(mut self, commands: &mut Receiver<OutgoingS2sCommand>) -> S2sError {
-        let ended = self.exchange(commands).await;
+    async fn run(mut self, commands: &mut Receiver<OutgoingS2sCommand>, trust: &mut PeerTrust) -> S2sError {
+        let ended = self.exchange(commands, trust).await;
         self.inbound.drain_in_background();
         ended
     }
 
-    async fn exchange(&mut self, commands: &mut Receiver<OutgoingS2sCommand>) -> S2sError {
+    async fn exchange(&mut self, commands: &mut Receiver<OutgoingS2sCommand>, trust: &mut PeerTrust) -> S2sError {
         let mut buffer = vec![0; 16 * 1024];
         let input = std::mem::take(&mut self.established.input);
         if let Some(ended) = self.read(&input) {
@@ -160,17 +166,12 @@ impl<'a> OutgoingS2sConnection<'a> {
             let buffer_if_read = is_read.then_some(&mut *buffer);
             tokio::select! {
                 command = commands.recv(), if has_room => {
-                    match self.handle_commands(command, commands) {
-                        None => self.registration.update(|connection| connection.stanzas = self.sent),
-                        Some(S2sError::Blocked) => {
-                            self.established.stream.finish(&mut self.established.output);
-                            let _ = self.established.socket.write(&mut self.established.output).await;
-                            self.established.socket.shut_down().await;
-                            return S2sError::Blocked;
-                        }
-                        Some(_) => return self.close(&mut buffer).await,
+                    if self.handle_commands(command, commands) {
+                        return self.close(&mut buffer).await;
                     }
+                    self.registration.update(|connection| connection.stanzas = self.sent);
                 }
+                reason = trust.withdrawn() => return self.end_untrusted(reason).await,
                 () = sleep_until(self.next_ack_request_at), if needs_ack_request => {}
                 count = self.inbound.next_ack() => self.send_ack(count),
                 transferred = self.established.socket.read_or_write(&mut self.established.output, buffer_if_read) => {
@@ -202,6 +203,17 @@ impl<'a> OutgoingS2sConnection<'a> {
         }
     }
 
+    /// Ends the stream without reading any more, because the settings do not accept the peer's proof any more.
+    async fn end_untrusted(&mut self, reason: S2sError) -> S2sError {
+        let domain = self.entity.domain().as_str();
+        tracing::info!(domain, %reason, "closed the stream to a server that is no longer allowed");
+        self.established.stream.finish(&mut self.established.output);
+        let _ = self.established.socket.write(&mut self.established.output).await;
+        self.established.socket.shut_down().await;
+        // The peer may have a better certificate by now, so only a new connection decides about waiting messages.
+        if reason == S2sError::Blocked { reason } else { S2sError::Closed }
+    }
+
     /// Reports to the peer how many of its stanzas have been handled.
     fn send_ack(&mut self, count: Option<u32>) {
         if let Some(count) = count {
@@ -209,12 +221,12 @@ impl<'a> OutgoingS2sConnection<'a> {
         }
     }
 
-    /// Executes `first` and further queued commands. Returns the reason if the stream must be closed.
+    /// Executes `first` and further queued commands. Returns whether the stream must be closed.
     fn handle_commands(
         &mut self,
         first: Option<OutgoingS2sCommand>,
         commands: &mut Receiver<OutgoingS2sCommand>,
-    ) -> Option<S2sError> {
+    ) -> bool {
         let mut next = first;
         loop {
             match next {
@@ -222,15 +234,14 @@ impl<'a> OutgoingS2sConnection<'a> {
                     stanza.write_to(&mut self.established.output);
                     self.sent += 1;
                 }
-                Some(OutgoingS2sCommand::Forbid) => return Some(S2sError::Blocked),
-                Some(OutgoingS2sCommand::Close) | None => return Some(S2sError::Closed),
+                Some(OutgoingS2sCommand::Close) | None => return true,
             }
             if self.established.output.len() >= WRITE_BYTES {
-                return None;
+                return false;
             }
             match commands.try_recv() {
                 Ok(command) => next = Some(command),
-                Err(_) => return None,
+                Err(_) => return false,
             }
         }
     }

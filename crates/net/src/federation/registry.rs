@@ -4,14 +4,14 @@ use super::connect::EstablishedStream;
 use super::limits::COMMAND_QUEUE_MAX;
 use super::outgoing::OutgoingS2sCommand;
 use super::targets::S2sTarget;
-use super::{FederationManager, FederationSettings};
+use super::{FederationManager, FederationSettings, S2sTlsConfig};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
-use stentor_stream::server::{PeerRule, StreamPurpose};
+use stentor_stream::server::StreamPurpose;
 use stentor_xmpp::BareJid;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
@@ -55,8 +55,6 @@ pub struct S2sProbeResult {
 pub(super) enum IncomingS2sCommand {
     /// Close the connection at an operator's request.
     Close,
-    /// End the stream at once: the settings do not allow it any more.
-    Forbid,
     /// Signal when nothing is left to read here. A newer connection of the same domain waits for that.
     Drain(oneshot::Sender<()>),
 }
@@ -159,38 +157,34 @@ impl FederationManager {
         let previous = self.settings.swap(Arc::clone(&settings));
         let before = &previous.streams.rules;
         let rules = &settings.streams.rules;
-        let is_forbidden = |connection: &S2sConnectionInfo| {
-            connection.domains.iter().any(|domain| match rules.for_domain(domain) {
-                PeerRule::Blocked => true,
-                PeerRule::Certificate => connection.by_certificate == Some(false),
-                PeerRule::Either => false,
-            })
-        };
+        if before != rules {
+            self.trust_changes.send_replace(());
+        }
         let mut changed: BTreeSet<Box<str>> =
             before.domains.keys().chain(rules.domains.keys()).cloned().collect();
         changed.extend(self.refused.list());
+        changed.extend(self.connections().into_iter().flat_map(|connection| connection.domains));
         changed.retain(|domain| before.for_domain(domain) != rules.for_domain(domain));
-        for (connection, sender) in
-            self.connections.entries.lock().values().filter(|(connection, _)| is_forbidden(connection))
-        {
-            if !connection.is_outgoing {
-                let _ = sender.try_send(IncomingS2sCommand::Forbid);
-            }
-            changed.extend(connection.domains.iter().cloned());
-        }
-        for ((domain, _), sender) in self.links.lock().iter() {
-            if rules.for_domain(domain.as_str()) == PeerRule::Blocked {
-                let _ = sender.try_send(OutgoingS2sCommand::Forbid);
-            } else if changed.contains(domain.as_str()) {
-                let _ = sender.try_send(OutgoingS2sCommand::Close);
-            }
-        }
         let routed = previous.targets.keys().chain(settings.targets.keys());
         let is_rerouted = |domain: &str| previous.targets.get(domain) != settings.targets.get(domain);
         changed.extend(routed.filter(|domain| is_rerouted(domain)).cloned());
         let changed = changed.iter().filter_map(|domain| BareJid::new(None, domain).ok());
         for domain in changed {
             self.runtime.on_peer_connected(domain);
+        }
+    }
+
+    /// Replaces the certificates. If the trusted CAs have changed, connections that relied on a removed CA end at once,
+    /// and domains that were refused are tried again.
+    pub fn replace_tls(&self, tls: S2sTlsConfig) {
+        let tls = Arc::new(tls);
+        let previous = self.tls.swap(Arc::clone(&tls));
+        if previous.roots.roots == tls.roots.roots {
+            return;
+        }
+        self.trust_changes.send_replace(());
+        for domain in self.refused.list() {
+            self.report_reachable(&domain);
         }
     }
 

@@ -52,7 +52,7 @@ fn load(config: &Config, connections: &ConnectionServices) -> Result<bool, Serve
     let peers = federation.as_ref().map(|_| federation::peer_tls(config, &renewed)).transpose()?;
     services.certificates.replace(renewed);
     if let Some((federation, tls)) = federation.as_ref().zip(peers) {
-        federation.tls.store(tls.into());
+        federation.replace_tls(tls);
     }
     Ok(true)
 }

@@ -6,7 +6,7 @@ use stentor_testkit::checked::address;
 use stentor_testkit::checked::peer::{DOMAIN, authenticated_stream, header, message};
 use stentor_testkit::client::{TestClient, TestTlsConfig};
 
-use super::{ReloadCase, ReloadFixture};
+use super::{ReloadCase, ReloadFixture, with};
 
 pub(super) const ROWS: &[ReloadCase] = &[
     ("federation.proof", "'either'", |fixture| !needs_certificate(fixture, "montague.example")),
@@ -71,4 +71,31 @@ fn connects_to_the_other_server(fixture: &ReloadFixture) -> bool {
     let tried = fixture.server.run_json(&["s2s", "check", DOMAIN]);
     fixture.server.allow_loaded(DOMAIN);
     tried["tried"][0]["port"] == fixture.closed[1].1.port()
+}
+
+#[test]
+fn reload_ends_the_streams_of_servers_that_are_no_longer_allowed() {
+    let fixture = ReloadFixture::start();
+    let mut romeo = fixture.romeo();
+    for (setting, value) in
+        [("federation.authorities", "['example.net.crt']"), ("federation.blocked", "['capulet.example']")]
+    {
+        let mut proved = authenticated_stream(&fixture.server, &certified(&fixture), "");
+        let mut unproved = TestClient::connect_as_peer(&fixture.server, address("peer"), &certified(&fixture));
+        unproved.send(&header(DOMAIN));
+        unproved.read_until("</stream:features>");
+
+        // Changes that leave the peer's CA and domain alone do not disturb it.
+        let harmless = with(&fixture.text, "federation.authorities", "['clients.crt', 'example.net.crt']");
+        fixture.reload(&with(&harmless, "federation.blocked", "['montague.example']"));
+        proved.send(&message("before"));
+        romeo.read_until("<body>before</body>");
+
+        fixture.reload(&with(&fixture.text, setting, value));
+        proved.read_until("<policy-violation");
+        // This stream began with the old settings, and gives its proof only now.
+        unproved.send(&format!("<db:result from='{DOMAIN}' to='example.org'>key</db:result>"));
+        unproved.read_until("<policy-violation");
+        fixture.reload(&fixture.text);
+    }
 }
