@@ -63,6 +63,11 @@ impl ClientIdentities {
         self
     }
 
+    /// True if the certificate names this user.
+    pub fn contains(&self, user: &BareJid) -> bool {
+        self.0.contains(user)
+    }
+
     /// The users of this domain, which must be prepared.
     pub(crate) fn for_domain(&self, domain: &str) -> Vec<BareJid> {
         self.0.iter().filter(|jid| jid.domain() == domain).cloned().collect()

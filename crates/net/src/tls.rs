@@ -7,7 +7,7 @@ use crate::keyring::{
 use arc_swap::ArcSwap;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, TrustAnchor, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::CertifiedKey;
@@ -19,6 +19,8 @@ use std::fmt;
 use std::sync::Arc;
 use stentor_auth::{ChannelBindings, ClientIdentities};
 use stentor_stream::TlsInfo;
+use stentor_xmpp::BareJid;
+use tokio::sync::watch;
 
 /// The certificate of a host, and the CAs for its clients' certificates.
 #[derive(Debug)]
@@ -67,6 +69,8 @@ pub enum TlsError {
 /// All certificates. They are shared, and always replaced as a whole.
 pub struct TlsCertificates {
     current: ArcSwap<TlsConfigs>,
+    /// Tells sessions that the settings for client certificates have changed.
+    client_trust_changes: watch::Sender<()>,
 }
 
 struct TlsConfigs {
@@ -80,6 +84,17 @@ struct TlsConfigs {
     web: Arc<ServerConfig>,
     /// For STARTTLS with a host that was not passed to `TlsCertificates::new`. It has no client CAs.
     default_starttls: Arc<ServerConfig>,
+    /// The settings of the hosts that accept client certificates.
+    client_trust: Vec<ClientTrustSettings>,
+}
+
+/// Everything that decides which client certificates a host accepts. It is kept to detect a change.
+#[derive(PartialEq, Eq)]
+struct ClientTrustSettings {
+    domain: String,
+    cas: Vec<TrustAnchor<'static>>,
+    crls: Vec<CertificateRevocationListDer<'static>>,
+    reads_common_names: bool,
 }
 
 fn resolver(keyring: &Arc<CertificateKeyring>, fallback: Option<Arc<CertifiedKey>>) -> SniResolver {
@@ -111,12 +126,28 @@ impl TlsCertificates {
         source: Box<dyn CertificateSource>,
         min_version: MinTlsVersion,
     ) -> Result<Self, TlsError> {
-        Ok(Self { current: ArcSwap::from_pointee(configs(hosts, source, min_version)?) })
+        let current = ArcSwap::from_pointee(configs(hosts, source, min_version)?);
+        Ok(Self { current, client_trust_changes: watch::Sender::new(()) })
     }
 
-    /// Replaces the certificates for later connections. Open connections keep theirs.
+    /// Replaces the certificates for later connections. Open connections keep theirs, but those that have logged in by
+    /// a client certificate end if it is no longer trusted.
     pub fn replace(&self, others: Self) {
-        self.current.store(others.current.into_inner());
+        let next = others.current.into_inner();
+        let previous = self.current.swap(Arc::clone(&next));
+        if previous.client_trust != next.client_trust {
+            self.client_trust_changes.send_replace(());
+        }
+    }
+
+    /// Subscribes to later changes of the CAs, revocation lists and other settings for client certificates.
+    pub(crate) fn client_trust_changes(&self) -> watch::Receiver<()> {
+        self.client_trust_changes.subscribe()
+    }
+
+    /// True if a client's certificates prove this account by the current settings.
+    pub(crate) fn is_client_trusted(&self, chain: &[CertificateDer<'_>], account: &BareJid) -> bool {
+        self.current.load().client_identities(chain).is_some_and(|identities| identities.contains(account))
     }
 
     /// The domain and the certificate of each host that was given.
@@ -167,20 +198,22 @@ impl TlsHandshake {
     /// The results of the handshake that the stream needs.
     pub(crate) fn info(&self, connection: &rustls::ServerConnection) -> TlsInfo {
         let sni = connection.server_name().map(domain_from_sni);
-        let client = connection.peer_certificates().and_then(|chain| self.client_identities(chain));
+        let client = connection.peer_certificates().and_then(|chain| self.configs.client_identities(chain));
         TlsInfo { bindings: bindings(connection, &self.certificate), client, sni }
     }
+}
 
+impl TlsConfigs {
     /// The users in a client's certificate. A CA is only trusted for the users of the host that lists it. So each
     /// host's result counts only for its own users.
     fn client_identities(&self, chain: &[CertificateDer<'_>]) -> Option<ClientIdentities> {
         let (leaf, intermediates) = chain.split_first()?;
-        let readers = self.configs.hosts.values().filter(|host| host.reads_common_names);
+        let readers = self.hosts.values().filter(|host| host.reads_common_names);
         let identities = ClientIdentities::from_certificate(leaf, readers.map(|host| &*host.domain)).ok()?;
         let now = UnixTime::now();
         let trusts = |domain: &str| {
             let client_verifier =
-                self.configs.hosts.get(domain).and_then(|host| host.client_verifier.as_ref());
+                self.hosts.get(domain).and_then(|host| host.client_verifier.as_ref());
             client_verifier.is_some_and(|client_verifier| {
                 client_verifier.verify_client_cert(leaf, intermediates, now).is_ok()
             })
@@ -226,7 +259,16 @@ fn configs(
     let keys = configured.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
     let keyring = Arc::new(CertificateKeyring { configured: keys.collect(), first, source });
     let mut hosts = Vec::new();
+    let mut client_trust = Vec::new();
     for (domain, _, cas, crls, reads_common_names) in configured {
+        if !cas.is_empty() {
+            client_trust.push(ClientTrustSettings {
+                domain: domain.clone(),
+                cas: cas.roots.clone(),
+                crls: crls.clone(),
+                reads_common_names,
+            });
+        }
         let client_verifier = verifier(cas, crls, &provider)?;
         let starttls = config(&keyring, client_verifier.clone(), &[], min_version, &provider)?;
         hosts.push(HostTlsConfig { domain, starttls, client_verifier, reads_common_names });
@@ -237,7 +279,7 @@ fn configs(
     let web = config(&keyring, None, &[b"http/1.1"], min_version, &provider)?;
     let hosts = hosts.into_iter().map(|host| (host.domain.clone(), host)).collect();
     let default_starttls = config(&keyring, None, &[], min_version, &provider)?;
-    Ok(TlsConfigs { keyring, hosts, first, direct, web, default_starttls })
+    Ok(TlsConfigs { keyring, hosts, first, direct, web, default_starttls, client_trust })
 }
 
 /// Builds the verifier for client certificates. `None` if there are no CAs.

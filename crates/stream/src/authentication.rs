@@ -222,7 +222,10 @@ impl AuthenticationStage {
     ) -> ClientStage {
         if let Some(client) = &mut inline.client {
             client.resource = xep_0388::resource(&account, &client.id, context);
-            client.grant(inline.token_request.next_token_mechanism(&self.offer, old), context);
+            // A token would stay valid after the certificate has been revoked.
+            if mechanism != Mechanism::External {
+                client.grant(inline.token_request.next_token_mechanism(&self.offer, old), context);
+            }
         }
         context.action = Some(ClientStreamAction::Authenticated { account: account.clone(), mechanism });
         ClientStage::Binding(Box::new(BindingStage::inline(Arc::clone(&self.host), account, inline)))

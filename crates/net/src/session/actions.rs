@@ -131,6 +131,9 @@ impl Session {
                     stentor_runtime::set_session_user(session, &user);
                 }
                 self.user = Some(user);
+                if !self.is_moving {
+                    self.watch_certificate_login(actor);
+                }
             }
             ClientStreamAction::AuthenticationFailed { account, failure } => {
                 stentor_runtime::increment(RuntimeCounter::NotAuthenticated, 1);

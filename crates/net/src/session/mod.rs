@@ -2,6 +2,7 @@
 
 mod actions;
 mod admission;
+mod client_certificate;
 mod clients;
 mod fair_queue;
 mod invitations;
@@ -386,6 +387,8 @@ impl Actor for Session {
         if matches!(self.transport, SessionTransport::Handshake(_)) {
             self.set_handshake_timer();
         }
+        // A session that has moved to its user's arbiter is authenticated already.
+        self.watch_certificate_login(context);
         context.spawn(pump::SessionPump);
     }
 

@@ -5,7 +5,7 @@ use stentor_testkit::checked::{PASSWORD, address, external, wait_for};
 use stentor_testkit::client::{SASL, TestClient, TestTlsConfig, send_iq};
 use stentor_testkit::scram::{self, ClientChannelBinding};
 
-use super::{ReloadCase, ReloadFixture};
+use super::{ReloadCase, ReloadFixture, with};
 
 pub(super) const ROWS: &[ReloadCase] = &[
     ("host.client_authorities", "'example.net.crt'", |fixture| !knows_certificate(fixture)),
@@ -203,4 +203,68 @@ fn logs_details(fixture: &ReloadFixture) -> bool {
     assert!(fixture.server.command(&["reload"]).status.success());
     wait_for("the log", || reloads() > before);
     fixture.server.log()[lines..].iter().any(|line| line.contains("\"DEBUG\""))
+}
+
+/// A client of Juliet that has presented the certificate with this serial number, and has not logged in yet.
+fn presents_certificate(fixture: &ReloadFixture, serial: u64) -> TestClient {
+    let ca = fixture.server.ca();
+    let certified = ca.issue_user(&["juliet@example.org"], |params| params.serial_number = Some(serial.into()));
+    let setup = TestTlsConfig {
+        certificate: Some((certified.certificate, certified.key)),
+        ..TestTlsConfig::new("example.org")
+    };
+    let mut client = TestClient::connect_tls(&fixture.server, address("live certificate"), &setup).unwrap();
+    client.open_stream();
+    client.read_until("</stream:features>");
+    client
+}
+
+fn requests_external(client: &mut TestClient) {
+    client.send(&format!("<auth xmlns='{SASL}' mechanism='EXTERNAL'>=</auth>"));
+}
+
+fn bound_by_certificate(fixture: &ReloadFixture, serial: u64) -> TestClient {
+    let mut client = presents_certificate(fixture, serial);
+    requests_external(&mut client);
+    client.read_until("<success");
+    client.open_stream();
+    client.read_until("</stream:features>");
+    client.bind(&serial.to_string());
+    client
+}
+
+/// RFC 6120 13.7.2.3.
+#[test]
+fn reload_ends_the_sessions_of_certificates_that_are_no_longer_trusted() {
+    let fixture = ReloadFixture::start();
+    let mut revoked = bound_by_certificate(&fixture, 1);
+    let mut late = presents_certificate(&fixture, 1);
+    let mut valid = bound_by_certificate(&fixture, 2);
+    let mut by_password = presents_certificate(&fixture, 1);
+    by_password.authenticate("SCRAM-SHA-256", "juliet", PASSWORD, &ClientChannelBinding::None).unwrap();
+    by_password.bind("password");
+
+    fixture.server.ca().write_crl(&fixture.server.folder().join("clients.crl"), &[1], 2090);
+    fixture.reload(&fixture.text);
+    revoked.read_until("<reset");
+    requests_external(&mut late);
+    late.read_until("<reset");
+    valid.sync();
+
+    fixture.reload(&with(&fixture.text, "host.client_authorities", "'example.net.crt'"));
+    valid.read_until("<reset");
+    by_password.sync();
+}
+
+#[test]
+fn login_by_certificate_gets_no_token() {
+    let fixture = ReloadFixture::start();
+    let mut client = presents_certificate(&fixture, 1);
+    client.send(
+        "<authenticate xmlns='urn:xmpp:sasl:2' mechanism='EXTERNAL'><initial-response>=</initial-response>\
+         <user-agent id='d4565fa7-4d72-4749-b3d3-740edbf87770'/>\
+         <request-token xmlns='urn:xmpp:fast:0' mechanism='HT-SHA-256-NONE'/></authenticate>",
+    );
+    let success = client.read_until("</success>");
+    assert!(!success.contains("<token"), "{success}");
 }
