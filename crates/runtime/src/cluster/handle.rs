@@ -174,7 +174,8 @@ impl ClusterHandle {
         let _ = self.inputs.send(ClusterInput::Keys(keys));
     }
 
-    /// Replaces the certificates, for all later connections.
+    /// Replaces the certificates, for all later connections. If a CA is no longer trusted, the open connections are made
+    /// again, so that each peer has to present a certificate.
     ///
     /// # Errors
     /// See [`ClusterTlsError`]. The old certificates stay in use.

@@ -23,6 +23,8 @@ pub(super) struct ClusterLinks {
     shared: RwLock<Weak<RuntimeShared>>,
     /// The certificates for the next connections.
     tls: Mutex<ClusterTls>,
+    /// How often a CA was removed from `tls`. Each time, all connections are made again.
+    ca_removals: AtomicU64,
     inputs: UnboundedSender<ClusterInput>,
 }
 
@@ -34,6 +36,7 @@ impl ClusterLinks {
             version: AtomicU64::new(0),
             shared: RwLock::default(),
             tls: Mutex::new(tls),
+            ca_removals: AtomicU64::new(0),
             inputs,
         }
     }
@@ -89,7 +92,16 @@ impl ClusterLinks {
     }
 
     pub(super) fn set_tls(&self, tls: ClusterTls) {
-        *self.tls.lock() = tls;
+        let mut current = self.tls.lock();
+        if !tls.trusts_cas_of(&current) {
+            self.ca_removals.fetch_add(1, Ordering::SeqCst);
+        }
+        *current = tls;
+    }
+
+    /// How often a CA was removed. A connection must end when this changes.
+    pub(super) fn ca_removals(&self) -> u64 {
+        self.ca_removals.load(Ordering::SeqCst)
     }
 
     /// Handles the end of the cluster thread: no more effects are released, and all links are closed.

@@ -125,6 +125,9 @@ async fn handshake(core: &ClusterCell, tls: ClusterTls, stream: TcpStream) -> Re
     if !tls::is_issued_to(certificate, &hello.name) {
         return Err(LinkAcceptError::Name(hello.name));
     }
+    if !core.with(|core, _| core.tls()).trusts_cas_of(&tls) {
+        return Err(LinkAcceptError::Lost(tls::ca_removed_error()));
+    }
     let channel = core.with(|core, _| core.channel_for_hello(&hello));
     let refused = match channel {
         Err(refusal) => Err((refusal, Box::new(TlsStream::from(stream)))),

@@ -3,6 +3,7 @@
 use super::arrivals::FrameDispatcher;
 use super::channel::{LinkChannel, LinkEvents};
 use super::pipe::BufferedLinkStream;
+use super::tls::ca_removed_error;
 use super::{ClusterTls, LinkTarget};
 use crate::cluster::ClusterInput;
 use crate::cluster::clock::now_ms;
@@ -49,7 +50,7 @@ pub(in crate::cluster) async fn run(
     loop {
         if let Some((socket, mut stream, connection)) = link_driver.channel.take_accepted() {
             match stream.get_mut().0.attach(socket) {
-                Ok(()) => link_driver.serve(*stream, connection).await,
+                Ok(()) => link_driver.serve(*stream, connection, link_driver.links_state.ca_removals()).await,
                 Err(error) => {
                     tracing::warn!(
                         member = member.0, %error,
@@ -94,13 +95,14 @@ async fn open(target: &LinkTarget, tls: ClusterTls) -> io::Result<TlsStream<Mova
 
 impl LinkDriver {
     async fn connect(&self, target: &LinkTarget) {
+        let ca_removals = self.links_state.ca_removals();
         let opening = open(target, self.links_state.tls());
         let opened = timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), opening).await;
         let opened = opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         match opened {
             Ok(stream) => {
                 if let Some(connection) = self.channel.on_connected(now_ms()) {
-                    self.serve(stream, connection).await;
+                    self.serve(stream, connection, ca_removals).await;
                 }
             }
             Err(error) => {
@@ -120,13 +122,15 @@ impl LinkDriver {
         self.report_events(self.channel.on_disconnected(now_ms(), connection));
     }
 
-    /// Reads and writes until the connection ends, or the link uses another one.
-    async fn serve(&self, stream: TlsStream<MovableSocket>, connection: u64) {
+    /// Reads and writes until the connection ends, or the link uses another one. `ca_removals` is the count from the
+    /// time when the peer's certificate was checked.
+    async fn serve(&self, stream: TlsStream<MovableSocket>, connection: u64, ca_removals: u64) {
         let mut pipe = BufferedLinkStream::new(stream);
         let mut deadline_timer = DeadlineTimer::new();
         loop {
             let mut woken = pin!(self.channel.woken());
             let result = poll_fn(|context| match self.poll_io(context, connection, &mut pipe) {
+                Ok(Some(_)) if self.links_state.ca_removals() != ca_removals => Poll::Ready(Err(ca_removed_error())),
                 Ok(Some(deadline)) => {
                     let wait = deadline.saturating_sub(now_ms()).min(PEER_TIMEOUT_MS);
                     deadline_timer.fire_within(Duration::from_millis(wait));

@@ -9,6 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use std::io;
 use std::sync::Arc;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -55,6 +56,12 @@ pub enum ClusterTlsError {
 pub(crate) struct ClusterTls {
     pub(super) acceptor: TlsAcceptor,
     pub(super) connector: TlsConnector,
+    roots: Arc<RootCertStore>,
+}
+
+/// The error that ends a connection whose handshake may have relied on a CA that is no longer trusted.
+pub(super) fn ca_removed_error() -> io::Error {
+    io::Error::other("a CA was removed from cluster.authority")
 }
 
 /// The DNS name in a member's certificate.
@@ -103,10 +110,15 @@ impl ClusterTls {
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
-            .with_root_certificates(roots)
+            .with_root_certificates(Arc::clone(&roots))
             .with_client_auth_cert(material.chain, material.key)
             .map_err(unusable)?;
         client.resumption = Resumption::disabled();
-        Ok(Self { acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
+        Ok(Self { acceptor: Arc::new(server).into(), connector: Arc::new(client).into(), roots })
+    }
+
+    /// True if these settings still trust all CAs that `earlier` trusted.
+    pub(crate) fn trusts_cas_of(&self, earlier: &Self) -> bool {
+        earlier.roots.roots.iter().all(|ca| self.roots.roots.contains(ca))
     }
 }

@@ -1,5 +1,6 @@
 //! Connections between members break and are made again.
 
+use super::ca::ClusterTestCa;
 use super::harness::{EMPTY, InProcessCluster, InProcessMember, create, settled, until, users};
 use super::proxy::LinkProxy;
 use actix::{Actor, Context, Handler};
@@ -91,6 +92,24 @@ async fn sessions_of_unreachable_users_end() {
     assert!(ours.try_recv().is_err(), "its user is here");
     proxy.open();
     settled(&[&a, &b]).await;
+}
+
+#[actix_rt::test]
+async fn open_link_ends_when_its_ca_is_removed() {
+    let cluster = InProcessCluster::new();
+    let members = cluster.start_members(&["a", "b"]).await;
+    let [a, b] = members.as_slice() else { panic!("two") };
+    // The second member drops the old CA, while the first one still has a certificate from it.
+    let next = ClusterTestCa::new();
+    let mut old = cluster.ca.issue("a");
+    old.ca.extend(next.issue("a").ca);
+    a.handle.set_tls(old).expect("its own");
+    b.handle.set_tls(next.issue("b")).expect("its own");
+    until("a new connection is refused", || async {
+        a.status().await.refused_connections.contains_key("tls")
+            || b.status().await.refused_connections.contains_key("tls")
+    })
+    .await;
 }
 
 #[actix_rt::test]
