@@ -31,6 +31,7 @@ pub(crate) struct RunningServer {
     config: Mutex<Arc<Config>>,
     /// The settings of the last reload that need a restart.
     pending_restart: Mutex<Vec<String>>,
+    component_secrets: wiring::ComponentSecretFiles,
     logs: LogControl,
     connections: ConnectionServices,
     phase: watch::Sender<ServerPhase>,
@@ -58,11 +59,13 @@ impl RunningServer {
         cluster: Option<ClusterHandle>,
         phase: watch::Sender<ServerPhase>,
     ) -> Self {
+        let component_secrets = wiring::ComponentSecretFiles::read(&config);
         let config = Mutex::new(Arc::new(config));
         Self {
             source,
             config,
             pending_restart: Mutex::default(),
+            component_secrets,
             logs,
             connections: services,
             phase,
@@ -121,7 +124,8 @@ impl RunningServer {
         })?;
         // Nothing below leaves the configuration half changed.
         let mut config = self.config.lock();
-        let changes = Config::diff(&config, &loaded.config);
+        let mut changes = Config::diff(&config, &loaded.config);
+        self.component_secrets.report_changes(&mut changes);
         let next = config.reloaded(&loaded.config);
         let table = wiring::LiveDomainTable(self.connections.services.runtime.clone());
         let key_settings =

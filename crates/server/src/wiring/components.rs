@@ -1,16 +1,19 @@
 //! Passes the configuration of components to the parts of the server.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stentor_auth::ComponentSecret;
-use stentor_config::Config;
+use stentor_config::{Config, ConfigDiff, SettingChange};
 use stentor_entities::{ComponentConfig, ComponentPrivileges, DelegationTable, NamespaceDelegation};
 use stentor_net::federation::ComponentAcceptor;
 use stentor_net::{AddressLimiter, AddressLimits, SessionServices};
 use stentor_runtime::Runtime;
 use stentor_stream::server::ComponentCredentials;
+use subtle::ConstantTimeEq;
 use tokio::task::JoinHandle;
+use zeroize::Zeroizing;
 
 use super::error::{ServeError, UnusableFileError};
 use super::ports::BoundPort;
@@ -48,6 +51,43 @@ pub(crate) fn delegations(config: &Config) -> DelegationTable {
         namespaces.iter().map(of).collect::<Vec<_>>()
     };
     config.components.delegated.iter().flat_map(of_component).collect()
+}
+
+/// The secrets that were in the components' files at the start. They stay in force until a restart.
+pub(crate) struct ComponentSecretFiles(BTreeMap<PathBuf, Zeroizing<String>>);
+
+impl ComponentSecretFiles {
+    /// Reads the files that the configuration names.
+    pub(crate) fn read(config: &Config) -> Self {
+        Self(config.components.secrets.values().map(|path| (path.clone(), plain_secret(path))).collect())
+    }
+
+    /// Lists the secrets as needing a restart if a file has changed. Otherwise the operator would believe that the
+    /// reload has withdrawn the old secret.
+    pub(crate) fn report_changes(&self, changes: &mut ConfigDiff) {
+        const SETTING: &str = "components.secrets";
+        if changes.needs_restart.iter().any(|change| change.setting == SETTING) {
+            return;
+        }
+        let mut files = Vec::new();
+        for (path, secret) in &self.0 {
+            if !bool::from(plain_secret(path).as_bytes().ct_eq(secret.as_bytes())) {
+                files.push(path.display().to_string());
+            }
+        }
+        if !files.is_empty() {
+            changes.needs_restart.push(SettingChange {
+                setting: SETTING.to_owned(),
+                old: format!("the old content of {}", files.join(", ")),
+                new: "the new content".to_owned(),
+            });
+        }
+    }
+}
+
+/// The secret in a file. It is empty if the file is unusable, which the check of the configuration reports.
+fn plain_secret(path: &Path) -> Zeroizing<String> {
+    secret_line(path).map(|secret| secret.plain).unwrap_or_default()
 }
 
 /// Accepts connections from components.

@@ -37,7 +37,7 @@ pub(crate) use certificates::{check_certificates, warn_of_certificates};
 pub(crate) use cluster::{
     StartupState, drain_member, leave_cluster, reexec, reload_member_keys, startup_state,
 };
-pub(crate) use components::accept_components;
+pub(crate) use components::{ComponentSecretFiles, accept_components};
 pub(crate) use database::{SharedDatabase, database_settings};
 pub(crate) use error::ServeError;
 pub(crate) use federation::{federation_settings, peer_tls, start_federation};

@@ -188,6 +188,18 @@ fn reload_applies_each_live_setting() {
 }
 
 #[test]
+fn changed_secret_of_a_component_is_reported_as_needing_a_restart() {
+    let secret = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(secret.path(), "the old secret\n").unwrap();
+    let secrets = format!("{{ 'bot.example.org' = {:?} }}", secret.path());
+    let server = CheckedServer::start(&[("STENTOR__COMPONENTS__SECRETS", secrets.as_str())]);
+    let needs_restart = || server.run_json(&["reload"])["changes"]["needs_restart"].clone();
+    assert_eq!(needs_restart(), serde_json::json!([]));
+    std::fs::write(secret.path(), "the new secret\n").unwrap();
+    assert_eq!(needs_restart()[0]["setting"], "components.secrets");
+}
+
+#[test]
 fn each_live_setting_has_a_test() {
     let rows = TABLES.iter().copied().flatten().map(|(setting, ..)| *setting);
     let mut tested: Vec<_> = rows.chain(TESTED_ELSEWHERE.iter().map(|(setting, _)| *setting)).collect();
