@@ -138,10 +138,8 @@ impl Entity for RemoteDomain {
                 if self.is_retired
                     && (RoomLogAdvance::is_in(&stanza) || PresenceReceipt::parse(&stanza).is_some()) => {}
             EntityEvent::Forward(forward) => self.on_forward(now, forward, effects),
-            // A stanza from the domain itself is a response to one of our pings. All others arrive by the peer's own streams.
-            EntityEvent::Relay(stanza)
-                if stanza.from().is_some_and(|from| from.domain() == self.domain.as_str()) =>
-            {
+            // The entity's only requests are its pings.
+            EntityEvent::Relay(stanza) if self.is_response_from_peer(&stanza) => {
                 self.on_ping_response(now, &stanza, effects);
             }
             EntityEvent::Relay(stanza) if ReflectionNotice::is_in(&stanza) => {
@@ -246,6 +244,13 @@ impl Entity for RemoteDomain {
 }
 
 impl RemoteDomain {
+    /// True if the domain has sent this stanza in response to this server. A component can also send from one of its
+    /// addresses to another, and such a stanza is delivered like any other.
+    fn is_response_from_peer(&self, stanza: &Stanza) -> bool {
+        let is_at_peer = |address: &Jid| address.domain() == self.domain.as_str();
+        stanza.from().is_some_and(is_at_peer) && !(self.is_component() && stanza.to().is_some_and(is_at_peer))
+    }
+
     /// Handles a message that its sender keeps until it has arrived.
     fn on_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
         let ForwardedStanza { name, previous, stanza } = forward;

@@ -93,6 +93,22 @@ fn gateway_gets_the_same_presence_again() {
     }
 }
 
+/// RFC 6120 8.2.3: a request gets a response, also between two addresses of one component.
+#[test]
+fn component_gets_stanzas_between_its_own_addresses() {
+    let mut scenario = RemoteScenario::for_domain("irc.capulet.example");
+    scenario.binds(1);
+    let addresses = "from='bot@irc.capulet.example' to='clerk@irc.capulet.example'";
+    for stanza in [
+        format!("<message type='chat' id='own' {addresses}><body>Hi</body></message>"),
+        format!("<iq type='get' id='own' {addresses}><q xmlns='q'/></iq>"),
+        format!("<iq type='result' id='own' {addresses}/>"),
+        format!("<presence id='own' {addresses}/>"),
+    ] {
+        assert_eq!(scenario.relay(&stanza), ["send own"], "{stanza}");
+    }
+}
+
 #[test]
 fn only_components_can_bind_a_domain() {
     assert_eq!(RemoteScenario::new().binds(1), ["refused"]);
