@@ -48,7 +48,14 @@ impl Room {
         if self.on_probe_response(now, stanza, effects) {
             return;
         }
-        let Some(from) = stanza.from().and_then(Jid::to_full) else { return };
+        let Some(from) = stanza.from().and_then(Jid::to_full) else {
+            // An occupant is a client with a full address. Components and other servers can send from a bare one.
+            if stanza.presence_type() == PresenceType::Available && stanza.has_child("x", ns::MUC) {
+                let text = "The sender's address has no resource. Add one to enter a room.";
+                self.reject_join(stanza, StanzaError::new(StanzaCondition::BadRequest).with_text(text), effects);
+            }
+            return;
+        };
         match stanza.presence_type() {
             PresenceType::Available => self.handle_available(now, &from, stanza, effects),
             PresenceType::Unavailable => self.handle_leave(now, &from, stanza, effects),

@@ -56,6 +56,20 @@ fn remote_user_enters_and_talks() {
     assert!(got.len() == 2 && got[1].contains("<body>2<") && got[1].contains(ROMEO), "{got:#?}");
 }
 
+#[test]
+fn join_from_an_address_without_a_resource_gets_an_error() {
+    let (mut scenario, _) = room();
+    scenario.sent_to_remote();
+    scenario.clear();
+    scenario.arrives(&join("bot").replace("<presence ", "<presence from='bot@there.example' "));
+    let got = scenario.sent_to_remote();
+    assert!(
+        got.iter().any(|got| got.contains("to='bot@there.example'") && got.contains("<bad-request")),
+        "{got:#?}"
+    );
+    scenario.assert_received(A, &[]);
+}
+
 /// Lets attempts to connect fail for this many seconds.
 fn fails_to_connect_for(scenario: &mut Scenario, seconds: u64) {
     for _ in 0..seconds {
