@@ -40,7 +40,22 @@ pub(super) fn verify_chain(
     let algorithms = webpki::ALL_VERIFICATION_ALGS;
     let usage = KeyUsage::server_auth();
     let path = certificate.verify_for_usage(algorithms, &roots.roots, others, now, usage, None, None);
-    path.map(|path| is_constrained(&path)).map_err(describe_error)
+    match path {
+        Ok(path) => Ok(is_constrained(&path)),
+        // Many tools mark a self-signed certificate as a CA. webpki checks the dates before it objects to that.
+        Err(Error::CaUsedAsEndEntity) if is_unconstrained_root(leaf, roots) => Ok(false),
+        Err(Error::CaUsedAsEndEntity) if certificate.issuer() == certificate.subject() => {
+            Err(describe_error(Error::UnknownIssuer))
+        }
+        Err(error) => Err(describe_error(error)),
+    }
+}
+
+/// True if the certificate has the name and the key of a trusted CA without name constraints. The peer has proved that
+/// it has this key, so it could as well have issued any certificate to itself.
+fn is_unconstrained_root(leaf: &CertificateDer<'_>, roots: &RootCertStore) -> bool {
+    webpki::anchor_from_trusted_cert(leaf)
+        .is_ok_and(|anchor| anchor.name_constraints.is_none() && roots.roots.contains(&anchor.to_owned()))
 }
 
 /// True if an issuer has name constraints. webpki checks them only for DNS names, so other kinds of names must not be
@@ -62,9 +77,8 @@ fn describe_error(error: Error) -> String {
     match error {
         Error::CertExpired { .. } => "the certificate has expired".to_owned(),
         Error::CertNotValidYet { .. } => "the certificate is not valid yet".to_owned(),
-        Error::UnknownIssuer | Error::CaUsedAsEndEntity => {
-            "the certificate is not signed by a CA that this server trusts".to_owned()
-        }
+        Error::UnknownIssuer => "the certificate is not signed by a CA that this server trusts".to_owned(),
+        Error::CaUsedAsEndEntity => "the certificate is for a CA (CA:TRUE), and not for a server".to_owned(),
         Error::RequiredEkuNotFoundContext(_) => {
             "the certificate is not valid for server authentication".to_owned()
         }

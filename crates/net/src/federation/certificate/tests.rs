@@ -209,6 +209,35 @@ fn any_path_to_a_trusted_ca_is_accepted() {
     assert!(domain_verifier(Some(&[]), &roots)("example.org").is_err());
 }
 
+#[test]
+fn certificate_marked_as_a_ca_is_accepted_only_if_it_is_trusted_itself() {
+    let named = |params: &mut CertificateParams| params.subject_alt_names = vec![dns("example.org")];
+    let own = new_ca("Own", None, named);
+    let expired = new_ca("Expired", None, |params| {
+        named(params);
+        params.not_before = date_time_ymd(2001, 1, 1);
+        params.not_after = date_time_ymd(2002, 1, 1);
+    });
+    let constrained = new_ca("Constrained", None, |params| {
+        named(params);
+        let permitted_subtrees = vec![GeneralSubtree::DnsName("example.net".to_owned())];
+        params.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+    });
+    let same_name = new_ca("Own", None, named);
+    let issued = new_ca("Issued", Some(&own), named);
+    let roots = root_store(&[&own, &expired, &constrained]);
+    for (case, presented, domain, expected) in [
+        ("trusted", &own, "example.org", Ok(())),
+        ("for another domain", &own, "example.net", OTHER),
+        ("expired", &expired, "example.org", Err("expired")),
+        ("outside its constraints", &constrained, "example.org", Err("not signed by a CA")),
+        ("with another key", &same_name, "example.org", Err("not signed by a CA")),
+        ("issued by a trusted CA", &issued, "example.org", Err("CA:TRUE")),
+    ] {
+        check(case, &roots, &[&presented.certificate], domain, expected);
+    }
+}
+
 /// RFC 5280 4.2.1.10
 #[test]
 fn name_constraints_of_issuers_apply() {
