@@ -212,8 +212,7 @@ impl TlsConfigs {
         let identities = ClientIdentities::from_certificate(leaf, readers.map(|host| &*host.domain)).ok()?;
         let now = UnixTime::now();
         let trusts = |domain: &str| {
-            let client_verifier =
-                self.hosts.get(domain).and_then(|host| host.client_verifier.as_ref());
+            let client_verifier = self.hosts.get(domain).and_then(|host| host.client_verifier.as_ref());
             client_verifier.is_some_and(|client_verifier| {
                 client_verifier.verify_client_cert(leaf, intermediates, now).is_ok()
             })

@@ -33,8 +33,15 @@ impl Operation for Block {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         super::s2s::federation_for(context, &self.domain)?;
+        let domain = self.domain.to_string();
+        if context.hosts().components.contains_key(domain.as_str()) {
+            return Err(ControlError::bad_request(format!(
+                "{domain} is a component of this server, so a block would have no effect; remove it from the \
+                 settings under [components], and restart the server"
+            )));
+        }
         let block = |rules: &mut HostRules| {
-            rules.blocked.insert(self.domain.to_string());
+            rules.blocked.insert(domain.clone());
             Ok(())
         };
         context.catalog_sync.change_rules(HostRules::ALL, block).await.and(Done::OK)

@@ -136,7 +136,11 @@ impl<'a> OutgoingS2sConnection<'a> {
         ended
     }
 
-    async fn exchange(&mut self, commands: &mut Receiver<OutgoingS2sCommand>, trust: &mut PeerTrust) -> S2sError {
+    async fn exchange(
+        &mut self,
+        commands: &mut Receiver<OutgoingS2sCommand>,
+        trust: &mut PeerTrust,
+    ) -> S2sError {
         let mut buffer = vec![0; 16 * 1024];
         let input = std::mem::take(&mut self.established.input);
         if let Some(ended) = self.read(&input) {

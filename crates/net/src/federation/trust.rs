@@ -84,7 +84,8 @@ impl PeerTrust {
             PeerRule::Blocked => Err(S2sError::Blocked),
             PeerRule::Either if !by_certificate => Ok(()),
             PeerRule::Either | PeerRule::Certificate => {
-                let verifier = domain_verifier(Some(self.chain.as_slice()), &self.federation.tls.load().roots);
+                let verifier =
+                    domain_verifier(Some(self.chain.as_slice()), &self.federation.tls.load().roots);
                 verifier(domain).map_err(S2sError::Certificate)
             }
         }

@@ -52,7 +52,11 @@ impl Room {
             // An occupant is a client with a full address. Components and other servers can send from a bare one.
             if stanza.presence_type() == PresenceType::Available && stanza.has_child("x", ns::MUC) {
                 let text = "The sender's address has no resource. Add one to enter a room.";
-                self.reject_join(stanza, StanzaError::new(StanzaCondition::BadRequest).with_text(text), effects);
+                self.reject_join(
+                    stanza,
+                    StanzaError::new(StanzaCondition::BadRequest).with_text(text),
+                    effects,
+                );
             }
             return;
         };

@@ -130,7 +130,9 @@ impl LinkDriver {
         loop {
             let mut woken = pin!(self.channel.woken());
             let result = poll_fn(|context| match self.poll_io(context, connection, &mut pipe) {
-                Ok(Some(_)) if self.links_state.ca_removals() != ca_removals => Poll::Ready(Err(ca_removed_error())),
+                Ok(Some(_)) if self.links_state.ca_removals() != ca_removals => {
+                    Poll::Ready(Err(ca_removed_error()))
+                }
                 Ok(Some(deadline)) => {
                     let wait = deadline.saturating_sub(now_ms()).min(PEER_TIMEOUT_MS);
                     deadline_timer.fire_within(Duration::from_millis(wait));

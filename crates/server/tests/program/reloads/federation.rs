@@ -81,7 +81,8 @@ fn reload_ends_the_streams_of_servers_that_are_no_longer_allowed() {
         [("federation.authorities", "['example.net.crt']"), ("federation.blocked", "['capulet.example']")]
     {
         let mut proved = authenticated_stream(&fixture.server, &certified(&fixture), "");
-        let mut unproved = TestClient::connect_as_peer(&fixture.server, address("peer"), &certified(&fixture));
+        let mut unproved =
+            TestClient::connect_as_peer(&fixture.server, address("peer"), &certified(&fixture));
         unproved.send(&header(DOMAIN));
         unproved.read_until("</stream:features>");
 

@@ -208,7 +208,8 @@ fn logs_details(fixture: &ReloadFixture) -> bool {
 /// A client of Juliet that has presented the certificate with this serial number, and has not logged in yet.
 fn presents_certificate(fixture: &ReloadFixture, serial: u64) -> TestClient {
     let ca = fixture.server.ca();
-    let certified = ca.issue_user(&["juliet@example.org"], |params| params.serial_number = Some(serial.into()));
+    let certified =
+        ca.issue_user(&["juliet@example.org"], |params| params.serial_number = Some(serial.into()));
     let setup = TestTlsConfig {
         certificate: Some((certified.certificate, certified.key)),
         ..TestTlsConfig::new("example.org")

@@ -94,6 +94,7 @@ fn server_is_blocked_at_run_time() {
         ("STENTOR__FEDERATION__ENABLED", "true"),
         ("STENTOR__FEDERATION__LISTEN_TLS", "['127.0.0.1:0']"),
         ("STENTOR__FEDERATION__AUTHORITIES", "['clients.crt']"),
+        ("STENTOR__COMPONENTS__SECRETS", "{ 'bot.example.org' = 'example.org.key' }"),
     ]);
     let name = rcgen::SanType::DnsName(DOMAIN.try_into().unwrap());
     let certified = server.ca().issue_user(&[], |params| params.subject_alt_names.push(name));
@@ -108,6 +109,7 @@ fn server_is_blocked_at_run_time() {
     };
     let mut connected = authenticated_stream(&server, &setup, "");
     assert_contains(&run(&server, "s2s block example.org").unwrap_err(), "is served here");
+    assert_contains(&run(&server, "s2s block bot.example.org").unwrap_err(), "is a component");
     run(&server, &format!("s2s block {DOMAIN}")).unwrap();
     connected.read_to_end();
     let server = with_queues(server.kill_and_restart());
