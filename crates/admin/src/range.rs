@@ -1,5 +1,9 @@
 //! The part of a list of addresses that a page is taken from.
 
+use std::borrow::Cow;
+
+use stentor_xmpp::{JidError, prepare_domainpart, prepare_localpart};
+
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{ControlError, OperationResult};
 
@@ -21,7 +25,7 @@ impl AddressRange {
         after: Option<String>,
         limit: Option<u16>,
     ) -> OperationResult<Self> {
-        let prefix = prefix.unwrap_or_default().trim().to_lowercase();
+        let prefix = prepare_prefix(prefix.unwrap_or_default().trim());
         if prefix.len() > PREFIX_BYTES_MAX || prefix.contains(char::is_control) {
             return Err(ControlError::bad_request(
                 "no address begins with this prefix; check it for invalid characters",
@@ -36,5 +40,45 @@ impl AddressRange {
 
     pub(crate) fn contains(&self, address: &str) -> bool {
         address.starts_with(&self.prefix)
+    }
+}
+
+/// Prepares the beginning of an address as a whole address is prepared (RFC 7622). The domain may be incomplete, so
+/// each of its labels is prepared by itself.
+fn prepare_prefix(prefix: &str) -> String {
+    let Some((local, domain)) = prefix.split_once('@') else {
+        return prepare_part(prefix, prepare_localpart);
+    };
+    let labels: Vec<String> = domain.split('.').map(|label| prepare_part(label, prepare_domainpart)).collect();
+    format!("{}@{}", prepare_part(local, prepare_localpart), labels.join("."))
+}
+
+/// Prepares one part of a prefix. An invalid part is only put in lower case, because a valid one may begin with it.
+fn prepare_part(part: &str, prepare: fn(&str) -> Result<Cow<'_, str>, JidError>) -> String {
+    prepare(part).map_or_else(|_| part.to_lowercase(), Cow::into_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefix_is_prepared_like_an_address() {
+        for (prefix, address, is_match) in [
+            ("", "jürgen@bücher.example", true),
+            ("JU\u{308}R", "jürgen@bücher.example", true),
+            ("\u{ff4a}ür", "jürgen@bücher.example", true),
+            ("ju\u{308}rgen@", "jürgen@bücher.example", true),
+            ("jürgen@BU\u{308}", "jürgen@bücher.example", true),
+            ("jürgen@xn--bcher-kva.example", "jürgen@bücher.example", true),
+            ("jürgen@xn--bcher-kva.My-", "jürgen@bücher.my-town.example", true),
+            ("jürgen@bücher.", "jürgen@bücherei.example", false),
+            ("a@127.0", "a@127.0.0.1", true),
+            ("jur", "jürgen@bücher.example", false),
+        ] {
+            let range = AddressRange::new(Some(prefix.to_owned()), None, None).unwrap();
+            assert_eq!(range.contains(address), is_match, "{prefix}");
+            assert!(!is_match || range.after.as_deref() < Some(address), "{prefix}");
+        }
     }
 }
