@@ -49,7 +49,8 @@ fn prepare_prefix(prefix: &str) -> String {
     let Some((local, domain)) = prefix.split_once('@') else {
         return prepare_part(prefix, prepare_localpart);
     };
-    let labels: Vec<String> = domain.split('.').map(|label| prepare_part(label, prepare_domainpart)).collect();
+    let labels: Vec<String> =
+        domain.split('.').map(|label| prepare_part(label, prepare_domainpart)).collect();
     format!("{}@{}", prepare_part(local, prepare_localpart), labels.join("."))
 }
 

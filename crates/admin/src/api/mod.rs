@@ -119,6 +119,7 @@ async fn run_operation(
     let entry = paged.map_or_else(|| OperationEntry::find(name), Ok)?;
     caller.require_role(&entry.metadata)?;
     let caller = context.admit(caller)?;
+    refuse_parameters_in_query(request.query_string(), entry)?;
     let input = input(request, body, entry, &caller).await?;
     let context = context.clone();
     // The operation continues if the client disconnects.
@@ -147,6 +148,26 @@ async fn authenticate(request: &HttpRequest, context: &AdminContext) -> Result<C
             "the token is wrong, has expired, or was revoked; `stentor token create` creates a new one",
         )
     })
+}
+
+/// Refuses a query string that names a parameter of the operation, which would run without it: `?dry_run=true` would
+/// make real changes. Other keys are ignored, because clients and proxies add their own.
+fn refuse_parameters_in_query(query: &str, entry: &OperationEntry) -> Result<(), ControlError> {
+    if query.is_empty() {
+        return Ok(());
+    }
+    let schema = entry.input_schema();
+    let Some(parameters) = schema.get("properties").and_then(Value::as_object) else { return Ok(()) };
+    for (key, _) in form_urlencoded::parse(query.as_bytes()) {
+        // The command line spells the same parameter with hyphens.
+        let name = key.replace('-', "_");
+        if parameters.contains_key(&name) {
+            return Err(ControlError::bad_request(format!(
+                "the API does not read parameters from the query string; send `{name}` in the JSON body"
+            )));
+        }
+    }
+    Ok(())
 }
 
 async fn input(

@@ -145,6 +145,20 @@ fn admin_port_is_off_by_default_and_needs_tls() {
 }
 
 #[test]
+fn parameter_in_the_query_string_is_refused_and_other_keys_are_ignored() {
+    let api = ApiFixture::start(&[]);
+    let input = json!({ "file": format!("jid,password\n{JULIET},{PASSWORD}\n") });
+    for query in ["dry_run=true", "dry_run", "trace=1&dry%5Frun=true", "dry-run=true"] {
+        let (status, output) = api.call_with_token(&api.token, &format!("user.bulk?{query}"), &input);
+        assert_eq!(status, 400, "{query}: {output}");
+        assert!(output["error"].as_str().unwrap().contains("send `dry_run` in the JSON body"), "{output}");
+    }
+    // None of the refused requests has created the account.
+    assert_eq!(api.call("user.bulk?trace=dry_run&limit=1", input)["created"], 1);
+    api.stop();
+}
+
+#[test]
 fn errors_have_a_status_and_a_message() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
