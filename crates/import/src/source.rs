@@ -191,6 +191,9 @@ fn read_path(path: &Path, options: &ImportOptions, collector: &ImportCollector<'
         [1, 2, 3, 4, b'c', b'X', b'M', ..] => refuse(USE_DUMP),
         [b'<', ..] => xep_0227::read_file(path, collector).map(of_xml),
         [b'[', ..] => prosody::read_groups(path, collector).map(|()| SourceFormat::ProsodyGroups),
+        start if start.starts_with(br#"{"stentor_export":"#) => {
+            refuse("this is a backup of Stentor. Load it with `stentor restore FILE`")
+        }
         [b'{' | b'%', ..] => ejabberd::read_dump(path, collector).map(|()| SourceFormat::EjabberdDump),
         start if start.starts_with(b"SQLite format 3\0") => {
             let beside = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));

@@ -218,8 +218,12 @@ impl<'a> ProsodyImporter<'a> {
         if IGNORED_STORES.contains(&location.store) {
             return Ok(());
         }
-        self.collector
-            .report_omitted(location.address(), &format!("Prosody's store {} is not read", location.store))
+        let content = match location.store {
+            "account_details" => ": it has the time and the form fields of a registration, which logins do not need",
+            _ => "",
+        };
+        let reason = format!("Prosody's store {} is not read{content}", location.store);
+        self.collector.report_omitted(location.address(), &reason)
     }
 
     fn add_element(

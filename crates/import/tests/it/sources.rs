@@ -99,6 +99,7 @@ fn truncated_and_empty_sources_are_errors() {
         ("dump", TABLES, "dump", "If ejabberd uses SQL"),
         ("dump", "", "dump", "it is empty"),
         ("backup", "\x01\x02\x03\x04cXM", "backup", "ejabberdctl dump"),
+        ("monday", r#"{"stentor_export":4}"#, "monday", "stentor restore"),
         ("a.sql", "insert into users", "a.sql", "postgresql://"),
         ("a.xml", user, "a.xml", "it is truncated"),
         ("a.xml", "<server-data xmlns='urn:xmpp:pie:0'/>", "", "it is empty"),
