@@ -93,13 +93,10 @@ pub fn import(config: &StoreConfig, from: impl BufRead) -> Result<RestoreSummary
     if config.engine == StorageEngine::Memory {
         return Err(RestoreError::Memory);
     }
-    let is_taken = fs::read_dir(&config.directory).is_ok_and(|mut files| files.next().is_some());
-    if is_taken || config.directory.is_file() {
+    if !config.is_directory_empty() || config.directory.is_file() {
         return Err(RestoreError::NotEmpty(config.directory.clone()));
     }
-    let mut name = config.directory.clone().into_os_string();
-    name.push(".importing");
-    let draft = PathBuf::from(name);
+    let draft = config.draft_directory();
     discard(&draft, config)?;
     // Checked now, and not after an import of hours: a mount point or a symbolic link cannot be replaced.
     if let Err(reason) = fs::remove_dir(&config.directory)

@@ -61,6 +61,19 @@ impl StoreConfig {
     pub fn new(engine: StorageEngine, directory: impl Into<PathBuf>) -> Self {
         Self { engine, directory: directory.into(), cache_bytes: 64 * 1024 * 1024 }
     }
+
+    /// The directory in which a restore builds the store, until it is complete.
+    pub(crate) fn draft_directory(&self) -> PathBuf {
+        // Without a trailing slash, which would put the draft inside the directory.
+        let mut name = self.directory.components().as_path().as_os_str().to_owned();
+        name.push(".importing");
+        PathBuf::from(name)
+    }
+
+    /// True if the directory is missing or has no files.
+    pub(crate) fn is_directory_empty(&self) -> bool {
+        !std::fs::read_dir(&self.directory).is_ok_and(|mut files| files.next().is_some())
+    }
 }
 
 /// Why a store was not opened.
@@ -74,6 +87,13 @@ pub enum StoreOpenError {
     /// The directory cannot be used.
     #[error(transparent)]
     Directory(#[from] StoreDirectoryError),
+    /// There is no store yet, only the draft of a restore. A new store would let the server start without its data.
+    #[error(
+        "a restore was interrupted or is still running, so there is no store yet. Let `stentor restore` finish, \
+         or run it again. To start with an empty store instead, delete {}",
+        .0.display()
+    )]
+    UnfinishedRestore(PathBuf),
     /// The engine reported an error. Its files were not changed, except by its own recovery.
     #[error(
         "the engine {engine} could not open {}: {error}. Check the directory's permissions and the disk; \
@@ -108,6 +128,10 @@ pub fn open_backend(config: &StoreConfig) -> Result<Box<dyn StoreBackend>, Store
         || cfg!(not(feature = "sled")) && config.engine == StorageEngine::Sled
     {
         return Err(StoreOpenError::NotBuilt(engine));
+    }
+    let draft = config.draft_directory();
+    if draft.exists() && config.is_directory_empty() {
+        return Err(StoreOpenError::UnfinishedRestore(draft));
     }
     let directory = StoreDirectory::open(&config.directory, engine)?;
     open_engine(config, directory).map_err(|error| StoreOpenError::Engine {

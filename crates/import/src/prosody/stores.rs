@@ -219,7 +219,9 @@ impl<'a> ProsodyImporter<'a> {
             return Ok(());
         }
         let content = match location.store {
-            "account_details" => ": it has the time and the form fields of a registration, which logins do not need",
+            "account_details" => {
+                ": it has the time and the form fields of a registration, which logins do not need"
+            }
             _ => "",
         };
         let reason = format!("Prosody's store {} is not read{content}", location.store);

@@ -163,7 +163,8 @@ fn restore_failure(error: RestoreError, path: &Path, location: &str, removal: Op
         RestoreError::NoExport => (
             ControlErrorKind::Refused,
             format!(
-                "{}: this is not a backup of Stentor; specify a file that `stentor backup` wrote",
+                "{}: this is not a backup of Stentor; specify a file that `stentor backup` wrote. If the file \
+                 is compressed, unpack it, as in `zcat FILE | stentor restore -`",
                 path.display()
             ),
         ),

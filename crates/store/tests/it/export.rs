@@ -5,8 +5,8 @@ use crate::engines::*;
 use bytes::Bytes;
 use stentor_engine::{LogAppend, LogId, Precondition, StoreWrite};
 use stentor_store::{
-    MemoryBackend, RestoreError, RestoreSummary, StorageEngine, StoreBackend, StoreConfig, StoreSecret,
-    export, import, open_backend, restore,
+    MemoryBackend, RestoreError, RestoreSummary, StorageEngine, StoreBackend, StoreConfig, StoreOpenError,
+    StoreSecret, export, import, open_backend, restore,
 };
 
 const SECRET: StoreSecret = StoreSecret([7; 32]);
@@ -181,11 +181,22 @@ fn a_refused_import_leaves_nothing() {
         assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
         // An earlier import was killed. Its files do not prevent a new one.
         drop(open_backend(&StoreConfig::new(engine, parent.path().join("store.importing"))).unwrap());
+        assert!(matches!(open_backend(&config), Err(StoreOpenError::UnfinishedRestore(_))));
         let mut memory = MemoryBackend::new();
         fill(&mut memory);
         import(&config, text_of(&memory).as_bytes()).unwrap();
         open_backend(&config).unwrap();
     }
+}
+
+#[test]
+fn import_accepts_a_path_with_a_trailing_slash() {
+    let parent = tempfile::tempdir().unwrap();
+    let config = StoreConfig::new(StorageEngine::Fjall, parent.path().join("store/"));
+    let mut memory = MemoryBackend::new();
+    fill(&mut memory);
+    import(&config, text_of(&memory).as_bytes()).unwrap();
+    assert!(parent.path().join("store/store.json").exists());
 }
 
 #[test]
