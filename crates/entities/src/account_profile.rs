@@ -83,7 +83,11 @@ impl ProfileSummary {
         let vcard4 = newest_payload(VCARD4_NODE, vcard4);
         // A vCard4 is never older than the other form.
         let card_field = |name: &str, old_name: &str| match &vcard4 {
-            Some(card) => single_line(&card.child(name, VCARD4)?.child("text", VCARD4)?.text()),
+            // Earlier versions could store an empty name before the real one.
+            Some(card) => {
+                let mut fields = card.children().filter(|field| field.is(name, VCARD4));
+                fields.find_map(|field| single_line(&field.child("text", VCARD4)?.text()))
+            }
             None => single_line(&vcard.as_ref()?.child(old_name, ns::VCARD)?.text()),
         };
         let published = newest_payload(NICK_NODE, nick).and_then(|nick| single_line(&nick.text()));

@@ -125,6 +125,8 @@ pub(crate) fn items(verb: ElementRef<'_>) -> HandlerResult {
 /// Converts the card to vCard4. Keeps the content that only `before`, the stored vCard4, can express.
 fn to_vcard4(card: &Element, before: Option<&Element>) -> Element {
     let mut all = merge_elements(card, before, element_to_vcard4, element_to_vcard_temp);
+    // Readers take the first name, so the empty one of an earlier conversion must not stay.
+    all.retain(|element| element.root().name() != "fn" || element_to_vcard_temp(element.root()).is_some());
     if all.iter().all(|element| element.root().name() != "fn") {
         // RFC 6350 6.2.1: every card has this.
         all.insert(0, ElementBuilder::new("fn", VCARD4).open("text", VCARD4).close().build());

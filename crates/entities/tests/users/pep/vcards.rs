@@ -67,6 +67,15 @@ fn card_is_the_same_in_both_forms() {
 }
 
 #[test]
+fn first_name_replaces_the_empty_one() {
+    let mut scenario = contacts_scenario();
+    set_old(&mut scenario, "");
+    set_old(&mut scenario, "<FN>Juliet</FN>");
+    let [_, new] = both(&mut scenario, ROMEO);
+    assert!(new.contains("vcard-4.0'><fn><text>Juliet</text></fn></vcard>"), "{new}");
+}
+
+#[test]
 fn card_for_contacts_is_hidden_from_non_contacts() {
     let mut scenario = contacts_scenario();
     set_new(&mut scenario, "Juliet", &[("access_model", "presence")]);
